@@ -1,7 +1,6 @@
-"""Reads a campaign file: many runs (systems x workloads x nemeses x seeds) and a gate.
+"""Parses a campaign file and expands it (systems x workloads x nemeses x seeds) into an ordered list of runs.
 
-It makes a plan from it, a list of runs in a fixed order, and executes nothing. docs/campaigns.md has the keys of the
-file.
+Nothing is executed here. The file format is described in docs/campaigns.md.
 """
 
 from __future__ import annotations
@@ -44,7 +43,7 @@ Name = Annotated[str, msgspec.Meta(pattern=r"^[A-Za-z0-9][A-Za-z0-9._-]{0,79}$")
 
 
 class Seeds(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """``count`` seeds from ``start`` on."""
+    """A range of ``count`` consecutive seeds beginning at ``start``."""
 
     start: Seed = 1
     count: Count = 1
@@ -72,7 +71,9 @@ class Campaign(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     expect: Expect = "valid"
     signs: list[str] | None = None
     vary: bool = False
-    """whether each seed draws what no field states: links, disks, time-outs, members, clients (harness/vary.py)"""
+    """Whether to randomise unspecified network, disk, timeout, cluster and client settings per seed
+    (harness/vary.py).
+    """
     keep: Keep = "failing"
     baseline: bool = True
     gate: Gate = Gate()
@@ -81,7 +82,7 @@ class Campaign(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
 
 
 class Overrides(msgspec.Struct, frozen=True, kw_only=True):
-    """The changes that the command line makes. ``seeds`` is a count, ``groups`` the names of the groups to run."""
+    """Command-line overrides for a campaign. ``seeds`` is a count; ``groups`` names the groups to run."""
 
     env: EnvName | None = None
     seeds: int | None = None
@@ -91,10 +92,11 @@ class Overrides(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Planned(msgspec.Struct, frozen=True):
-    """One run of the plan. ``number`` counts runs and ``cell`` counts cells (combinations of settings), both from 0.
+    """One planned run. ``number`` is its index in the plan, and ``cell`` identifies its combination of matrix
+    values.
 
-    ``signs``: the anomalies, as ``checker:anomaly``, that the runs of the cell must show before its bug counts as
-    caught.
+    ``signs`` lists the ``checker:anomaly`` pairs that runs of this cell must produce for an expected bug to count
+    as caught.
     """
 
     number: int
@@ -136,10 +138,7 @@ def ready() -> dict[str, Path]:
 
 
 def load(path: Path) -> Campaign:
-    """Read a campaign file, or a ready campaign by its name.
-
-    Raises UsageError with what is wrong, and where, in one line.
-    """
+    """Load a campaign from a file, or a built-in campaign by name. Raises UsageError if it is invalid."""
     if path.name == str(path) and not path.suffix and not path.exists():
         if path.name not in ready():
             raise UsageError(f"no campaign is called {path.name!r}{nearest(path.name, ready())}")
@@ -200,9 +199,7 @@ def _names(campaign: Campaign, groups: Sequence[Group], overrides: Overrides, so
 
 
 def _seeds(campaign: Campaign, group: Group, overrides: Overrides, place: str, source: str) -> Sequence[int]:
-    """Return the seeds with which each cell of a group is run: those of the command line, else the group's, else the
-    campaign's.
-    """
+    """Return the seeds for a group of runs. The command line takes precedence over the group, then the campaign."""
     seeds = _counted(campaign.seeds if group.seeds is None else group.seeds, overrides)
     if not seeds:
         raise UsageError(f"{source}: {place if group.seeds is not None else ''}seeds: is empty")
@@ -255,7 +252,7 @@ def plan(campaign: Campaign, overrides: Overrides, source: str) -> list[Planned]
                 fields["time_limit"] = overrides.time_limit
             spec = decode(fields, RunSpec, source, _known)
             if expect == "valid":
-                spec = _held_to(campaign.gate, spec)
+                spec = _with_thresholds(campaign.gate, spec)
             seeded = (msgspec.structs.replace(spec, seed=seed) for seed in seeds)
             planned += [
                 Planned(
@@ -275,9 +272,7 @@ def plan(campaign: Campaign, overrides: Overrides, source: str) -> list[Planned]
 
 
 def _signs(campaign: Campaign, group: Group, place: str, source: str) -> list[str] | None:
-    """Return the signs (anomalies, as ``checker:anomaly``) that a group requires. None if the file states none: the
-    signs of the planted bugs are then required.
-    """
+    """Validate and return the ``checker:anomaly`` pairs that a group expects, or None if the file specifies none."""
     own = group.signs is not None
     signs = group.signs if own else campaign.signs
     at = f"{source}: {place if own else ''}signs"
@@ -300,8 +295,10 @@ def _signs_of(spec: RunSpec) -> list[str]:
     return [":".join(sign) for sign in bug.caught_by] if bug is not None else []
 
 
-def _held_to(gate: Gate, spec: RunSpec) -> RunSpec:
-    """Add the gate's limits to the options of the run's checkers. The run's own options override them."""
+def _with_thresholds(gate: Gate, spec: RunSpec) -> RunSpec:
+    """Add the campaign's pass thresholds (``gate``) to the run's checker options. Options set on the run take
+    precedence.
+    """
     limits = {name: limit for name in LIMITS if (limit := getattr(gate, name)) is not None}
     own = spec.options.get("checker", {})
     if not limits or not isinstance(own, dict):
@@ -310,11 +307,11 @@ def _held_to(gate: Gate, spec: RunSpec) -> RunSpec:
 
 
 def baselines(planned: Sequence[Planned]) -> list[RunSpec]:
-    """List runs of the sound build without faults with which the campaign's runs are compared: one for each system,
-    workload and environment.
+    """Return the baseline runs (no faults, no planted bug): one per system, workload, environment and cluster
+    size.
 
-    In live environments they are short, as they cost real time. Runs that are expected to be invalid although no bug
-    is planted get no baseline: their settings allow the anomaly (such as stale reads), even without faults.
+    Real-time baselines are kept short. A run that is expected to be invalid without a planted bug gets no
+    baseline, because its settings allow anomalies (such as stale reads) even without faults.
     """
     found: dict[str, RunSpec] = {}
     for run in planned:

@@ -1,9 +1,7 @@
-"""Judges the cells (combinations of settings) whose bug a campaign must catch: which of the required signs were seen,
-and with which seed first.
+"""Determines whether a campaign caught the bugs that it was expected to catch, and with which seeds.
 
-A *sign* is an anomaly with the checker that found it, written ``checker:anomaly``. A planted bug lists the signs that
-must all be seen (``nodes/bugs.py``); without a planted bug (in a cell whose settings allow anomalies) any invalid run
-is enough.
+Each planted bug lists the ``checker:anomaly`` pairs (*signs*) that must all appear (``nodes/bugs.py``). For a
+configuration that is expected to fail without a planted bug, any invalid run is enough.
 """
 
 from __future__ import annotations
@@ -16,10 +14,10 @@ from harness.campaigns.journal_entry import Entry
 
 
 class Hunt(msgspec.Struct):
-    """Whether the runs of one cell caught its bug, for the gate and for ``campaign.json``. (The command ``hunt`` is
-    something else.)
+    """The result for one matrix cell that is expected to fail: whether its runs caught the bug.
 
-    ``runs``: how many runs the cell has. ``seeds``: sign -> the first seed whose run showed it; None if none did.
+    ``runs`` is the number of runs executed. ``seeds`` maps each required ``checker:anomaly`` to the first seed
+    that produced it, or None. This class is unrelated to the ``hunt`` command.
     """
 
     cell: int
@@ -31,7 +29,7 @@ class Hunt(msgspec.Struct):
 
 
 def hunts(entries: Iterable[Entry]) -> list[Hunt]:
-    """Make a ``Hunt`` for each cell whose bug must be caught, in the order of the plan."""
+    """Return one result for each matrix cell that is expected to fail, in plan order."""
     cells: dict[int, list[Entry]] = {}
     for entry in sorted(entries, key=lambda e: e.number):
         if entry.expect == "invalid":
@@ -51,8 +49,10 @@ def _hunt(cell: int, members: Sequence[Entry]) -> Hunt:
     return Hunt(cell, name, head.bug, len(members), caught, seeds)
 
 
-def told(hunt: Hunt) -> str:
-    """Describe a hunt: ``no-sessions caught by linearizability:nonlinearizable with seed 3, in 3 runs``."""
+def describe(hunt: Hunt) -> str:
+    """Describe whether a bug was caught, e.g. ``no-sessions caught by linearizability:nonlinearizable with seed
+    3, in 3 runs``.
+    """
     runs = "1 run" if hunt.runs == 1 else f"{hunt.runs} runs"
     seen = ", ".join(f"{sign} with seed {seed}" for sign, seed in hunt.seeds.items() if seed is not None)
     missing = ", ".join(sign for sign, seed in hunt.seeds.items() if seed is None)

@@ -1,7 +1,7 @@
-"""Executes a campaign: baselines, runs, journal, figures, gate, pages.
+"""Executes a campaign's runs, evaluates its pass criteria, and writes its result files.
 
-`runs.jsonl` is the journal: a header line, then one line for each finished run, appended as they finish. All other
-files of the folder can be made from it, so an interrupted campaign can go on.
+``runs.jsonl`` is an append-only journal: a header, then one line per finished run. The other files are derived
+from it, so an interrupted campaign can be resumed.
 """
 
 from __future__ import annotations
@@ -18,12 +18,12 @@ import msgspec
 from harness.campaigns.campaign import Campaign, Keep, Planned, baselines, digest
 from harness.campaigns.caught import Hunt, hunts
 from harness.campaigns.gate import Gate, Judgement, judge
-from harness.campaigns.jobs import Failure, Job, Place, attempt, beating, blank, results
+from harness.campaigns.jobs import Failure, Job, Place, attempt, blank, heartbeat, results
 from harness.campaigns.journal_entry import Entry, Figures, figures
 from harness.campaigns.junit import junit
 from harness.campaigns.known import FIRST, PLACE, asks, recurrences, tries
 from harness.campaigns.known import Failure as KnownFailure
-from harness.campaigns.processes import Here
+from harness.campaigns.processes import LocalPool
 from harness.campaigns.recovery import Recoveries
 from harness.campaigns.recurrence import Recurrence
 from harness.campaigns.summary import summary
@@ -51,9 +51,7 @@ class Progress(Protocol):
 
 
 class Header(msgspec.Struct):
-    """The first line of the journal. ``digest`` is a hash of the whole campaign: its plan, its gate and its other
-    settings.
-    """
+    """The first line of the journal. ``digest`` is the hash of the campaign's plan."""
 
     name: str
     digest: str
@@ -62,7 +60,7 @@ class Header(msgspec.Struct):
 
 
 class GateState(msgspec.Struct):
-    """The gate's result in ``campaign.json``."""
+    """Whether the campaign met its pass criteria, with one line per criterion, as stored in ``campaign.json``."""
 
     passed: bool
     lines: list[str]
@@ -71,8 +69,8 @@ class GateState(msgspec.Struct):
 class State(msgspec.Struct, kw_only=True):
     """The content of ``campaign.json``. ``state`` is ``running`` until the end.
 
-    ``hunts``: the cells whose bug must be caught. ``trend``: the figures of each execution of the campaign, this one
-    last.
+    ``hunts`` records whether each expected bug was caught. ``trend`` has the totals of every execution of the
+    campaign, ending with this one.
     """
 
     format: Literal[1] = 1
@@ -96,8 +94,10 @@ class State(msgspec.Struct, kw_only=True):
 
 
 class _Lane:
-    """A queue of runs. An ``exclusive`` queue has the runs of one cell whose bug must be caught: it gives out one run
-    at a time, and ends as soon as all signs of the cell were seen.
+    """A queue of planned runs.
+
+    An ``exclusive`` queue holds the runs that try to catch one expected bug. It hands them out one at a time and
+    drops the rest once the bug is caught.
     """
 
     def __init__(self, *, live: bool, exclusive: bool) -> None:
@@ -153,7 +153,7 @@ class Conductor:
         progress: Progress,
         known: Sequence[KnownFailure] = (),
     ) -> None:
-        """``known``: failures that earlier campaigns found. Their runs are repeated before all others."""
+        """Prepare the run queues. ``known`` lists failures from earlier campaigns, which are retried first."""
         self.campaign = campaign
         self.planned = planned
         self.source = source
@@ -177,8 +177,9 @@ class Conductor:
         self._lane_by_number = {run.number: self._lanes[_lane_of(run)] for run in everything}
 
     def open(self, *, resume: bool) -> bool:
-        """Choose the newest unfinished folder of a campaign with the same ``digest``, or a new one. Returns whether
-        it resumes.
+        """Create the campaign's folder or, with ``resume``, reopen the newest unfinished one with the same plan.
+
+        Return whether an earlier execution is being resumed.
         """
         for folder in self.store.campaigns(self.campaign.name) if resume else ():
             header, entries = read_journal(folder)
@@ -203,22 +204,23 @@ class Conductor:
         return self.resumed
 
     def run(self, jobs: int | Place) -> Judgement:
-        """Make all runs that are left, then judge. Live runs go one by one.
+        """Execute the remaining runs and evaluate the pass criteria.
 
-        ``jobs``: how many simulated runs are made at a time on this machine, or the place that makes them.
+        ``jobs`` is the number of local workers, or a worker pool, for simulated runs. Real-time runs execute
+        sequentially.
         """
         self._write("running")
         self.progress.begin(self.campaign.name, self._remaining() + len(self.entries), self._runs())
         try:
             place: Place | None = None if isinstance(jobs, int) else jobs
             if isinstance(jobs, int) and (at_once := min(jobs, self.simulated())) > 1:
-                place = Here(at_once)
+                place = LocalPool(at_once)
             if place is not None:
                 with place:
                     for made, result in results(place, lambda: self._next(live=False), self.progress.waiting):
                         self._finished(made, result)
             while (job := self._next(live=True)) is not None:
-                with beating(self.progress.waiting):
+                with heartbeat(self.progress.waiting):
                     outcome = attempt(job)
                 self._finished(job, outcome)
         finally:
@@ -227,7 +229,9 @@ class Conductor:
         return self._write("finished")
 
     def tried(self) -> Tried | None:
-        """Return what the runs so far have tested; None if the campaign is not a hunt."""
+        """Return coverage statistics, or None. Overridden by the ``hunt`` command, which generates runs at
+        random.
+        """
         return None
 
     def simulated(self) -> int:
@@ -235,11 +239,11 @@ class Conductor:
         return sum(len(lane.waiting) for lane in self._lanes.values() if not lane.live)
 
     def more(self) -> Planned | None:
-        """Return a run to add to the plan once all planned runs are taken, or None. Only a hunt adds runs."""
+        """Return an extra run once the plan is exhausted, or None. Overridden by the ``hunt`` command."""
         return None
 
     def gate(self) -> Gate:
-        """Return the gate that judges the runs."""
+        """Return the campaign's pass criteria."""
         return self.campaign.gate
 
     def _next(self, *, live: bool) -> Job | None:
@@ -257,7 +261,7 @@ class Conductor:
         return run
 
     def _job(self, run: Planned) -> Job:
-        spec = self._recoveries.paced(run.spec)
+        spec = self._recoveries.with_recovery_time(run.spec)
         system = Path(spec.bin).name if spec.bin else spec.system
         parts = [spec.bug or system, spec.workload, *(spec.disturbances() or ["no-faults"])]
         if run.number <= FIRST:
@@ -286,7 +290,7 @@ class Conductor:
         self._lane_by_number[entry.number].back(entry)
         with (self.folder / JOURNAL_FILE).open("ab") as journal:
             journal.write(msgspec.json.encode(entry) + b"\n")
-        # the whole state is rewritten after each run at first, and less often as it grows
+        # Rewrite campaign.json after every run at first, then less often as the file grows.
         if len(self.entries) % (len(self.entries) // 50 + 1) == 0:
             self._write("running")
         self.progress.finished(entry, self._remaining())
@@ -301,13 +305,14 @@ class Conductor:
         return [self.entries[n] for n in sorted(self.entries, reverse=True) if FIRST < n < 0]
 
     def recurrences(self) -> list[Recurrence]:
-        """Say what became of the known failures, and which ones are new."""
+        """Return the status of each known failure (reproduced or not), followed by any new failures."""
         tried = [entry for number, entry in self.entries.items() if number <= FIRST]
         return recurrences(self._known, tried, self._runs(), self.asks, utc_now())
 
     def asks(self, failure: RunSpec) -> bool:
-        """Return whether this campaign tests for a known failure: whether a run that must be valid has the settings
-        under which the failure showed. The gate counts the failure only then.
+        """Return whether some run that is expected to pass has the settings of the known ``failure``.
+
+        Only then can a recurrence of that failure fail the campaign.
         """
         cells = {run.cell: run.spec for run in self.planned if run.expect == "valid"}
         return any(asks(spec, failure) for spec in cells.values())
@@ -356,7 +361,7 @@ def _cut_to_lines(path: Path) -> None:
 
 
 def read_journal(folder: Path) -> tuple[Header | None, list[Entry]]:
-    """Read the header and the finished runs, up to a line that a killed harness left unfinished."""
+    """Read the journal's header and finished runs, ignoring a truncated last line."""
     entries: list[Entry] = []
     header: Header | None = None
     with suppress(OSError, msgspec.MsgspecError), (folder / JOURNAL_FILE).open("rb") as file:
@@ -373,7 +378,7 @@ def read_state(folder: Path) -> State | None:
 
 
 def read_trend(path: Path) -> list[Figures]:
-    """Read the figures of a campaign's earlier executions, oldest first. Leaves out unreadable lines."""
+    """Read the totals of a campaign's earlier executions, oldest first, skipping unreadable lines."""
     found: list[Figures] = []
     with suppress(OSError):
         for line in path.read_bytes().splitlines():

@@ -1,8 +1,7 @@
-"""A Dask cluster as a place that makes runs.
+"""Executes a campaign's runs on a Dask cluster.
 
-A Dask task is one run: a process on the worker's machine makes it in a scratch folder, and the task returns its
-record. When a worker dies, Dask repeats its tasks on another one. Only as many tasks are submitted at a time as keep
-the workers busy, so that neither the scheduler nor this process has to hold the records of all runs.
+Each task executes one run in a scratch directory on the worker and returns its files. Dask reschedules the tasks
+of a dead worker. To bound memory, only enough tasks to keep the workers busy are submitted at a time.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ from typing import Any, Self
 
 import msgspec
 
-from harness.campaigns.jobs import DiedError, Failure, Job, draw, guarded, make
+from harness.campaigns.jobs import DiedError, Failure, Job, guarded, make, write_report
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.processes import Processes
 from harness.errors import UsageError, one_line
@@ -30,22 +29,24 @@ from harness.store import DROPPED, RESULTS_FILE, RUN_FILE
 CONNECT_S = 10
 """how long the scheduler may take to answer, and then the first worker to come"""
 AHEAD = 4
-"""how many threads share a task that is queued in advance, so that a free one need not wait for this process"""
+"""One extra task is queued per this many worker threads, so that an idle thread need not wait for a submission."""
 
 Files = tuple[tuple[str, bytes], ...]
 """files, each as a pair: its relative path and its content"""
 
 
-class Errand(msgspec.Struct, frozen=True):
-    """A run to make elsewhere, with the user's files that it names, and the folder that their paths start from."""
+class RunRequest(msgspec.Struct, frozen=True):
+    """The input of a Dask task: the job, the user files that it needs (``own``), and the submitter's working
+    directory.
+    """
 
     job: Job
     own: Files
     folder: str
 
 
-class Parcel(msgspec.Struct, frozen=True):
-    """A run that was made elsewhere: its outcome, the files of its folder, and the build that made it."""
+class RunResponse(msgspec.Struct, frozen=True):
+    """The output of a Dask task: the run's outcome, its files, and the Splitbrain build that executed it."""
 
     outcome: Entry | Failure
     files: Files
@@ -58,21 +59,19 @@ _processes = Processes()
 
 
 def build() -> str:
-    """Name the version of Splitbrain, and its sources by their hash, as runs made by other sources may differ."""
+    """Return a string identifying this Splitbrain build: its version and source hash."""
     made = made_by()
     return f"splitbrain {made['splitbrain']} with sources {made['sources']}"
 
 
-def run(errand: Errand) -> Parcel:
-    """Make a run. This is Dask's task."""
-    return _processes.call(_made, errand)
+def run(request: RunRequest) -> RunResponse:
+    """Execute one run in a subprocess. This is the function submitted to Dask."""
+    return _processes.call(_made, request)
 
 
 async def installed() -> str:
-    """Return which build of Splitbrain this worker has imported. Its disk may have a newer one by now, which the
-    processes that make runs import.
-    """
-    _processes.rest()
+    """Return the Splitbrain build loaded in this worker, and also the build on its disk if the two differ."""
+    _processes.stop_idle()
     own, new = build(), await asyncio.to_thread(_processes.call, _build, None)
     return own if own == new else f"{own}, and {new} on its disk"
 
@@ -81,23 +80,23 @@ def _build(_: None) -> str:
     return build()
 
 
-def _made(errand: Errand) -> Parcel:
-    with TemporaryDirectory(prefix="splitbrain-run-") as scratch, chdir(_laid_out(errand.own).name):
+def _made(request: RunRequest) -> RunResponse:
+    with TemporaryDirectory(prefix="splitbrain-run-") as scratch, chdir(_user_folder(request.own).name):
         folder = Path(scratch)
-        outcome = guarded(errand.job, lambda: make(errand.job, folder))
-        if errand.own and (folder / RUN_FILE).is_file():
+        outcome = guarded(request.job, lambda: make(request.job, folder))
+        if request.own and (folder / RUN_FILE).is_file():
             spec = msgspec.yaml.decode((folder / RUN_FILE).read_bytes())
-            spec["made_by"]["folder"] = errand.folder
+            spec["made_by"]["folder"] = request.folder
             (folder / RUN_FILE).write_bytes(msgspec.yaml.encode(spec))
-        judged = (folder / RESULTS_FILE).is_file()  # else the run was cut short, and its record may be huge
+        judged = (folder / RESULTS_FILE).is_file()  # an aborted run's history and trace may be huge
         left_out = () if judged else DROPPED
         paths = sorted(path for path in folder.rglob("*") if path.is_file() and path.name not in left_out)
         files = tuple((path.relative_to(folder).as_posix(), path.read_bytes()) for path in paths)
-    return Parcel(outcome, files, build())
+    return RunResponse(outcome, files, build())
 
 
 @cache
-def _laid_out(own: Files) -> TemporaryDirectory[str]:
+def _user_folder(own: Files) -> TemporaryDirectory[str]:
     """Write the user's files into a temporary folder, once in each process. The folder is removed when the process
     ends.
     """
@@ -113,12 +112,12 @@ def _write(folder: Path, files: Files) -> None:
         path.write_bytes(content)
 
 
-# --- where the campaign is ----------------------------------------------------------------------------------
+# --- on the submitting machine ------------------------------------------------------------------------------
 
 
 class DaskCluster:
-    """The Dask cluster whose scheduler is at ``address``. ``runs``: how many runs it may make at a time; None: as
-    many as its workers have threads.
+    """A worker pool backed by the Dask scheduler at ``address``. ``runs`` optionally limits the number of
+    concurrent runs.
     """
 
     def __init__(self, address: str, runs: int | None = None) -> None:
@@ -191,17 +190,17 @@ class DaskCluster:
             threads: int = sum(self._client.nthreads().values())
         return min(threads + threads // AHEAD + 1, self._runs or threads + AHEAD)
 
-    def begin(self, job: Job) -> Future[Parcel]:
+    def begin(self, job: Job) -> Future[RunResponse]:
         own = tuple(_read(name) for name in own_files(job.planned.spec))
-        future: Future[Parcel] = self._executor.submit(run, Errand(job, own, str(Path.cwd())))
+        future: Future[RunResponse] = self._executor.submit(run, RunRequest(job, own, str(Path.cwd())))
         return future
 
-    def ended(self, job: Job, future: Future[Parcel]) -> Entry | Failure:
+    def ended(self, job: Job, future: Future[RunResponse]) -> Entry | Failure:
         """Write the run's record and its HTML page into the run's folder."""
         from distributed import KilledWorker  # noqa: PLC0415 (an extra)
 
         try:
-            parcel = future.result()
+            response = future.result()
         except DiedError:
             raise
         except CancelledError as e:
@@ -210,17 +209,17 @@ class DaskCluster:
             raise DiedError("the Dask worker that made it died") from e
         except Exception as e:
             raise UsageError(one_line(f"--dask: a worker cannot run Splitbrain: {e}")) from e
-        self._compare("a worker that came later", parcel.build)
-        folder, outcome = Path(job.folder), parcel.outcome
-        _write(folder, parcel.files)
+        self._compare("a worker that came later", response.build)
+        folder, outcome = Path(job.folder), response.outcome
+        _write(folder, response.files)
         if isinstance(outcome, Failure):
             return outcome
 
-        def drawn() -> Entry:
-            draw(outcome, folder)
+        def with_report() -> Entry:
+            write_report(outcome, folder)
             return outcome
 
-        return guarded(job, drawn)
+        return guarded(job, with_report)
 
 
 def _read(name: str) -> tuple[str, bytes]:

@@ -51,7 +51,7 @@ def surprising(entry: Entry) -> bool:
 
 
 class PlainProgress:
-    """A progress that prints a line for each run, for logs."""
+    """A progress display that prints one line per run, suitable for logs."""
 
     def __init__(self, out: TextIO | None = None) -> None:
         self._out = out or sys.stdout
@@ -151,5 +151,5 @@ def _cells(total: Figures) -> list[RenderableType]:
 
 
 def progress(console: Console) -> PlainProgress | LiveProgress:
-    """Make the live table on a terminal, else plain lines."""
+    """Return a live table display if the console is a terminal, else a line-based one."""
     return LiveProgress(console) if console.is_terminal else PlainProgress()

@@ -1,4 +1,4 @@
-"""The gate: conditions under which a campaign passes, and a line for each that says whether it is met."""
+"""Evaluates a campaign's *gate*: the criteria that it must meet to pass."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Annotated
 
 import msgspec
 
-from harness.campaigns.caught import hunts, told
+from harness.campaigns.caught import describe, hunts
 from harness.campaigns.journal_entry import Entry, Figures, figures
 from harness.campaigns.recurrence import Recurrence
 from harness.errors import FAILED, INVALID, OK, UNKNOWN, USAGE, VERDICT_CODES
@@ -15,8 +15,7 @@ from harness.errors import FAILED, INVALID, OK, UNKNOWN, USAGE, VERDICT_CODES
 Share = Annotated[float, msgspec.Meta(ge=0, le=1)]
 
 LIMITS = ("max_convergence_s", "max_recovery_s", "min_ok_fraction")
-"""Conditions that not only the campaign as a whole must meet, but also each run that must be valid: its checkers
-judge it by them."""
+"""Gate thresholds that are also passed to the checkers of every run that is expected to be valid."""
 
 
 class Gate(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -41,7 +40,9 @@ class Gate(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
 
 
 class Judgement(msgspec.Struct):
-    """The gate's result. ``lines``: each condition after ``met:`` or ``NOT MET:``. ``code``: the exit code."""
+    """The result of evaluating the pass criteria. ``lines`` has one ``met:`` or ``NOT MET:`` line each; ``code``
+    is the exit code.
+    """
 
     passed: bool
     lines: list[str]
@@ -57,13 +58,13 @@ def judge(
     missing: int,
     known: Sequence[Recurrence] = (),
 ) -> Judgement:
-    """Judge the campaign's runs by its gate. ``missing``: runs that were planned and not made.
+    """Evaluate the pass criteria in ``gate`` against the campaign's finished runs.
 
-    ``known``: for each known failure, whether it showed again. The gate's limit ``invalid`` says how many may;
-    failures that this campaign does not test are not counted.
+    ``missing`` is the number of planned runs that were not executed. ``known`` gives the status of previously
+    known failures; at most ``gate.invalid`` of those that this campaign covers may recur.
 
-    The exit code is 1 if the system missed a condition, and 2 if the runs saw too little to judge it; 254 if a run
-    could not start, and 255 if the harness itself spoiled one.
+    The exit code is 1 if the system failed a criterion, 2 if the runs were inconclusive, 254 if a run could not
+    start, and 255 after an internal error.
     """
     sound = [e for e in entries if e.expect == "valid"]
     total = figures(sound)
@@ -95,24 +96,26 @@ def judge(
             ("unknown runs", total.unknown, gate.unknown, UNKNOWN),
         ):
             demand(count <= most, name, f"{name} {count}, at most {most}", code)
-        _measures(gate, total, demand)
-        _ages(gate, total, sound, demand)
-        _led(gate, [entry.leader_changes or 0 for entry in sound], demand)
+        _check_totals(gate, total, demand)
+        _check_convergence(gate, total, sound, demand)
+        _check_leader_changes(gate, [entry.leader_changes or 0 for entry in sound], demand)
     counted = [one for one in known if one.counts and one.state != "new"]
     if counted:
         again = sum(one.state == "again" for one in counted)
         name = "known failures that show again"
         demand(again <= gate.invalid, name, f"{name} {again}, at most {gate.invalid}", INVALID)
     for hunt in hunts(entries):
-        demand(hunt.caught, f"{hunt.name} caught", told(hunt), INVALID)
+        demand(hunt.caught, f"{hunt.name} caught", describe(hunt), INVALID)
     if not entries:
         demand(False, "something ran", "nothing ran", UNKNOWN)
-    # the gravest code counts: a defect of the harness, invalid, could not start, unknown
+    # The most severe exit code wins: internal error, invalid, could not start, unknown.
     code = next((code for code in (FAILED, INVALID, USAGE, UNKNOWN) if code in codes), OK)
     return Judgement(not codes, lines, code, names)
 
 
-def _led(gate: Gate, changes: Sequence[int], demand: Callable[[bool, str, str, int], None]) -> None:
+def _check_leader_changes(
+    gate: Gate, changes: Sequence[int], demand: Callable[[bool, str, str, int], None]
+) -> None:
     """Compare how often the leader changed in each run with the gate's minimum and maximum."""
     least, most = gate.min_leader_changes, gate.max_leader_changes
     if least is not None:
@@ -123,7 +126,7 @@ def _led(gate: Gate, changes: Sequence[int], demand: Callable[[bool, str, str, i
         demand(max(changes) <= most, name, f"{name} {max(changes)}, at most {most}", INVALID)
 
 
-def _measures(gate: Gate, total: Figures, demand: Callable[[bool, str, str, int], None]) -> None:
+def _check_totals(gate: Gate, total: Figures, demand: Callable[[bool, str, str, int], None]) -> None:
     if gate.min_ok_fraction is not None:
         demand(
             total.ok_fraction >= gate.min_ok_fraction,
@@ -150,10 +153,12 @@ def _measures(gate: Gate, total: Figures, demand: Callable[[bool, str, str, int]
         )
 
 
-def _ages(
+def _check_convergence(
     gate: Gate, total: Figures, entries: Sequence[Entry], demand: Callable[[bool, str, str, int], None]
 ) -> None:
-    """Compare how long members lacked an update with the gate's limit: by their trace, and by what clients read."""
+    """Check ``gate.max_convergence_s`` against the replication lag in the traces or, failing that, in client
+    reads.
+    """
     most = gate.max_convergence_s
     if most is None:
         return

@@ -1,7 +1,5 @@
-"""Makes several runs at the same time, in worker processes.
-
-The processes run at a *place*: this machine (`harness/campaigns/processes.py`) or a Dask cluster
-(`harness/campaigns/dask_cluster.py`).
+"""Executes runs in parallel in worker processes, either local (``processes.py``) or on Dask
+(``dask_cluster.py``).
 """
 
 from __future__ import annotations
@@ -32,7 +30,9 @@ TRIES = 3
 
 
 class Job(msgspec.Struct, frozen=True):
-    """One run to make. Its ``folder`` may be overwritten; ``relative`` is its path in the campaign's folder."""
+    """A run to execute. Its output ``folder`` may be overwritten; ``relative`` is that path relative to the
+    campaign folder.
+    """
 
     planned: Planned
     folder: str
@@ -42,7 +42,9 @@ class Job(msgspec.Struct, frozen=True):
 
 
 class Failure(msgspec.Struct, frozen=True):
-    """A run that the harness itself spoiled. ``usage``: the run turned out to be impossible."""
+    """An error that prevented a verdict: a UsageError if ``usage`` is set, otherwise an internal error of the
+    harness.
+    """
 
     message: str
     traceback: str
@@ -50,7 +52,7 @@ class Failure(msgspec.Struct, frozen=True):
 
 
 def make(job: Job, folder: Path) -> Entry:
-    """Execute one run in ``folder`` and sum it up."""
+    """Execute one run in ``folder`` and return its journal entry."""
     from harness.run import execute  # noqa: PLC0415 (what executes imports every environment)
 
     folder.mkdir(parents=True, exist_ok=True)
@@ -90,7 +92,7 @@ def make(job: Job, folder: Path) -> Entry:
 
 
 def blank(job: Job) -> Entry:
-    """Make the entry of a run of which nothing is known yet."""
+    """Return a journal entry with the job's parameters and no results yet."""
     spec = job.planned.spec
     return Entry(
         number=job.planned.number,
@@ -112,7 +114,7 @@ def blank(job: Job) -> Entry:
 
 
 @contextmanager
-def beating(beat: Callable[[], None]) -> Iterator[None]:
+def heartbeat(beat: Callable[[], None]) -> Iterator[None]:
     """Call ``beat`` every ``PATIENCE_S`` while the block runs, so that the display shows progress even if no run
     ends.
     """
@@ -131,8 +133,8 @@ def beating(beat: Callable[[], None]) -> Iterator[None]:
         thread.join()
 
 
-def draw(entry: Entry, folder: Path) -> None:
-    """Write the page of a run that was judged, if its files are kept."""
+def write_report(entry: Entry, folder: Path) -> None:
+    """Write a run's HTML report, provided that it has results and its files were kept."""
     from harness.report import run_report  # noqa: PLC0415 (only runs that need a page pay for it)
 
     if entry.kept and (folder / RESULTS_FILE).is_file():
@@ -140,19 +142,21 @@ def draw(entry: Entry, folder: Path) -> None:
 
 
 def attempt(job: Job) -> Entry | Failure:
-    """Make a run in its folder, with its page. Errors are returned, not raised, so that the other runs continue."""
+    """Execute a run and write its report. Errors are returned, not raised, so that other runs continue."""
     folder = Path(job.folder)
 
     def whole() -> Entry:
         entry = make(job, folder)
-        draw(entry, folder)
+        write_report(entry, folder)
         return entry
 
     return guarded(job, whole)
 
 
 def guarded(job: Job, made: Callable[[], Entry]) -> Entry | Failure:
-    """Call ``made``, which makes the run, under the campaign's limits, and return errors as a value."""
+    """Call ``made`` to execute the run, under the job's time and memory limits if simulated. Errors are returned,
+    not raised.
+    """
     import traceback  # noqa: PLC0415 (rarely)
 
     simulated = job.planned.spec.simulated
@@ -171,11 +175,11 @@ def guarded(job: Job, made: Callable[[], Entry]) -> Entry | Failure:
 
 
 class DiedError(Exception):
-    """The death of a process that was making a run. ``str(e)`` says how it ended."""
+    """A worker process died while executing a run."""
 
 
 class Place(Protocol):
-    """A place that makes runs in processes. At the end of a ``with`` block the processes are ended."""
+    """A pool of worker processes that execute runs. Leaving the ``with`` block shuts it down."""
 
     def __enter__(self) -> Self: ...
 
@@ -184,22 +188,22 @@ class Place(Protocol):
     ) -> None: ...
 
     def capacity(self) -> int:
-        """Return how many runs may be under way at the moment."""
+        """Return how many runs the pool can currently have in flight."""
 
     def begin(self, job: Job) -> Future[Any]:
-        """Have a process make the run."""
+        """Submit a job to a worker."""
 
     def ended(self, job: Job, future: Future[Any]) -> Entry | Failure:
-        """Return the outcome of a run whose record is in its folder by then.
+        """Return the outcome of a finished job, making sure that its files are in ``job.folder``.
 
-        Raises DiedError if the run's process died, and UsageError if this place can make no more runs.
+        Raises DiedError if the worker died, and UsageError if the pool has become unusable.
         """
 
 
 def results(
     place: Place, source: Callable[[], Job | None], waiting: Callable[[], None] = lambda: None
 ) -> Iterator[tuple[Job, Entry | Failure]]:
-    """Have the jobs from ``source`` made in their order, and yield results as they come.
+    """Submit the jobs from ``source`` to the worker pool in order, and yield results as they complete.
 
     ``source`` is called again after each result; None means that there is no job now. The iteration ends when no job
     is left. ``waiting`` is called when no result has come for ``PATIENCE_S``.

@@ -1,4 +1,4 @@
-"""One run in a campaign's journal, and the figures of many runs.
+"""Journal entries for a campaign's runs, and totals over them.
 
 An `Entry` is a line of `runs.jsonl` and an element of `runs` in `campaign.json`.
 """
@@ -21,8 +21,8 @@ MORE = " \u2026"
 
 
 class Bite(msgspec.Struct):
-    """Counts of faults: those that bit (had a visible effect), those that did not, and those that never began because
-    the event that they waited for did not come.
+    """Fault counts: ``bit`` had an observable effect, ``did_not_bite`` had none, and ``unfired`` were never
+    triggered.
     """
 
     bit: int = 0
@@ -33,7 +33,7 @@ class Bite(msgspec.Struct):
 class Entry(msgspec.Struct, kw_only=True):
     """One run in a campaign's journal.
 
-    ``folder`` is relative to the campaign's. ``failed``: the harness itself spoiled the run; ``refused``: it could
+    ``folder`` is relative to the campaign's. ``failed``: the harness had an internal error; ``refused``: it could
     not start, and ``why`` has the reason.
 
     ``anomalies``: each type that was found, as ``checker:type``. ``wanted``: the types that a planted bug must cause;
@@ -90,12 +90,12 @@ class Entry(msgspec.Struct, kw_only=True):
 
     @property
     def task(self) -> str:
-        """The workload, and in brackets the settings that distinguish the run's cell."""
+        """The workload name, followed in parentheses by the run's distinguishing matrix settings."""
         return f"{self.workload} ({self.setting})" if self.setting else self.workload
 
     @property
     def brief(self) -> str:
-        """``why``, cut to a line or two."""
+        """The reason for the verdict (``why``), shortened for display."""
         return shorten(self.why, BRIEF_MAX, placeholder=MORE)
 
 
@@ -118,14 +118,16 @@ class Figures(msgspec.Struct, kw_only=True):
     elapsed_s: float = 0.0
 
     def bite_rate(self, family: str) -> float | None:
-        """Return the share of a family's applied faults that bit; None if none was applied."""
+        """Return the fraction of a family's injected faults that had an observable effect; None if none was
+        injected.
+        """
         counts = self.bite.get(family, Bite())
         applied = counts.bit + counts.did_not_bite
         return counts.bit / applied if applied else None
 
 
 def figures(entries: Iterable[Entry], started: str = "") -> Figures:
-    """Sum up some runs."""
+    """Return the totals over the given runs."""
     total = Figures(started=started)
     bite: dict[str, Bite] = {}
     for entry in entries:
@@ -150,9 +152,10 @@ def figures(entries: Iterable[Entry], started: str = "") -> Figures:
 
 
 def why(results: Sequence[Result], verdict: Verdict) -> str:
-    """Explain a verdict: the worst damage of an invalid run, else the reason of the first checker with this verdict.
+    """Return a short explanation of the verdict: the worst anomaly if invalid, else the first matching checker's
+    reason.
 
-    A valid run may warn that no change of leaders was tested.
+    For a valid run it is empty, or a warning that no leader change was exercised.
     """
     from harness.report import words  # noqa: PLC0415 (it imports the pages)
 
@@ -174,7 +177,7 @@ def convergence(results: Sequence[Result]) -> dict[str, Any]:
 
 
 def convergence_s(results: Sequence[Result]) -> float | None:
-    """Return for how many seconds, at most, a member still lacked an update while no fault was in force."""
+    """Return the maximum replication lag, in seconds, while no fault was active."""
     lags = convergence(results).get("lag_without_faults_ms")
     return lags["max"] / 1000 if lags else None
 

@@ -1,6 +1,6 @@
-"""Writes a campaign as JUnit XML, which continuous integration shows beside the tests.
+"""Renders a campaign's results as JUnit XML for CI systems.
 
-Each case has a name of its own, the same at every execution, by which such tools recognise it.
+Test case names are unique and stable across executions, so that CI can track them.
 """
 
 from __future__ import annotations
@@ -29,8 +29,8 @@ def _label(entry: Entry) -> str:
     return " ".join(part for part in parts if part) + f" seed {entry.seed}"
 
 
-def _apart(names: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
-    """Make pairs of a class and a name unique, by appending a number to a name that its class has already."""
+def _unique(names: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
+    """Make (class name, test name) pairs unique by appending a counter to duplicates."""
     seen: Counter[tuple[str, str]] = Counter()
     found = []
     for group, name in names:
@@ -41,7 +41,7 @@ def _apart(names: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
 
 
 def _outcome(entry: Entry) -> str:
-    """Make the element inside a test case; empty for a run that came out as expected."""
+    """Return the ``<error>`` or ``<failure>`` element for a run's test case, or "" if it passes."""
     message = quoteattr(_text(entry.why or entry.verdict)[:500])
     body = escape(_text(f"{entry.why}\nanomalies: {', '.join(entry.anomalies)}\n{entry.replay}\n"))
     if entry.failed or entry.refused:
@@ -52,18 +52,16 @@ def _outcome(entry: Entry) -> str:
 
 
 def junit(name: str, entries: Sequence[Entry], judgement: Judgement) -> str:
-    """Write a test case for each run and each condition of the gate. The planted bugs that must be caught are such
-    conditions.
-    """
+    """Return JUnit XML with one test case per run and one per pass criterion of the campaign."""
     cases: list[str] = []
-    labels = _apart((f"{name}.{e.group}" if e.group else name, _label(e)) for e in entries)
+    labels = _unique((f"{name}.{e.group}" if e.group else name, _label(e)) for e in entries)
     for entry, (group, label) in zip(entries, labels, strict=True):
         outcome = _outcome(entry)
         cases.append(
             f"<testcase classname={quoteattr(_text(group))} name={quoteattr(_text(label))} "
             f'time="{entry.elapsed_s:.3f}"' + (f">{outcome}</testcase>" if outcome else "/>")
         )
-    demands = _apart((f"{name}.gate", demand) for demand in judgement.names)
+    demands = _unique((f"{name}.gate", demand) for demand in judgement.names)
     for line, (group, demand) in zip(judgement.lines, demands, strict=True):
         head = f"<testcase classname={quoteattr(group)} name={quoteattr(_text(demand))}"
         failed = line.startswith("NOT MET")

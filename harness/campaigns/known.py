@@ -1,4 +1,4 @@
-"""Failures that earlier campaigns found, each with its smallest run. Later campaigns and hunts try them first.
+"""Stores the failures found by earlier campaigns, each with a minimal reproducer that later campaigns run first.
 
 store/known/<system>/<sign>/    run.yaml, schedule.yaml, test_shrunk.py, known.json
 """
@@ -34,10 +34,10 @@ KNOWN_MAX = 20
 
 
 class Known(msgspec.Struct, kw_only=True):
-    """The content of ``known.json``. ``repeats``: how often to try it, more than once on real clusters.
+    """The content of ``known.json``, which describes a known failure.
 
-    ``found``: when the failure was first seen. ``gone``: when the failure first did not show in a repeated run; empty
-    if it showed in the latest one.
+    ``repeats`` is the number of attempts to reproduce it (more than one on real clusters). ``found`` is when it
+    was first seen. ``gone`` is when it stopped reproducing, or empty if it still does.
     """
 
     format: Literal[1] = 1
@@ -90,8 +90,8 @@ def same_system(one: RunSpec, other: RunSpec) -> bool:
 
 
 def asks(spec: RunSpec, failure: RunSpec) -> bool:
-    """Return whether a run has all settings under which the failure showed: the same system and workload, and all
-    families of faults, checkers and options of the failure's run.
+    """Return whether ``spec`` covers the failing run: same system and workload, and at least its fault families,
+    checkers and options.
     """
     return (
         same_system(spec, failure)
@@ -116,8 +116,9 @@ def settings(spec: RunSpec) -> Iterator[str]:
 
 
 def of_systems(store: Store, specs: Iterable[RunSpec]) -> list[Failure]:
-    """Return the known failures of the systems in these runs. A failure that showed in a live environment is left
-    out, unless the system's runs use the same environment.
+    """Return the known failures of the systems that ``specs`` test.
+
+    A failure found on a real cluster is included only if the system is tested in the same environment.
     """
     known = list(failures(store))
     if not known:
@@ -134,7 +135,9 @@ def of_systems(store: Store, specs: Iterable[RunSpec]) -> list[Failure]:
 
 
 def tries(known: Sequence[Failure]) -> list[Planned]:
-    """Plan the runs that repeat known failures. Once a failure shows again, its other runs are not made."""
+    """Plan the runs that try to reproduce known failures. Once a failure reproduces, its remaining attempts are
+    skipped.
+    """
     return [
         Planned(FIRST - REPEATS * number - repeat, -1 - number, PLACE, "invalid", one.spec, [one.known.sign])
         for number, one in enumerate(known)
@@ -149,7 +152,10 @@ def recurrences(
     asked: Callable[[RunSpec], bool],
     now: str,
 ) -> list[Recurrence]:
-    """Say what became of the known failures, and which ones are new. ``entries``: the runs that tried them."""
+    """Return the status of each known failure, followed by the new failures found in ``runs``.
+
+    ``entries`` are the attempts to reproduce the known failures.
+    """
     tried: dict[int, list[Entry]] = {}
     for entry in entries:
         tried.setdefault(-1 - entry.cell, []).append(entry)
@@ -181,7 +187,7 @@ def recurrences(
 
 
 def first_of_each_kind(runs: Iterable[Entry]) -> list[Entry]:
-    """Return the first unexpected failure of each system and sign."""
+    """Return the first unexpectedly invalid run for each system and ``checker:anomaly`` signature."""
     kinds: dict[tuple[str, str | None, str], Entry] = {}
     for run in runs:
         if run.verdict == "invalid" and run.expect == "valid":
@@ -192,8 +198,8 @@ def first_of_each_kind(runs: Iterable[Entry]) -> list[Entry]:
 def remember(
     store: Store, campaign: Path, runs: Sequence[Entry], outcomes: Sequence[Recurrence], now: str
 ) -> None:
-    """Keep the new failures of a campaign, each with its shrunk run if there is one, and note for each known failure
-    whether it showed again.
+    """Save a campaign's new failures (minimised, if available), and record whether each known one still
+    reproduces.
     """
     seen = {(one.sign, one.system): one for one in outcomes if one.state != "new"}
     for failure in failures(store):
@@ -203,7 +209,7 @@ def remember(
             failure.known.gone = "" if showed else one.since if one.state == "gone" else now
             write_atomic(store.root / PLACE / failure.name / KNOWN_FILE, msgspec.json.encode(failure.known))
     for run in first_of_each_kind(runs):
-        with suppress(OSError, UsageError):  # a run whose files are gone cannot be made again
+        with suppress(OSError, UsageError):  # skip runs whose files were deleted
             _keep(store, campaign / run.folder, run.sign, now)
 
 

@@ -1,7 +1,7 @@
-"""Limits the real time and the memory of a simulated run, to protect the worker and let the campaign go on.
+"""Limits the wall-clock time and memory of a simulated run, so that one run cannot stall a campaign.
 
-The needs of a seed differ between machines, so the verdict of a run that is ended this way is unknown. A system that
-never stops sending messages is ended long before that, and on all machines alike (harness/sim/pace.py).
+Resource use depends on the machine, so a run that exceeds a limit gets the verdict "unknown". Message storms are
+stopped much earlier, and deterministically, by harness/sim/pace.py.
 """
 
 from __future__ import annotations
@@ -30,13 +30,13 @@ class Limits(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class SpentError(BaseException):
-    """A run that reached its limits. As a BaseException it passes any ``except Exception`` in simulated code."""
+    """A run exceeded its time or memory limit. It is a BaseException so that simulated code does not swallow it."""
 
 
 @contextmanager
 def within(limits: Limits) -> Iterator[None]:
-    """Interrupt the block with a SpentError when it reaches a limit. The limits work by signals, so in other threads
-    than the main one there are none.
+    """Raise SpentError inside the block when a limit is exceeded. Uses SIGALRM, so it only works in the main
+    thread.
     """
     if threading.current_thread() is not threading.main_thread():
         yield

@@ -1,4 +1,4 @@
-"""Says in words how often runs may fail, judged by those that were made."""
+"""Computes and formats a confidence bound on the failure rate of a campaign's runs."""
 
 from __future__ import annotations
 
@@ -13,20 +13,17 @@ SURE = 0.95
 
 
 def odds(runs: Iterable[Entry]) -> str:
-    """Say how many of the runs that had to be valid failed, and how often such runs may fail; empty if no run was
-    judged.
+    """Describe the failure count and failure-rate bound of the runs that were expected to be valid.
 
-    Runs without a verdict do not count.
+    Runs with an unknown verdict are excluded. Return "" if no runs remain.
     """
     judged = [run.verdict == "invalid" for run in runs if run.expect == "valid" and run.verdict != "unknown"]
     return said(sum(judged), len(judged))
 
 
 def said(failed: int, judged: int) -> str:
-    """Say how many runs failed, and how often such runs fail at most: ``0 of 500 failed: below 0.6 % with 95 %``.
-
-    The 95 % are the confidence: if more than 0.6 % of such runs failed, fewer than 5 of 100 campaigns would see as
-    few failures as this one.
+    """Format a failure count with the 95 % upper confidence bound of its rate: ``0 of 500 failed: below 0.6 %
+    with 95 %``.
     """
     if not judged:
         return ""
@@ -49,7 +46,7 @@ def bound(failed: int, judged: int) -> float:
 
 
 def _percent(share: float) -> str:
-    """Write a share in percent with two digits, rounded up."""
+    """Format a fraction as a percentage, rounded up to two significant digits."""
     percent = 100 * share
     digit = 10.0 ** (floor(log10(percent)) - 1)
     return f"{ceil(percent / digit) * digit:.6g}"

@@ -1,7 +1,7 @@
-"""Processes that make runs, one run at a time each.
+"""Local worker processes, each executing one run at a time.
 
-A process starts afresh, without fork, so that no state of the parent's threads leaks into a run. It ignores ctrl-C,
-which the parent handles. It ends when the parent's end of its pipe closes, however the parent died.
+Workers are spawned rather than forked, so no thread state leaks from the parent. They ignore Ctrl-C, which the
+parent handles, and exit when their pipe to the parent closes.
 """
 
 from __future__ import annotations
@@ -28,12 +28,12 @@ IDLE_S = 60.0
 """a process that gets nothing to do for this long ends"""
 
 
-class RetiredError(DiedError):
-    """An idle process ended by itself just when it was called. The call is then repeated in a new process."""
+class IdleExitError(DiedError):
+    """A worker exited on its idle timeout just as it was called. The call is retried in a new worker."""
 
 
 class RunProcess:
-    """A process of this machine that calls functions in its main thread, where limits can interrupt them."""
+    """A local worker process. It runs functions in its main thread, where signal-based resource limits work."""
 
     def __init__(self) -> None:
         self._pipe, there = Pipe()
@@ -57,22 +57,22 @@ class RunProcess:
             result: T = self._pipe.recv()
         except (EOFError, OSError) as e:
             status = self._process.wait()
-            error = DiedError if status else RetiredError
+            error = DiedError if status else IdleExitError
             raise error(f"the process that made it died with exit status {status}") from e
         return result
 
     def end(self) -> None:
-        """End the process while it has nothing to do."""
+        """Shut down the process, which must be idle."""
         self._pipe.close()
         self._process.wait()
 
     def interrupt(self) -> None:
-        """End the process, and with it the call that waits in another thread."""
+        """Terminate the process; a ``call`` pending in another thread fails."""
         self._process.terminate()
 
 
 class Processes:
-    """The processes of this machine that make runs: as many as there are calls at the same time."""
+    """A pool of local worker processes that grows to the number of concurrent calls."""
 
     def __init__(self) -> None:
         self._idle: list[RunProcess] = []
@@ -83,7 +83,7 @@ class Processes:
         """Return ``function(argument)`` from an idle process or a new one. May be called from any thread."""
         try:
             return self._called(self._taken(), function, argument)
-        except RetiredError:
+        except IdleExitError:
             return self._called(RunProcess(), function, argument)
 
     def _called(self, process: RunProcess, function: Callable[[A], T], argument: A) -> T:
@@ -106,22 +106,22 @@ class Processes:
                 process.end()
         return RunProcess()
 
-    def rest(self) -> None:
+    def stop_idle(self) -> None:
         """End the idle processes. Later calls start new ones, which import the code as it then is on the disk."""
         with suppress(IndexError):
             while True:
                 self._idle.pop().end()
 
     def end(self) -> None:
-        """End all processes, and the runs that they are making."""
+        """Terminate all workers, aborting any runs in progress."""
         self._over = True
         for process in tuple(self._busy):
             process.interrupt()
-        self.rest()
+        self.stop_idle()
 
 
-class Here:
-    """The local machine as a place that makes ``runs`` runs at a time."""
+class LocalPool:
+    """A local worker pool that executes up to ``runs`` runs concurrently."""
 
     def __init__(self, runs: int) -> None:
         self._runs = runs
@@ -136,7 +136,7 @@ class Here:
     ) -> None:
         self._processes.end()
         self._threads.shutdown()
-        self._processes.rest()
+        self._processes.stop_idle()
 
     def capacity(self) -> int:
         return self._runs

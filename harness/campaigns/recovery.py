@@ -1,8 +1,7 @@
-"""Finds out how long the systems of a campaign take to serve again after a fault. A system's description states that
-time, or else one run measures it.
+"""Determines how long a system takes to recover from a fault, from its declared value or a calibration run.
 
-Faults are planned on that scale (``recovery_s`` of a run). If a job queue needs three seconds for a failover, a fault
-of one second ends before the failover, and never shows which jobs are lost in it.
+Fault durations are scaled to this time (``recovery_s``). If failover takes three seconds, a one-second fault
+would end too early to expose bugs in it.
 """
 
 from __future__ import annotations
@@ -38,11 +37,11 @@ class Recoveries:
     def __init__(self) -> None:
         self._known: dict[Key, float | None] = {}
 
-    def paced(self, spec: RunSpec) -> RunSpec:
-        """Set the run's ``recovery_s``, from which the time between its faults follows, and how long leases last.
-        A run that states ``recovery_s`` stays as it is, and so does one that states ``interval`` and needs no leases.
+    def with_recovery_time(self, spec: RunSpec) -> RunSpec:
+        """Return ``spec`` with ``recovery_s`` filled in; fault intervals and lease durations are derived from it.
 
-        Measuring may take half a minute, once for each system, environment and size.
+        It is unchanged if it sets ``recovery_s``, has no nemesis, or sets ``interval`` and needs no lease
+        duration. Measuring can take half a minute, and is cached per system, environment, size and configuration.
         """
         if (
             spec.recovery_s is not None
@@ -58,7 +57,9 @@ class Recoveries:
 
 
 def _leases(spec: RunSpec) -> bool:
-    """Return whether clients ask a system of others for leases, and the run does not say for how long."""
+    """Return whether the workload takes leases from a third-party system and ``spec`` leaves their duration
+    unset.
+    """
     subject = looked_up(spec)
     given = spec.options.get("workload", {})
     return subject.system is None and any(

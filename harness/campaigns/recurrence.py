@@ -1,4 +1,4 @@
-"""What a campaign says of the failures that were known before it (harness/campaigns/known.py), and of new ones."""
+"""The status of a failure compared with earlier campaigns: new, recurring or gone."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ import msgspec
 
 
 class Recurrence(msgspec.Struct, kw_only=True):
-    """What a campaign says of one kind of failure.
+    """The status of one kind of failure in this campaign.
 
-    ``again``: seen before, and now. ``gone``: tried again and not seen. ``new``: not known before. ``untried``: its
-    run did not come to a verdict. ``since``: when the failure was first seen; for ``gone``, when it first did not
-    show again. ``counts``: whether the gate counts it (docs/campaigns.md).
+    ``state`` is ``again`` (known and reproduced), ``gone`` (known, not reproduced), ``new``, or ``untried`` (its
+    reproducer could not run). ``since`` is when it was first seen or, for ``gone``, when it stopped reproducing.
+    ``counts`` is whether it can fail the campaign.
     """
 
     state: Literal["again", "gone", "new", "untried"]
@@ -26,8 +26,8 @@ class Recurrence(msgspec.Struct, kw_only=True):
 
     @property
     def line(self) -> str:
-        """Say in one line what became of the failure: ``gone since 20261223T084000Z: linearizability:nonlinearizable
-        (raft, register)``.
+        """A one-line status, such as ``gone since 20261223T084000Z: linearizability:nonlinearizable (raft,
+        register)``.
         """
         words = {
             "again": f"again, known since {self.since}",

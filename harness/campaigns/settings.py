@@ -1,5 +1,6 @@
-"""Describes the settings in which the cells of a matrix differ, except those that have a column of their own in every
-table of runs.
+"""Builds labels such as ``nodes=3`` that distinguish the cells of a campaign's parameter matrix.
+
+Fields that result tables already show as columns are omitted.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ TEXT_MAX = 40
 
 
 def settings(matrix: dict[str, list[Any]], cells: Sequence[dict[str, Any]]) -> list[str]:
-    """Describe each cell by the values that not all cells have: ``nodes=3, checker.initial=0``."""
+    """Label each matrix cell with the values that differ between cells, e.g. ``nodes=3, checker.initial=0``."""
     texts = {name: _texts(name, values) for name, values in matrix.items() if name not in SHOWN}
     return [
         ", ".join(text for name in texts if (text := texts[name][matrix[name].index(cell[name])]))
@@ -24,7 +25,7 @@ def settings(matrix: dict[str, list[Any]], cells: Sequence[dict[str, Any]]) -> l
 
 
 def _texts(name: str, values: list[Any]) -> list[str]:
-    """Describe each value of a field, without the parts that are the same in all values."""
+    """Return a label for each value of a matrix field, omitting nested keys that are equal in all values."""
     found = [dict(_leaves("" if name == "options" else name, value)) for value in values]
     shared = {
         place for place in found[0] if all(place in one and one[place] == found[0][place] for one in found)

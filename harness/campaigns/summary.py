@@ -29,7 +29,7 @@ def _table(head: Sequence[str], rows: Sequence[Sequence[str]]) -> list[str]:
 
 
 def bite_text(total: Figures) -> str:
-    """Describe which applied faults bit, by family: ``partition 96 % of 120, kill 100 % of 40``."""
+    """Format the share of faults that had an effect, per family: ``partition 96 % of 120, kill 100 % of 40``."""
     parts = []
     for family, counts in total.bite.items():
         rate = total.bite_rate(family)
@@ -51,7 +51,7 @@ def _kind(entry: Entry) -> tuple[str, ...]:
 
 
 def kind_rows(entries: Sequence[Entry]) -> list[list[str]]:
-    """Sum up the runs by system, workload, faults and environment."""
+    """Return table rows of run totals, grouped by system, workload, faults and environment."""
     kinds: dict[tuple[str, ...], list[Entry]] = {}
     for entry in entries:
         kinds.setdefault(_kind(entry), []).append(entry)
@@ -64,7 +64,7 @@ def kind_rows(entries: Sequence[Entry]) -> list[list[str]]:
 
 
 def baseline_rows(baseline: Sequence[Entry]) -> list[list[str]]:
-    """List the runs without faults, with which the others are compared."""
+    """Return table rows for the fault-free baseline runs."""
     return [
         [e.system, e.workload, e.env, e.verdict, f"{e.operations:,}", f"{e.ok / max(1, e.operations):.3f}"]
         for e in baseline
@@ -96,9 +96,7 @@ def summary(
     judgement: Judgement,
     known: Sequence[Recurrence] = (),
 ) -> str:
-    """Write the page that sums up a campaign. The operations in it are client operations: an invocation with its
-    completion.
-    """
+    """Return the Markdown summary of a campaign."""
     total = figures(entries)
     lines = [f"# {name}: {'passed' if judgement.passed else 'NOT passed'}", ""]
     lines += [

@@ -1,4 +1,4 @@
-"""What the runs of a hunt have tested, and what none of them has."""
+"""Coverage statistics for the randomly generated runs of ``splitbrain hunt``."""
 
 from __future__ import annotations
 
@@ -6,10 +6,10 @@ import msgspec
 
 
 class Tried(msgspec.Struct, kw_only=True):
-    """Counts of what the runs of a hunt have tested.
+    """The coverage that ``splitbrain hunt`` achieved.
 
-    ``workloads``: name -> runs that could be judged. ``shapes``: ``family:shape`` -> faults that bit. ``unreached``:
-    what no run has tested, a line for the workloads and one for each family of faults.
+    ``workloads`` counts conclusive runs per workload, and ``shapes`` effective faults per ``family:shape``.
+    ``unreached`` describes what was never tested: one line for workloads and one per fault family.
     """
 
     workloads: dict[str, int]

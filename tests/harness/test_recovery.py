@@ -47,8 +47,8 @@ def answering(monkeypatch: pytest.MonkeyPatch, *gaps_ms: float, answered: int = 
 def test_one_run_of_each_size_measures_it(theirs: RunSpec, monkeypatch: pytest.MonkeyPatch) -> None:
     made = answering(monkeypatch, 2_600.0, 4_000.0)
     known = Recoveries()
-    assert [known.paced(theirs).recovery_s for _ in range(2)] == [2.6, 2.6]
-    assert known.paced(msgspec.structs.replace(theirs, nodes=5)).recovery_s == 4.0
+    assert [known.with_recovery_time(theirs).recovery_s for _ in range(2)] == [2.6, 2.6]
+    assert known.with_recovery_time(msgspec.structs.replace(theirs, nodes=5)).recovery_s == 4.0
     assert [spec.nodes for spec in made] == [3, 5]
     first = made[0].faults[0]
     assert (first.family, first.target) == ("kill", "leader")
@@ -60,7 +60,9 @@ def test_leases_outlast_a_recovery(theirs: RunSpec, monkeypatch: pytest.MonkeyPa
     answering(monkeypatch, 2_600.0)
     run = msgspec.structs.replace(theirs, workload="lease", interval=1.0)
     asked = {
-        stated: looked_up(Recoveries().paced(msgspec.structs.replace(run, options=options))).workload_options
+        stated: looked_up(
+            Recoveries().with_recovery_time(msgspec.structs.replace(run, options=options))
+        ).workload_options
         for stated, options in ((False, {}), (True, {"workload": {"ttl_ms": 700}}))
     }
     assert {stated: options["ttl_ms"] for stated, options in asked.items()} == {False: 5_200, True: 700}
@@ -69,7 +71,7 @@ def test_leases_outlast_a_recovery(theirs: RunSpec, monkeypatch: pytest.MonkeyPa
 @pytest.mark.parametrize("stated", [{"interval": 2.0}, {"recovery_s": 7.0}, {"nemesis": []}])
 def test_what_a_run_states_is_kept(stated: dict[str, Any]) -> None:
     spec = RunSpec(**{"nemesis": ["kill"], **stated})
-    assert Recoveries().paced(spec) == spec
+    assert Recoveries().with_recovery_time(spec) == spec
 
 
 def test_what_a_system_says_is_believed(theirs: RunSpec, monkeypatch: pytest.MonkeyPatch) -> None:
