@@ -208,7 +208,7 @@ def test_an_engine_that_goes_away_ends_the_run_in_one_line(
     ("point", "count"),
     [
         ("harness.live.containers.hosts:ContainerHosts._box", 2),
-        ("harness.live.hosts.relays:Relay.want", 3),
+        ("harness.live.hosts.relays:Relay.set_faults", 3),
         ("harness.live.hosts.host:Machine.collect", 2),
     ],
 )

@@ -45,7 +45,7 @@ POINTS = [
     (INSTALL, 3),
     ("harness.live.hosts.relays:Relays.open", 1),
     ("harness.live.hosts.host:Machine.start", 2),
-    ("harness.live.hosts.feed:Feed._told", 5),
+    ("harness.live.hosts.feed:Feed._handle_line", 5),
     ("harness.live.hosts.host:Machine.signal", 2),
     (MIDDLE, 1),
     ("harness.live.hosts.host:Machine.collect", 2),

@@ -1,4 +1,4 @@
-"""The environment ``ssh``: machines with Python and an account, listed in a file (`remote/hosts_file.py`)."""
+"""The ``ssh`` environment: runs nodes on the machines listed in a hosts file (``remote/hosts_file.py``)."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ FAULTS = frozenset(
 
 
 def hosts_of(spec: RunSpec) -> Hosts:
-    """Read the hosts of a run: as many as it has nodes, in the file's order. Raises UsageError."""
+    """Read the hosts file and return its first hosts, one per node. Raises UsageError."""
     if spec.hosts is None:
         raise UsageError("env: ssh: which hosts? expected --hosts FILE (docs/ssh.md)")
     found = read_hosts(Path(spec.hosts))
@@ -52,23 +52,21 @@ def hosts_of(spec: RunSpec) -> Hosts:
 
 
 def faults(subject: Subject) -> frozenset[str]:
-    """Return the families of faults that nodes on the run's hosts can have. Raises UsageError, one line, for unusable
-    hosts.
-    """
+    """Return the fault families supported on SSH hosts, after probing that the run's hosts are usable."""
     if subject.adapter is None:
         probed(hosts_of(subject.spec))
     return FAULTS | subject.changes
 
 
 def no_filters(found: Hosts) -> str:
-    """Say why packets between these hosts cannot be filtered, so that relays must cut links; empty if they can."""
+    """Return why packet filters cannot be used to partition these hosts, or "" if they can."""
     return _same_places(found.hosts) or next(
         (facts.no_filters for facts in probed(found) if facts.no_filters), ""
     )
 
 
 def check(subject: Subject) -> None:
-    """Raise UsageError, one line, for a run that is not possible on hosts."""
+    """Raise UsageError if the run cannot be executed on SSH hosts."""
     spec = subject.spec
     latency(spec)
     if subject.adapter is not None:
@@ -107,7 +105,7 @@ def _machine(host: Host, jump: Access | None) -> Machine:
 
 
 def opened(subject: Subject, folder: Path, hear: Hear) -> AbstractAsyncContextManager[LiveCluster]:
-    """Open a cluster on the hosts of the run's file."""
+    """Return a context manager for a cluster on the hosts in the run's hosts file."""
     spec = subject.spec
     asked = hosts_of(spec)
     names = spec.node_names()
@@ -121,7 +119,7 @@ def opened(subject: Subject, folder: Path, hear: Hear) -> AbstractAsyncContextMa
 
 
 def probed(found: Hosts) -> tuple[Facts, ...]:
-    """Return the facts about each host. They are fetched once in this process."""
+    """Probe each host's platform and capabilities. The result is cached for the life of the process."""
     key = repr(found)
     if key not in _FACTS:
         _FACTS[key] = tuple(everywhere(machines(found), _probe))
@@ -145,10 +143,10 @@ def _probe(machine: Machine) -> Facts:
 
 
 def sweep_hosts(path: Path, *, force: bool = False) -> tuple[int, list[str]]:
-    """Remove what dead harnesses of this machine left on the hosts of a file. Returns the number of removed runs, and
-    the errors of hosts that failed.
+    """Clean up runs that dead harness processes of this machine left on the hosts listed in ``path``.
 
-    ``force``: remove any other run as well. Raises UsageError if the file cannot be read.
+    Return the number of runs removed and any per-host errors. ``force`` also removes all other runs. Raises
+    UsageError if the file cannot be read.
     """
     found = read_hosts(path)
     troubles: list[str] = []

@@ -1,8 +1,8 @@
-"""Follows a node on a host: its ports, its trace and its end. If the connection breaks, it is made again.
+"""Streams a remote node's ports, trace and exit status from its host, reconnecting when necessary.
 
-The other end is harness/live/hosts/supervisor.py. Trace lines go to a file of this machine, their times converted to
-this machine's clock. For that the host's monotonic clock is read over the connection again and again; the shorter the
-round trip, the better the reading.
+The remote end is harness/live/hosts/supervisor.py. Trace lines are written to a local file with timestamps
+converted to the local clock. The clock offset is estimated from repeated samples, preferring those with short
+round trips.
 """
 
 from __future__ import annotations
@@ -37,8 +37,8 @@ BEGIN_S = 15.0
 is busy."""
 
 
-class End(msgspec.Struct):
-    """The end of a node: its exit status, if known, and the last part of its log."""
+class NodeExit(msgspec.Struct):
+    """A node's exit status (None if unknown) and the tail of its log (``words``)."""
 
     status: int | None
     words: str
@@ -76,17 +76,17 @@ class Offset:
             self.ns = (asked_ns + answered_ns) // 2 - theirs_ns
             self._shortest_ns = min(trip, self._shortest_ns or trip)
 
-    def ours(self, theirs_ns: int) -> int:
-        """Convert a time of the host to this machine's clock. The times of one node never run backwards."""
+    def to_local(self, theirs_ns: int) -> int:
+        """Convert a host timestamp to the local clock. Successive results never decrease."""
         self._last = max(self._last, theirs_ns + self.ns)
         return self._last
 
 
 def ahead_ns(channel: Channel) -> int:
-    """Measure how far the monotonic clock of this machine is ahead of a host's, by the reading with the shortest
-    round trip.
+    """Measure how far the local monotonic clock is ahead of a host's, using the sample with the shortest round
+    trip.
 
-    ``channel`` is a feed without a node. Raises what channels raise.
+    ``channel`` is connected to ``supervisor.py follow`` on the host. Its errors propagate.
     """
     channel.settimeout(LOST_S)
     with closing(channel):
@@ -95,20 +95,21 @@ def ahead_ns(channel: Channel) -> int:
 
 def _reading(channel: Channel) -> tuple[int, int]:
     """Read the host's clock once. Returns the round trip, and how far this machine is ahead, in ns."""
-    said = b""
+    received = b""
     asked_ns = time.monotonic_ns()
     channel.sendall(b"c")
-    while not (clock := _CLOCK.search(said)):
+    while not (clock := _CLOCK.search(received)):
         more = channel.recv(CHUNK)
         if not more:
             raise EOFError
-        said += more
+        received += more
     answered_ns = time.monotonic_ns()
     return answered_ns - asked_ns, (asked_ns + answered_ns) // 2 - int(clock[1])
 
 
 class Feed:
-    """A thread that follows one incarnation. ``open_at(offset)`` connects, to get the trace from that byte on.
+    """A thread that streams events from one remote node process. ``open_at(offset)`` connects at a byte offset of
+    its trace.
 
     The thread calls ``listening(ports)`` when the node has opened its ports. Its last call is either ``ended(end)``
     or ``lost(why)``.
@@ -119,7 +120,7 @@ class Feed:
         open_at: Callable[[int], Channel],
         trace: Path,
         listening: Callable[[dict[str, int]], None],
-        ended: Callable[[End], None],
+        ended: Callable[[NodeExit], None],
         lost: Callable[[str], None],
         ahead_ns: int | None = None,
     ) -> None:
@@ -137,7 +138,7 @@ class Feed:
         self._thread.start()
 
     def close(self) -> None:
-        """Stop following. Blocks for a moment."""
+        """Close the connection and wait for the thread to stop."""
         self._closed = True
         channel = self._channel
         if channel is not None:
@@ -166,8 +167,10 @@ class Feed:
                     return
                 time.sleep(PAUSE_S)
 
-    def _follow(self, channel: Channel) -> End | None:
-        """Read the feed until the node ends; None if it breaks off. Raises OSError, EOFError, SSHException."""
+    def _follow(self, channel: Channel) -> NodeExit | None:
+        """Read events until the node exits; return None if the connection drops. Raises OSError, EOFError or
+        SSHException.
+        """
         channel.settimeout(READ_AGAIN_S)
         partial, readings = b"", 0
         asked_ns, asking = time.monotonic_ns(), True
@@ -191,7 +194,7 @@ class Feed:
                             readings += 1
                             if readings == READINGS:
                                 channel.sendall(b"g")
-                        elif (end := self._told(line)) is not None:
+                        elif (end := self._handle_line(line)) is not None:
                             return end
                 elif time.monotonic() - self._heard > LOST_S:
                     return None
@@ -199,11 +202,11 @@ class Feed:
                     asked_ns, asking = time.monotonic_ns(), True
                     channel.sendall(b"c")
 
-    def _told(self, line: bytes) -> End | None:
+    def _handle_line(self, line: bytes) -> NodeExit | None:
         kind, rest = line[:1], line[1:]
         if kind == b"t":
             event = _decode(rest)
-            event.time = self._offset.ours(event.time)
+            event.time = self._offset.to_local(event.time)
             self._trace.write(_encode(event) + b"\n")
             self._read_bytes += len(rest) + 1
         elif kind == b"b":  # the host's boot id: if it is also ours, both have the same kernel and clock
@@ -211,5 +214,5 @@ class Feed:
         elif kind == b"p":
             self._listening(msgspec.json.decode(rest, type=dict[str, int]))
         elif kind == b"x":
-            return msgspec.json.decode(rest, type=End)
+            return msgspec.json.decode(rest, type=NodeExit)
         return None

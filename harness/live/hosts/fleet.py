@@ -1,7 +1,8 @@
-"""The hosts of one run, one for each node: machines over SSH, or containers of an engine on another machine.
+"""Manages the hosts of a run, one per node: SSH machines, or containers on a remote Docker engine.
 
-Nodes talk to each other directly. The harness talks to them through its connections to the hosts, so no port needs to
-be open to it. The hosts themselves do most faults, by packet filters and signals; nodes change their own clocks.
+Nodes talk to each other directly. The harness reaches them through its connections to the hosts, so no extra
+ports need to be open. Most faults use packet filters and signals on the hosts; clock faults are applied inside
+the nodes.
 """
 
 from __future__ import annotations
@@ -39,12 +40,11 @@ T = TypeVar("T")
 
 
 class Found(msgspec.Struct, frozen=True):
-    """The hosts of a run by their nodes' names, with the facts about them.
+    """The hosts of a run and their probed properties, by node name.
 
-    ``no_filters``: why packets between them cannot be filtered, so that relays must cut links; empty if they can.
-    ``sweep``: the command that removes what this run could not remove. ``gone``: a blocking function that says why
-    all hosts are lost, or returns an empty text. It is given if hosts can only be lost all together, as containers of
-    one engine; otherwise it is None.
+    ``no_filters`` is the reason why packet filters are unavailable, or empty. ``sweep`` is the cleanup command to
+    suggest to the user. ``gone`` is set when all hosts fail together (containers on one engine): a blocking
+    function that returns why they are unreachable, or "" if they are fine.
     """
 
     machines: Mapping[str, Machine]
@@ -55,7 +55,7 @@ class Found(msgspec.Struct, frozen=True):
 
 
 class Fleet:
-    """The leased hosts of one run, with what its members need from them. The function ``taken`` makes it."""
+    """The hosts reserved for one run, with their firewall and link proxies. Created by ``reserved``."""
 
     def __init__(self, subject: Subject, folder: Path, found: Found) -> None:
         spec, streams = subject.spec, subject.streams
@@ -74,7 +74,7 @@ class Fleet:
         """node -> the last error that was reported about its host"""
         self.given_up = False
         """whether all hosts are gone"""
-        self._unsaid: list[str] = []
+        self._deferred: list[str] = []
         self.firewall: Firewall | None = None
         self.means = {"partition": "relays" if found.no_filters else "packet filter"}
         if not found.no_filters:
@@ -98,7 +98,9 @@ class Fleet:
             )
 
     def open(self) -> None:
-        """Sweep the hosts, lease them, and install what nodes need; blocking. Raises RemoteError, UsageError."""
+        """Remove stale runs from the hosts, reserve them, and install the node software. Blocks; raises
+        RemoteError or UsageError.
+        """
         machines = self._machines
         everywhere(list(machines.values()), Machine.sweep)
         lease = Lease.own(self._folder)
@@ -119,18 +121,18 @@ class Fleet:
         if self.proxies is not None:
             self.proxies.close()
         if not self.given_up:
-            self._tell(len(self._unsaid))
+            self._flush_warnings(len(self._deferred))
         try:
             for name in () if self.given_up else self._held:
                 machine = self._machines[name]
                 if name in self._lost:
-                    say(f"{machine.name}: left as it is; {self._found.sweep}")
+                    warn(f"{machine.name}: left as it is; {self._found.sweep}")
                     continue
                 try:
                     machine.collect(name, self._folder / "nodes" / name)
                     machine.leave()
                 except (RemoteError, OSError) as e:
-                    say(str(e))
+                    warn(str(e))
         finally:
             for machine in self._machines.values():
                 machine.close()
@@ -138,7 +140,7 @@ class Fleet:
     def member(self, name: str, folder: Path, on_line: OnLine, on_exit: OnExit) -> Member:
         return HostMember(name, folder, self._machines[name], self, on_line, on_exit)
 
-    # --- what members need ----------------------------------------------------------------------------------
+    # --- called by HostMember -------------------------------------------------------------------------------
 
     def arguments(self, name: str, incarnation: int) -> list[str]:
         machine = self._machines[name]
@@ -156,57 +158,56 @@ class Fleet:
             *("--ports-file", f"{place}/ports-{incarnation}.json"),
         ]
 
-    async def attend(self) -> None:
+    async def monitor(self) -> None:
         """Watch the hosts while the cluster lives. Raises RemoteError when all of them are gone."""
         while self._found.gone is not None:
-            count = len(self._unsaid)
+            count = len(self._deferred)
             why = await asyncio.to_thread(self._found.gone)
             if why:
                 self.given_up = True
                 raise RemoteError(
                     f"{why}; the run is given up, and what it left there is for: {self._found.sweep}"
                 )
-            self._tell(count)
+            self._flush_warnings(count)
             await asyncio.sleep(LOOK_S)
 
     async def reached(self, name: str) -> None:
         self._troubles.pop(name, None)
         if self._lost.pop(name, None) is not None:
-            self._say(f"{self._machines[name].name}: is back")
+            self._warn(f"{self._machines[name].name}: is back")
             if self.firewall is not None:
                 await self.firewall.rebuilt(name)
 
     def troubled(self, name: str, why: str) -> None:
         if name not in self._lost and self._troubles.get(name) != why:
             self._troubles[name] = why
-            self._say(why)
+            self._warn(why)
 
     def lost(self, name: str, why: str) -> None:
         self._lost[name] = why
-        self._say(f"node {name} counts as down, the run goes on: {why}")
+        self._warn(f"node {name} counts as down, the run goes on: {why}")
         if self.firewall is not None:
             self.firewall.gone(name)
 
-    def _say(self, line: str) -> None:
-        """Report an error of one host.
+    def _warn(self, line: str) -> None:
+        """Print an error about one host.
 
-        If hosts can only be lost all together, the error may be the first sign of that. So it is kept back until
-        ``attend`` has found that they are still there. If they are lost, one line about all of them is printed
-        instead.
+        If all hosts fail together (one container engine), the message is deferred until ``monitor`` confirms that
+        the engine is alive. If it is not, a single error replaces the per-host ones.
         """
         if self._found.gone is None:
-            say(line)
+            warn(line)
         else:
-            self._unsaid.append(line)
+            self._deferred.append(line)
 
-    def _tell(self, count: int) -> None:
-        for line in self._unsaid[:count]:
-            say(line)
-        del self._unsaid[:count]
+    def _flush_warnings(self, count: int) -> None:
+        for line in self._deferred[:count]:
+            warn(line)
+        del self._deferred[:count]
 
 
 def _pack(facts: Facts, folder: Path, libraries: tuple[str, ...]) -> tuple[Path, str]:
-    """Pack what nodes need on a host with these facts. Returns the archive and the digest of its content."""
+    """Build an archive of the node software for a host's platform. Return its path and content digest."""
     known = digest(facts.python, facts.suffix, facts.machine, *libraries)
     archive = folder / f"{known}.tar.gz"
     if not archive.exists():
@@ -222,8 +223,8 @@ def _pack(facts: Facts, folder: Path, libraries: tuple[str, ...]) -> tuple[Path,
 
 
 @asynccontextmanager
-async def taken(subject: Subject, folder: Path, found: Found) -> AsyncIterator[Fleet]:
-    """Lease the hosts for a run, and leave them as they were. Raises UsageError."""
+async def reserved(subject: Subject, folder: Path, found: Found) -> AsyncIterator[Fleet]:
+    """Reserve and prepare the hosts for the duration of the block, then clean them up. Raises UsageError."""
     # the default executor has a few threads for each processor: too few for a call to each host at once
     asyncio.get_running_loop().set_default_executor(
         ThreadPoolExecutor(4 * len(subject.spec.node_names()) + 4)
@@ -241,7 +242,7 @@ async def taken(subject: Subject, folder: Path, found: Found) -> AsyncIterator[F
             try:
                 await fleet.firewall.close()
             except RemoteError as e:
-                say(str(e))
+                warn(str(e))
         await asyncio.to_thread(fleet.close)
 
 
@@ -250,14 +251,14 @@ async def clustered(
     subject: Subject, folder: Path, able: frozenset[str], hear: Hear, found: Found
 ) -> AsyncIterator[LiveCluster]:
     """Open a cluster with a member on each of these hosts."""
-    async with taken(subject, folder, found) as fleet:
+    async with reserved(subject, folder, found) as fleet:
         cluster = LiveCluster(subject, folder, able, fleet.member, hear, fleet.proxies, fleet.firewall)
         cluster.means = fleet.means
-        cluster.spawn(fleet.attend())
+        cluster.spawn(fleet.monitor())
         yield cluster
 
 
-def say(line: str) -> None:
+def warn(line: str) -> None:
     """Print one line on standard error."""
     sys.stderr.write(f"splitbrain: {line}\n")
     sys.stderr.flush()

@@ -1,13 +1,10 @@
-"""One host of a run: finds out what it can do, leases it, installs what nodes need, starts them, and cleans up.
+"""Operations on one remote host: probe it, reserve it, install the node software, start nodes and clean up.
 
-It is a machine over SSH, or a container of an engine on another machine: anything that is a ``Station``.
+A host is an SSH machine or a container on a remote engine. Its work folder contains ``nodes-DIGEST/`` (cached
+packages) and ``run/`` (the current run). The lock file ``run/lease`` names the owning harness process, so a host
+serves one run at a time. If that process dies, the next run from the same machine cleans up.
 
-The host's ``folder`` has ``nodes-DIGEST/``, the packages that nodes need, which are sent once and kept. It also has
-``run/``, the files of the present run. There the file ``lease`` names the harness that made the run. A host serves
-one run at a time. The next run from the same machine removes what a dead harness left.
-
-All methods block, so coroutines call them in threads. Their scripts may be repeated: what was done already is not
-done again.
+All methods block, so coroutines call them in threads. The remote scripts are idempotent.
 """
 
 from __future__ import annotations
@@ -73,7 +70,9 @@ echo "cannot remove $run"; exit 1"""
 
 
 class Lease(msgspec.Struct, frozen=True):
-    """The owner of a host: the harness ``pid`` that began at ``start`` on ``machine``, for the run in ``run``."""
+    """The content of a host's lock file: the owning harness process (machine, pid, start time) and its run
+    folder.
+    """
 
     machine: str
     pid: int
@@ -94,7 +93,7 @@ class Lease(msgspec.Struct, frozen=True):
 
 
 class Facts(NamedTuple):
-    """The facts about a host. ``no_filters``: why packets cannot be filtered on the host; empty if they can."""
+    """A host's probed platform and capabilities. ``no_filters`` is why packet filters are unavailable, or empty."""
 
     python: str
     suffix: str
@@ -111,10 +110,8 @@ class Process(NamedTuple):
     start: str
 
 
-class Patient:
-    """A Remote that repeats failed commands. It gives up when the host has been out of reach for so long that it
-    counts as lost (`LOST_S` of `feed`).
-    """
+class RetryingRemote:
+    """A ``Remote`` wrapper that retries commands after connection errors for up to ``LOST_S`` seconds."""
 
     def __init__(self, remote: Remote) -> None:
         self.name = remote.name
@@ -142,10 +139,11 @@ class Patient:
 
 
 class Machine:
-    """One host. Its methods raise RemoteError, one line.
+    """One remote host. Its methods raise RemoteError.
 
-    ``station`` is the connection as the host's user, and ``remote`` the same with repeated attempts; ``root`` may
-    filter packets. ``packages``: the folder on the host with the packages that nodes need; empty if it has none yet.
+    ``station`` is the connection as the ordinary user, ``remote`` wraps it with retries, and ``root`` is
+    privileged enough to change packet filters. ``packages`` is the remote directory of the node software; it is
+    empty until that is installed.
     """
 
     def __init__(
@@ -159,8 +157,8 @@ class Machine:
         self.name = host.name
         self.station = station
         self._as_root = as_root or station
-        self.remote = Patient(station)
-        self.root = Patient(self._as_root)
+        self.remote = RetryingRemote(station)
+        self.root = RetryingRemote(self._as_root)
         self.run = f"{host.folder}/run"
         self.packages = packages
         self.ahead_ns: int | None = None
@@ -173,9 +171,9 @@ class Machine:
     # --- before the run -------------------------------------------------------------------------------------
 
     def probe(self) -> Facts:
-        """Find out what the host is and can do. A host out of reach is an error at once."""
+        """Query the host's platform and capabilities. Fails without retrying if the host is unreachable."""
         folder = self.host.folder
-        said = checked(
+        output = checked(
             self.station,
             f"mkdir -p {quote(folder)} && cd {quote(folder)} || exit 1\n"
             f'[ -O . ] || {{ echo "{folder} belongs to another user"; exit 1; }}\n'
@@ -184,7 +182,7 @@ class Machine:
             f"python3 -c {quote(PROBE)}",
             repeatable=True,
         ).text.splitlines()
-        boot, uid, machine, disk, python = *said[:3], *said[-2:]
+        boot, uid, machine, disk, python = *output[:3], *output[-2:]
         free_kb = int(disk.split()[3])
         if free_kb < FREE_KB_MIN:
             raise RemoteError(
@@ -210,8 +208,8 @@ class Machine:
         return f"{self.name}: iptables does not work there: {done.last_line}" if done.status else ""
 
     def sweep(self, *, force: bool = False) -> int:
-        """Remove what dead harnesses left on the host. Returns the number of runs. ``force``: remove any other run
-        too.
+        """Remove runs whose harness process has died (all runs, with ``force``), and return how many were
+        removed.
         """
         folder = quote(self.host.folder)
         listing = self.station.run(
@@ -225,7 +223,7 @@ class Machine:
             try:
                 dead = msgspec.json.decode(text, type=Lease).dead
             except msgspec.MsgspecError:
-                dead = True  # a folder without a valid lease belongs to no run that has begun
+                dead = True  # no valid lock file: the run never started
             if dead or force:
                 self._clean(f"{self.host.folder}/{name}")
                 swept += 1
@@ -236,7 +234,7 @@ class Machine:
         return swept
 
     def hold(self, lease: Lease) -> None:
-        """Lease the host for a run. Raises RemoteError, which names the owner if there is one."""
+        """Lock the host for a run. Raises RemoteError, naming the current owner, if it is in use."""
         text = msgspec.json.encode(lease).decode()
         new = f"run-{lease.pid}-{lease.start}"
         done = self.remote.run(
@@ -281,9 +279,9 @@ class Machine:
     # --- in the run -----------------------------------------------------------------------------------------
 
     def start(self, node: str, incarnation: int, arguments: list[str], before: Process | None) -> Process:
-        """Start an incarnation, unless it was started already.
+        """Start the node's process. Idempotent for a given ``incarnation`` (start count).
 
-        First kills ``before``, the last incarnation, which may still run if the host was lost.
+        First kills ``before``, the previous process, which may have survived while the host was unreachable.
         """
         place = f"{self.run}/{node}"
         end = "" if before is None else f"end {before.pid} {before.start} || exit 1\n"
@@ -303,9 +301,9 @@ class Machine:
         return join(["python3", "-P", f"{self.packages}/{SUPERVISOR}", *map(str, words)])
 
     def feed(self, node: str, incarnation: int, offset: int) -> Channel:
-        """Open the feed of a node (harness/live/hosts/feed.py)."""
-        told = self.supervisor("follow", f"{self.run}/{node}", incarnation, offset)
-        return self.station.session(f"exec {told}")
+        """Open the stream of a node's ports, trace and exit status, starting at byte ``offset`` of the trace."""
+        command = self.supervisor("follow", f"{self.run}/{node}", incarnation, offset)
+        return self.station.session(f"exec {command}")
 
     def signal(self, process: Process, name: str, until: str = "true") -> None:
         """Signal a node's process group, if it still runs. Returns when the condition ``until`` is true, or when the
@@ -330,7 +328,7 @@ class Machine:
         return not done.status
 
     def relay(self, node: str) -> Channel:
-        """Start a relay for the links that the node dials (harness/live/hosts/relay.py)."""
+        """Start the proxy process for the node's outgoing connections (harness/live/hosts/relay.py)."""
         place, packages = quote(f"{self.run}/{node}"), quote(self.packages)
         return self.station.session(
             f"mkdir -p {place} && PYTHONPATH={packages} PYTHONDONTWRITEBYTECODE=1 "
@@ -365,8 +363,8 @@ class Machine:
         checked(self.station, f"{LIVING}\nrun={quote(run)}\n{CLEAN}", repeatable=True)
 
     def _clear_filters(self) -> None:
-        """Remove packet filters. The script fails if the harness may not change filters on this host. That does no
-        harm: it cannot have made any either.
+        """Remove the harness's packet filters. Failure is ignored: without the privilege, none can have been
+        installed.
         """
         self._as_root.run(f"{PATH}; {CLEAR}", repeatable=True)
 

@@ -28,15 +28,15 @@ LISTEN_S = 30.0
 POLL_S = 0.01
 
 
-class Place(Protocol):
-    """The part of the environment that a member needs."""
+class HostManager(Protocol):
+    """The callbacks that a ``HostMember`` needs from the manager of the hosts."""
 
     def arguments(self, name: str, incarnation: int) -> list[str]:
         """Return the command that starts a node."""
         ...
 
     async def reached(self, name: str) -> None:
-        """Note that the host of this node answers. Raises RemoteError."""
+        """Report that the node's host is reachable. Raises RemoteError."""
         ...
 
     def troubled(self, name: str, why: str) -> None:
@@ -52,7 +52,13 @@ class HostMember:
     """A node on a host (harness/live/members/member.py). ``exit_status`` is None if its host is lost."""
 
     def __init__(
-        self, name: str, folder: Path, machine: Machine, place: Place, on_line: OnLine, on_exit: OnExit
+        self,
+        name: str,
+        folder: Path,
+        machine: Machine,
+        manager: HostManager,
+        on_line: OnLine,
+        on_exit: OnExit,
     ) -> None:
         self.name = name
         self.folder = folder
@@ -62,7 +68,7 @@ class HostMember:
         self.ports: dict[str, int] = {}
         """the current incarnation's ports on its host, by use: peer, client, metrics"""
         self.process: Process | None = None
-        self._place = place
+        self._manager = manager
         self._on_exit = on_exit
         self._connection = Connection(lambda line: on_line(name, line), lambda: self.up)
         self._feed: Feed | None = None
@@ -79,23 +85,23 @@ class HostMember:
                 self.machine.start,
                 self.name,
                 incarnation,
-                self._place.arguments(self.name, incarnation),
+                self._manager.arguments(self.name, incarnation),
                 self.process,
             )
-            await self._place.reached(self.name)
+            await self._manager.reached(self.name)
         except RemoteError as e:
             # An error at the first start ends the run, which then reports the error itself.
             if incarnation > 1:
-                self._place.troubled(self.name, str(e))
+                self._manager.troubled(self.name, str(e))
             raise OutOfReachError(f"node {self.name}: {e}") from e
         self.up = True
         loop = asyncio.get_running_loop()
         self._feed = Feed(
             partial(self.machine.feed, self.name, incarnation),
             self.folder / f"trace-{incarnation}.jsonl",
-            lambda ports: _tell(loop, partial(self.ports.update, ports)),
-            lambda end: _tell(loop, partial(self._ends, end)),
-            lambda why: _tell(loop, partial(self._lost, why)),
+            lambda ports: _call_soon(loop, partial(self.ports.update, ports)),
+            lambda end: _call_soon(loop, partial(self._ends, end)),
+            lambda why: _call_soon(loop, partial(self._lost, why)),
             self.machine.ahead_ns,
         )
         deadline = loop.time() + LISTEN_S
@@ -104,7 +110,7 @@ class HostMember:
         if self.up and self.ports:
             if incarnation == 1 and not self.machine.host.direct:
                 await self._try_tunnel()
-            self._open_door()
+            self._connect()
 
     async def _try_tunnel(self) -> None:
         """Try to connect to the node's port. Raises StartError, one line, if the host forwards no connections."""
@@ -116,7 +122,7 @@ class HostMember:
             raise StartError(f"node {self.name}: {e}") from e
         channel.close()
 
-    def _open_door(self) -> None:
+    def _connect(self) -> None:
         host = self.machine.host
         if host.direct:
             self._connection.open((host.at, self.ports["client"]))
@@ -144,13 +150,15 @@ class HostMember:
             await self._signal("CONT", "true")
 
     async def _signal(self, name: str, until: str) -> None:
-        """Send a signal. If the host is out of reach nothing happens, and ``observe`` will show it."""
+        """Send a signal to the node's process. Does nothing if the host is unreachable."""
         assert self.process is not None
         with suppress(RemoteError):
             await asyncio.to_thread(self.machine.signal, self.process, name, until)
 
     async def paused(self) -> bool:
-        """Ask the host's kernel whether the process is stopped, unless nobody paused it."""
+        """Return whether the process is stopped. The host is queried only if ``pause`` was called on this
+        process.
+        """
         if not self.up or not self._was_paused or self.process is None:
             return False
         try:
@@ -158,35 +166,35 @@ class HostMember:
         except RemoteError:
             return False
 
-    # --- its data and memory (``member.Breakable``) -----------------------------------------------------------
+    # --- disk and memory faults (``member.Breakable``) --------------------------------------------------------
 
     async def lose_power(self, draws: Stream) -> int:
         seed = draws.bits()
-        return await self._there(power.lose_power, self._data, self.machine.packages, seed) or 0
+        return await self._on_host(power.lose_power, self._data, self.machine.packages, seed) or 0
 
     async def damage(self, damage: Damage) -> int:
-        return await self._there(disk.damage, self._data, damage) or 0
+        return await self._on_host(disk.damage, self._data, damage) or 0
 
     async def mend(self) -> None:
-        await self._there(disk.mend, self._data)
+        await self._on_host(disk.mend, self._data)
 
     async def keep(self) -> None:
-        await self._there(disk.forget, self._data)
+        await self._on_host(disk.forget, self._data)
 
     async def limit_memory(self, headroom_kb: int | None) -> None:
         if self.up and self.process is not None:
-            await self._there(resources.limit_memory, self.process.pid, headroom_kb)
+            await self._on_host(resources.limit_memory, self.process.pid, headroom_kb)
 
     @property
     def _data(self) -> str:
         return f"{self.machine.run}/{self.name}/data"
 
-    async def _there(self, act: Callable[..., T], *arguments: Any) -> T | None:
+    async def _on_host(self, act: Callable[..., T], *arguments: Any) -> T | None:
         """Run ``act`` on the host. Returns None if that fails, which is reported."""
         try:
             return await asyncio.to_thread(act, self.machine.remote, *arguments)
         except RemoteError as e:
-            self._place.troubled(self.name, str(e))
+            self._manager.troubled(self.name, str(e))
             return None
 
     def last_words(self) -> str:
@@ -205,7 +213,7 @@ class HostMember:
         self._over(end.status)
 
     def _lost(self, why: str) -> None:
-        self._place.lost(self.name, why)
+        self._manager.lost(self.name, why)
         self._over(None)
 
     def _over(self, status: int | None) -> None:
@@ -217,6 +225,6 @@ class HostMember:
             self._on_exit(self.name)
 
 
-def _tell(loop: asyncio.AbstractEventLoop, act: partial[None]) -> None:
+def _call_soon(loop: asyncio.AbstractEventLoop, act: partial[None]) -> None:
     with suppress(RuntimeError):  # the loop has been closed meanwhile
         loop.call_soon_threadsafe(act)

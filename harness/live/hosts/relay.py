@@ -1,18 +1,15 @@
-"""A program that runs on a host beside its node. Its proxies carry the connections that the node opens, and delay,
-lose or damage single frames.
+"""A proxy that runs on each host and delays, drops or corrupts frames on its node's outgoing connections.
 
     python3 -m harness.live.hosts.relay FOLDER
 
-The node dials this host's loopback, where the proxies (harness/live/links/tcp_proxies.py) listen, and they dial the
-peers from here. So packets still go from one host's address to the other's, and packet filters there still cut them.
+The node connects to the proxy on loopback, and the proxy connects to the peers. Packets therefore still travel
+between the hosts' addresses, and packet filters still apply.
 
-The harness sends lines of JSON on standard input, and the relay answers each with one. The relay ends when its input
-ends, so it does not outlive the harness. The first line is a ``Setup``, answered by the ports. Each later line is a
-``Wanted``: all cuts and rules that hold from now on. Its answer is a ``Seen``, with the counts of the frames.
-``FOLDER/pid-relay`` has its process id and start time, as ``pid-1`` has those of a node
-(harness/live/hosts/supervisor.py).
+The harness sends JSON lines on stdin and gets one reply line for each. The first is a ``Setup``, answered with
+the listening ports. Each later one is a ``FaultState`` (the complete state), answered with ``Counters`` (frame
+counters). The relay exits at the end of input. It writes its pid and start time to ``FOLDER/pid-relay``.
 
-It needs only what nodes need (harness/live/remote/packages.py): Python, msgspec, and the few modules named there.
+It may import only what is installed on hosts (harness/live/remote/packages.py).
 """
 
 from __future__ import annotations
@@ -35,8 +32,8 @@ LINE_MAX = 1 << 20
 
 
 class Setup(msgspec.Struct):
-    """The first message to a relay. ``peers``: where each of them accepts links. ``ports``: the port on which
-    the relay listens for links to each peer; 0: any.
+    """The first message to a relay: each peer's address (``peers``) and the local port to proxy it on (``ports``;
+    0 for any).
     """
 
     node: str
@@ -46,9 +43,10 @@ class Setup(msgspec.Struct):
     latency: Latency
 
 
-class Wanted(msgspec.Struct):
-    """A message to a relay: the cuts and rules that its links have from now on. Links to peers that it does not name
-    have none. The relay's answer repeats ``number``.
+class FaultState(msgspec.Struct):
+    """A message that replaces a relay's fault state: the peers to block (``cuts``) and per-peer fault rules.
+
+    The reply echoes the sequence ``number``.
     """
 
     number: int
@@ -56,17 +54,15 @@ class Wanted(msgspec.Struct):
     rules: dict[str, list[LinkRule]]
 
 
-class Seen(msgspec.Struct):
-    """A relay's answer to ``Wanted``: how many messages it has passed on, refused and altered since its process
-    began, for each peer that they went to.
-    """
+class Counters(msgspec.Struct):
+    """A relay's reply: per-peer counts of messages delivered, blocked and altered since it started."""
 
     number: int
     counts: dict[str, LinkCount]
 
 
 class OwnLinks(LinkProxies):
-    """The links that one node dials."""
+    """The proxies for one node's outgoing connections."""
 
     def __init__(self, setup: Setup) -> None:
         super().__init__((setup.node, *setup.peers), Streams(setup.seed))
@@ -87,15 +83,15 @@ class OwnLinks(LinkProxies):
     def ports(self) -> dict[str, int]:
         return {peer: port for peer, (_, port) in self.address_book(self._setup.node).items()}
 
-    def become(self, wanted: Wanted) -> Seen:
-        """Replace the cuts and rules of all links by those in ``wanted``."""
+    def apply(self, wanted: FaultState) -> Counters:
+        """Replace the fault state of all links with ``wanted``, and return the message counters."""
         for peer in self._setup.peers:
             wire = self.wire((self._setup.node, peer))
             before, wire.cuts = wire.cuts, int(peer in wanted.cuts)
             wire.rules = tuple(wanted.rules.get(peer, ()))
             if before and not wire.cuts:
                 self.mended(wire)
-        return Seen(wanted.number, {peer: count for (_, peer), count in self.counts().items()})
+        return Counters(wanted.number, {peer: count for (_, peer), count in self.counts().items()})
 
 
 async def serve() -> None:
@@ -104,20 +100,20 @@ async def serve() -> None:
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin.buffer)
     links = OwnLinks(msgspec.json.decode(await reader.readline(), type=Setup))
     await links.open()
-    tell(links.ports())
+    reply(links.ports())
     while line := await reader.readline():
-        tell(links.become(msgspec.json.decode(line, type=Wanted)))
+        reply(links.apply(msgspec.json.decode(line, type=FaultState)))
     links.close()
 
 
-def tell(answer: object) -> None:
+def reply(answer: object) -> None:
     data = msgspec.json.encode(answer) + b"\n"
     while data:
         data = data[os.write(1, data) :]
 
 
 def main() -> None:
-    with suppress(OSError):  # a process that sshd starts leads its group already
+    with suppress(OSError):  # fails if already a process group leader, as under sshd
         os.setsid()
     start = Path("/proc/self/stat").read_text().rpartition(")")[2].split()[19]
     (Path(sys.argv[1]) / "pid-relay").write_text(f"{os.getpid()} {start}\n")

@@ -1,8 +1,7 @@
-"""The links of nodes on hosts, as their cluster sees them: a relay beside each node (harness/live/hosts/relay.py).
+"""Controls the link-fault proxies (*relays*, harness/live/hosts/relay.py) that run next to each remote node.
 
-Each message to a relay has all cuts and rules, so it can be repeated over a new connection or to a new relay. A
-thread for each host repeats it now and then. A relay ends when its connection breaks. The next message then starts a
-new relay, at the same ports.
+Every control message carries the complete fault state, and a thread per host resends it periodically. A relay
+exits when its connection breaks; the next message starts a new one on the same ports.
 """
 
 from __future__ import annotations
@@ -17,7 +16,7 @@ import msgspec
 import paramiko
 
 from harness.live.hosts.feed import LOST_S
-from harness.live.hosts.relay import Seen, Setup, Wanted
+from harness.live.hosts.relay import Counters, FaultState, Setup
 from harness.live.links.stdio_network import Latency
 from harness.live.links.tcp_proxies import Address
 from harness.live.links.wires import Wires
@@ -37,34 +36,34 @@ Open = Callable[[], Channel]
 
 
 class Relay:
-    """The relay of one host. If it ends, a new one is started. Methods block, and raise RemoteError."""
+    """A handle to the proxy process on one host, restarted if it exits. Methods block and raise RemoteError."""
 
     def __init__(self, name: str, open_one: Open, setup: Setup) -> None:
         self.name = name
         self._open_one = open_one
         self._setup = setup
-        self._wanted = Wanted(0, [], {})
+        self._wanted = FaultState(0, [], {})
         self._channel: Channel | None = None
         self._rest = b""
-        self._turn = threading.Lock()
+        self._lock = threading.Lock()
         self._earlier: dict[str, LinkCount] = {}
         """peer -> how many messages this host's earlier relays, which have ended, passed on, refused and altered"""
         self._now: dict[str, LinkCount] = {}
         self._closed = threading.Event()
-        self._thread = threading.Thread(target=self._keep, daemon=True, name="splitbrain-relay")
+        self._thread = threading.Thread(target=self._keep_alive, daemon=True, name="splitbrain-relay")
 
     def open(self) -> None:
-        with self._turn:
+        with self._lock:
             self._begin()
         self._thread.start()
 
     def close(self) -> None:
         self._closed.set()
-        if self._turn.acquire(timeout=ANSWER_S):  # fails if another thread still waits for the host
+        if self._lock.acquire(timeout=ANSWER_S):  # fails if another thread still waits for the host
             try:
                 self._drop()
             finally:
-                self._turn.release()
+                self._lock.release()
         if self._thread.is_alive():
             self._thread.join(ANSWER_S)
 
@@ -73,17 +72,17 @@ class Relay:
         """The ports on the host's loopback where the node dials each peer."""
         return self._setup.ports
 
-    def want(self, cuts: list[str], rules: dict[str, list[LinkRule]]) -> None:
-        """Set the cuts and rules. Returns when they are in force."""
-        with self._turn:
-            self._wanted = Wanted(0, cuts, rules)
+    def set_faults(self, cuts: list[str], rules: dict[str, list[LinkRule]]) -> None:
+        """Set the blocked peers (``cuts``) and per-peer fault rules, and wait until the relay has applied them."""
+        with self._lock:
+            self._wanted = FaultState(0, cuts, rules)
             self._ask()
 
     def counts(self) -> dict[str, LinkCount]:
         """Return how many messages to each peer the host's relays have passed on, refused and altered. If the host
         does not answer, the numbers are the last known ones.
         """
-        with self._turn, suppress(RemoteError):
+        with self._lock, suppress(RemoteError):
             self._ask(patience_s=0.0)
         found = {}
         for peer in self._setup.peers:
@@ -93,9 +92,9 @@ class Relay:
             )
         return found
 
-    def _keep(self) -> None:
+    def _keep_alive(self) -> None:
         while not self._closed.wait(ASK_AGAIN_S):
-            with self._turn, suppress(RemoteError):
+            with self._lock, suppress(RemoteError):
                 if not self._closed.is_set():
                     self._ask(patience_s=0.0)
 
@@ -106,7 +105,7 @@ class Relay:
                 if self._channel is None:
                     self._begin()
                 self._wanted.number += 1
-                seen = msgspec.json.decode(self._exchange(self._wanted, ANSWER_S), type=Seen)
+                seen = msgspec.json.decode(self._exchange(self._wanted, ANSWER_S), type=Counters)
             except (OSError, EOFError, paramiko.SSHException, msgspec.MsgspecError) as e:
                 self._drop()
                 trouble = RemoteError(f"{self.name}: its relay does not answer: {e or 'it hung up'}")
@@ -123,13 +122,13 @@ class Relay:
     def _begin(self) -> None:
         self._channel = self._open_one()
         try:
-            said = self._exchange(self._setup, BEGIN_S)
-            self._setup.ports = msgspec.json.decode(said, type=dict[str, int])
+            response = self._exchange(self._setup, BEGIN_S)
+            self._setup.ports = msgspec.json.decode(response, type=dict[str, int])
         except (OSError, EOFError, paramiko.SSHException, msgspec.MsgspecError) as e:
             self._drop()
             raise RemoteError(f"{self.name}: a relay does not start there: {e or 'it hung up'}") from e
 
-    def _exchange(self, message: Setup | Wanted, patience_s: float) -> bytes:
+    def _exchange(self, message: Setup | FaultState, patience_s: float) -> bytes:
         channel = self._channel
         assert channel is not None
         channel.settimeout(patience_s)
@@ -156,10 +155,10 @@ class Relay:
 
 
 class Relays(Wires):
-    """The relays of all hosts. ``opens``: node -> a function that starts its relay; ``book``: node -> the address
-    where it accepts links.
+    """The link-fault proxies of all hosts.
 
-    ``trouble`` is called with a node and one line when its host cannot be given new cuts or rules.
+    ``opens`` maps each node to a function that starts its proxy, and ``book`` to its peer address.
+    ``trouble(node, message)`` is called when a proxy cannot be updated.
     """
 
     def __init__(
@@ -187,8 +186,8 @@ class Relays(Wires):
             )
             for node, open_one in opens.items()
         }
-        self._told: dict[str, object] = {}
-        self._turn = asyncio.Lock()
+        self._sent: dict[str, object] = {}
+        self._lock = asyncio.Lock()
 
     async def open(self) -> None:
         """Start all relays. Raises RemoteError."""
@@ -202,11 +201,11 @@ class Relays(Wires):
             relay.close()
 
     def ports(self, node: str) -> dict[str, int]:
-        """Return the ports on the loopback of its host where a node dials each peer."""
+        """Return, by peer, the loopback proxy port that ``node`` must connect to."""
         return self._relays[node].ports
 
     async def settled(self) -> None:
-        async with self._turn:
+        async with self._lock:
             await asyncio.gather(*(self._settle(node) for node in self._relays))
 
     async def refresh(self) -> None:
@@ -216,11 +215,11 @@ class Relays(Wires):
         wires = {peer: self.wire((node, peer)) for peer in self._relays if peer != node}
         cuts = [peer for peer, wire in wires.items() if wire.cuts]
         rules = {peer: list(wire.rules) for peer, wire in wires.items() if wire.rules}
-        if self._told.get(node, ([], {})) == (cuts, rules):
+        if self._sent.get(node, ([], {})) == (cuts, rules):
             return
-        self._told[node] = (cuts, rules)
+        self._sent[node] = (cuts, rules)
         try:
-            await asyncio.to_thread(self._relays[node].want, cuts, rules)
+            await asyncio.to_thread(self._relays[node].set_faults, cuts, rules)
         except RemoteError as e:
             self._trouble(node, str(e))
 

@@ -3,13 +3,13 @@
 It is a file of its own (it imports nothing of the project), run by the host's Python:
 
     supervisor.py start FOLDER INCARNATION COMMAND...   prints the node's pid and start time, or why it did not start
-    supervisor.py follow FOLDER INCARNATION OFFSET      prints its feed, until the node or the input ends
+    supervisor.py follow FOLDER INCARNATION OFFSET      streams events until the node exits or stdin closes
 
-``start`` may be repeated: an incarnation is started once. Its supervisor, in a session of its own, waits for its end.
+``start`` is idempotent per INCARNATION (the node's start count). A detached process waits for the node to exit.
 Files in FOLDER, by incarnation: ``claim``, ``pid`` ("PID START", START being the start time in /proc), ``exit`` (its
 status).
 
-The feed has these lines:
+``follow`` prints these lines:
 
 | line | what follows the letter |
 |---|---|
@@ -72,7 +72,7 @@ def start(folder: str, incarnation: str, command: list[str]) -> int:
         if child == 0:
             os.setsid()
             if os.fork() == 0:
-                keep(folder, incarnation, command)
+                supervise(folder, incarnation, command)
             os._exit(0)
         os.waitpid(child, 0)
     deadline = time.monotonic() + PATIENCE_S
@@ -90,7 +90,7 @@ def start(folder: str, incarnation: str, command: list[str]) -> int:
     return 1
 
 
-def keep(folder: str, incarnation: str, command: list[str]) -> None:
+def supervise(folder: str, incarnation: str, command: list[str]) -> None:
     """Start the node and wait for its end."""
     nothing = os.open("/dev/null", os.O_RDWR)
     for fd in (0, 1, 2):
@@ -109,7 +109,7 @@ def keep(folder: str, incarnation: str, command: list[str]) -> None:
 
 
 class Follower:
-    """The feed of one incarnation."""
+    """The ``follow`` command: streams one node process's ports, trace and exit status to stdout."""
 
     def __init__(self, folder: str, incarnation: str, offset: int) -> None:
         self.folder = folder
@@ -117,7 +117,7 @@ class Follower:
         self.offset = offset
         self.going = False
         self.ports = False
-        self.tell(b"b" + (read("/proc/sys/kernel/random/boot_id") or b"?").strip() + b"\n")
+        self.send(b"b" + (read("/proc/sys/kernel/random/boot_id") or b"?").strip() + b"\n")
         self.gone_since = 0.0
         pid, _, started = (read(f"{folder}/pid-{incarnation}") or b"0 -").decode().partition(" ")
         self.pid, self.started = int(pid), started
@@ -129,16 +129,16 @@ class Follower:
         asked = os.read(0, 1024)
         for letter in asked:
             if letter == ord("c"):
-                self.tell(b"c%d\n" % time.monotonic_ns())
+                self.send(b"c%d\n" % time.monotonic_ns())
             self.going = self.going or letter == ord("g")
         return bool(asked)
 
-    def tell(self, data: bytes) -> None:
+    def send(self, data: bytes) -> None:
         while data:
             data = data[os.write(1, data) :]
 
     def trace(self) -> bool:
-        """Send what was appended to the trace. Returns whether there may be more at once."""
+        """Send newly appended trace lines. Return whether any were sent, in which case more may be waiting."""
         try:
             with open(f"{self.folder}/trace-{self.incarnation}.jsonl", "rb") as file:  # noqa: PTH123
                 file.seek(self.offset)
@@ -147,16 +147,16 @@ class Follower:
             return False
         whole = data[: data.rfind(b"\n") + 1]
         if whole:
-            self.tell(b"".join(b"t" + line + b"\n" for line in whole.split(b"\n")[:-1]))
+            self.send(b"".join(b"t" + line + b"\n" for line in whole.split(b"\n")[:-1]))
             self.offset += len(whole)
         return bool(whole)
 
-    def look(self) -> bool:
-        """Send what is new. Returns False when the end of the node has been sent."""
+    def poll(self) -> bool:
+        """Send any new ports, trace lines and exit status. Return False once the exit status has been sent."""
         if not self.ports:
             ports = read(f"{self.folder}/ports-{self.incarnation}.json")
             if ports is not None:
-                self.tell(b"p" + ports.strip() + b"\n")
+                self.send(b"p" + ports.strip() + b"\n")
                 self.ports = True
         status = self.status()
         if self.going:
@@ -165,15 +165,15 @@ class Follower:
             if status is not None:
                 words = (read(f"{self.folder}/stderr.log") or b"")[-WORDS_BYTES:].decode(errors="replace")
                 known = int(status) if status else None
-                self.tell(b"x" + json.dumps({"status": known, "words": words}).encode() + b"\n")
+                self.send(b"x" + json.dumps({"status": known, "words": words}).encode() + b"\n")
                 return False
         return True
 
     def status(self) -> str | None:
         """Return the exit status of the node: None while it runs, empty if nobody knows it."""
-        told = read(f"{self.folder}/exit-{self.incarnation}")
-        if told is not None:
-            return told.decode()
+        content = read(f"{self.folder}/exit-{self.incarnation}")
+        if content is not None:
+            return content.decode()
         if start_time(self.pid) == self.started:
             self.gone_since = 0.0
             return None
@@ -187,7 +187,7 @@ def main() -> int:
     if what == "start":
         return start(folder, incarnation, rest)
     follower = Follower(folder, incarnation, int(rest[0]))
-    while follower.commands() and follower.look():
+    while follower.commands() and follower.poll():
         pass
     return 0
 

@@ -1,4 +1,4 @@
-"""Makes a local socket whose data go through a connection that another machine opens for the harness."""
+"""Exposes a connection forwarded through a remote host as a local socket."""
 
 from __future__ import annotations
 
@@ -15,9 +15,10 @@ CHUNK = 1 << 16
 
 
 def tunnel(dial: Callable[[], Channel]) -> socket.socket:
-    """Return one end of a socket pair at once. Threads dial and carry bytes until either end closes.
+    """Return a socket immediately; background threads call ``dial`` and copy bytes both ways until either side
+    closes.
 
-    ``dial`` may raise RemoteError; then the other end hangs up.
+    If ``dial`` raises RemoteError, the socket reads EOF.
     """
     ours, theirs = socket.socketpair()
     threading.Thread(target=_carry, args=(dial, theirs), daemon=True, name="splitbrain-tunnel").start()
