@@ -1,4 +1,4 @@
-"""The calls of a client process to nodes: time-outs, retries, the answers that it believes, what an error means."""
+"""The client side of a request: timeouts, retries, reply quorums and error classification."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from workloads.port import CallError, CallTimeoutError
 MS = 1_000_000
 
 DEFINITE = frozenset({1, 10, 11, 12, 14, 20, 21, 22, 30})
-"""error codes of Maelstrom's protocol which say that the request certainly had no effect"""
+"""Maelstrom error codes which guarantee that the request had no effect."""
 
 UNAVAILABLE = 11
 RETRIED = frozenset({0, 1, UNAVAILABLE, 13})
@@ -41,41 +41,40 @@ class Wire(Protocol):
     ) -> dict[str, Any]: ...
 
 
-FAREWELL_NS = 500 * MS
-GUESTS = 1_000_000_001
-"""The process number of the client by which a fault makes the first node leave the cluster. The client for the second
-node has the next number, and so on."""
+LEAVE_TIMEOUT_NS = 500 * MS
+LEAVE_PROCESS = 1_000_000_001
+"""Base process number of the clients that send ``leave`` and ``force_leave``; node i uses this number plus i."""
 
 
 async def farewell(wire: Wire, nodes: tuple[str, ...], node: str) -> None:
-    """Ask a node to leave the cluster. A node that does not know the request, or does not answer, stays as it is."""
-    client, msg_id = client_name(GUESTS + nodes.index(node)), wire.now() // MS + 1
+    """Ask a node to leave the cluster gracefully. Errors and timeouts are ignored."""
+    client, msg_id = client_name(LEAVE_PROCESS + nodes.index(node)), wire.now() // MS + 1
     with suppress(CallTimeoutError):
-        await wire.call(client, node, {"type": "leave"}, msg_id, FAREWELL_NS)
+        await wire.call(client, node, {"type": "leave"}, msg_id, LEAVE_TIMEOUT_NS)
 
 
 async def expel(wire: Wire, nodes: tuple[str, ...], node: str) -> None:
-    """Ask the other nodes, one after the other, to remove this one, until one says that it has."""
-    client = client_name(GUESTS + nodes.index(node))
+    """Ask each of the other nodes in turn to remove ``node`` from the cluster, until one confirms."""
+    client = client_name(LEAVE_PROCESS + nodes.index(node))
     for other in nodes:
         if other != node:
             body, msg_id = {"type": "force_leave", "member": node}, wire.now() // MS + 1
             with suppress(CallTimeoutError):
-                reply = await wire.call(client, other, body, msg_id, FAREWELL_NS)
+                reply = await wire.call(client, other, body, msg_id, LEAVE_TIMEOUT_NS)
                 if reply["type"] == "force_leave_ok":
                     return
 
 
 def client_name(process: int | str) -> str:
-    """Return the name under which a process speaks to nodes."""
+    """Return the Maelstrom client id for a process number."""
     return f"c{process}"
 
 
-class Answers:
-    """The answers of members to one request. An answer is believed when ``needed`` members have given the same.
+class ReplyQuorum:
+    """A reply quorum for one request: a reply is accepted once ``needed`` nodes have sent identical ones.
 
-    An error that refuses the request is believed in the same way. The error of a member that cannot serve at present
-    is never believed: it contains the member's name, so no two members give the same one.
+    This includes error replies that reject the request. "Unavailable" errors never reach the quorum, because
+    their text contains the name of the node.
     """
 
     def __init__(self, needed: int) -> None:
@@ -85,21 +84,20 @@ class Answers:
 
     def believe(self, node: str, body: dict[str, Any]) -> dict[str, Any] | None:
         if body.get("type") == "error" and body.get("code") in RETRIED - {UNAVAILABLE}:
-            return None  # this is about the member, not about the request
+            return None  # a failure of this node, not a result of the request
         self._texts[node] = text = canonical(body)
         return body if sum(other == text for other in self._texts.values()) >= self._needed else None
 
 
 class Caller:
-    """The caller of one process. The process and ``msg_id`` identify a request.
+    """The request sender of one client process. A request is identified by the process and its ``msg_id``.
 
-    ``answers``: how many members must give the same answer before the caller believes it. If members may lie, this is
-    more than 1, and each request goes to all members. ``sign(client, msg_id, body)`` adds the client's signature,
-    where the system requires one.
-    ``translate`` turns the harness's requests into those of a system that has a different protocol.
+    ``answers`` is the number of identical replies required. It exceeds 1 for Byzantine systems, and each request
+    then goes to all nodes. ``sign(client, msg_id, body)`` adds the client's signature. ``translate`` converts
+    requests for a system with a different protocol.
 
-    With ``sessions`` the caller repeats a request that was not answered, under the same identity, at the next node,
-    until ``timeout_ns`` have passed. If the outcome of any attempt is unknown, so is that of the request.
+    With ``sessions``, an unanswered request is retried at the next node with the same id until ``timeout_ns`` has
+    passed. If the outcome of any attempt is unknown, so is that of the request.
     """
 
     def __init__(
@@ -137,7 +135,7 @@ class Caller:
             )
         self._msg_id = 0
         self.answered_by: str | None = None
-        """the node that gave the last answer; None where several nodes had to give the same one"""
+        """The node that sent the last reply; None if a quorum of replies was required."""
 
     async def __call__(self, node: str, body: Mapping[str, Any]) -> dict[str, Any]:
         if self._translate is None:
@@ -155,7 +153,7 @@ class Caller:
         msg_id, request = self._msg_id, dict(body)
         if self._sign is not None:
             request = self._sign(self._client, msg_id, request)
-        answers = Answers(self._answers)
+        answers = ReplyQuorum(self._answers)
         deadline = runtime.now() + self._timeout_ns
         at = self._nodes.index(node)
         unknown = False
@@ -165,7 +163,7 @@ class Caller:
             patience = min(self._attempt_ns, deadline - runtime.now())
             try:
                 asked = self._nodes if self._answers > 1 else self._nodes[at : at + 1]
-                believe = answers.believe if self._answers > 1 else self._hear
+                believe = answers.believe if self._answers > 1 else self._accept_reply
                 reply = await runtime.ask_all(self._client, asked, request, msg_id, patience, believe)
             except CallTimeoutError:
                 unknown = True
@@ -188,7 +186,7 @@ class Caller:
             pause = min(2 * pause, 80 * MS)
             at = (at + 1) % len(self._nodes)
 
-    def _hear(self, node: str, answer: dict[str, Any]) -> dict[str, Any]:
-        """Note which node answered, and return its answer. It may be a node that was asked earlier and is late."""
+    def _accept_reply(self, node: str, answer: dict[str, Any]) -> dict[str, Any]:
+        """Record which node replied and accept its reply, which may be a late reply to an earlier attempt."""
         self.answered_by = node
         return answer

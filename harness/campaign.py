@@ -1,3 +1,3 @@
-"""The import path of `harness/campaigns/campaign.py` in earlier versions, kept for code that uses it."""
+"""Backward-compatible alias of ``harness.campaigns.campaign``."""
 
 from harness.campaigns.campaign import *  # noqa: F403

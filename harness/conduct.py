@@ -1,3 +1,3 @@
-"""The import path of `harness/campaigns/conduct.py` in earlier versions, kept for code that uses it."""
+"""Backward-compatible alias of ``harness.campaigns.conduct``."""
 
 from harness.campaigns.conduct import *  # noqa: F403

@@ -1,7 +1,6 @@
-"""Turns users' files into typed values, and what is wrong with them into one line: file, place, what was expected.
+"""Parses user-written files into typed values, reporting problems as one line: file, key path, expected value.
 
-`msgspec` names the place and the error in its own words. This module puts them into a user's words, and adds the
-nearest known name to an unknown key.
+Validation errors from msgspec are rephrased for users, and an unknown key gets a "did you mean" suggestion.
 """
 
 from __future__ import annotations
@@ -21,9 +20,9 @@ from nemeses.strict_yaml import StrictLoader
 T = TypeVar("T")
 
 FILE_BYTES_MAX = 16 << 20
-"""people write campaign and run files by hand, so a larger file is something else, chosen by mistake"""
+"""Size limit for campaign and run files. They are handwritten, so a larger file was passed by mistake."""
 
-# YAML's and JSON's names for what msgspec calls object and array
+# type names in msgspec's error messages -> the wording shown to users
 WORDS = {
     "`str` matching regex '^[1-9][0-9]*n?$'": "a number of clients, or 2n for two of each node",
     "`str` matching regex '^[A-Za-z0-9][A-Za-z0-9._-]{0,79}$'": "a name of letters, digits, dots, dashes and _",
@@ -85,9 +84,10 @@ def load_yaml(path: Path, what: str) -> Any:
 
 
 def decode(data: Any, kind: type[T], source: str, fields: Callable[[str], Iterable[str]]) -> T:
-    """Convert ``data`` to ``kind``. Raises UsageError as ``source: place: what is expected``.
+    """Convert ``data`` to the type ``kind``. Raises UsageError as ``source: key path: what was expected``.
 
-    ``fields(place)`` lists the keys, or the values, known at a place such as ``gate`` or ``runs[0].seeds``.
+    ``fields(path)`` returns the valid keys or values at a key path such as ``gate`` or ``runs[0].seeds``; they
+    are used for suggestions.
     """
     try:
         return msgspec.convert(data, kind)
@@ -100,7 +100,7 @@ def decode(data: Any, kind: type[T], source: str, fields: Callable[[str], Iterab
 
 
 def in_words(message: str, fields: Callable[[str], Iterable[str]]) -> str:
-    """Put an error of msgspec into words, as ``place: what``."""
+    """Rephrase a msgspec validation error as ``key path: problem``."""
     match = _AT.match(message)
     assert match is not None
     what, at = match["what"], match["at"] or ""

@@ -1,3 +1,3 @@
-"""The import path of `harness/campaigns/journal_entry.py` in earlier versions, kept for code that uses it."""
+"""Backward-compatible alias of ``harness.campaigns.journal_entry``."""
 
 from harness.campaigns.journal_entry import *  # noqa: F403

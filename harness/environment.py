@@ -1,7 +1,6 @@
-"""Environments: where the members of a run live, which faults they can have there, and how a run is driven.
+"""The interface of an environment: where nodes run, which faults it supports, and how it executes a run.
 
-Each environment is an ``Environment``, the constant ``ENVIRONMENT`` of a module of its own. ``ENVIRONMENTS`` in
-``harness/spec.py`` is the table of these modules.
+Each environment is a module with an ``ENVIRONMENT`` constant, registered in ``harness.spec.ENVIRONMENTS``.
 """
 
 from __future__ import annotations
@@ -23,9 +22,7 @@ Observer = Callable[[int, int, str, str, dict[str, Any]], None]
 
 
 class Cluster(FaultPort, Runtime, Protocol):
-    """A cluster. It has two interfaces: faults act on it by ``FaultPort``, and the harness's own coroutines run on
-    ``Runtime``.
-    """
+    """A running cluster. It provides fault injection (``FaultPort``), and time and client requests (``Runtime``)."""
 
     async def start_all(self) -> None:
         """Start every node and return when all of them answer."""
@@ -38,16 +35,16 @@ class Cluster(FaultPort, Runtime, Protocol):
         ...
 
     def last_words(self, node: str) -> str:
-        """Return the last line of the node's log that has any text; empty where there is none."""
+        """Return the last non-blank line of the node's log, or "" if there is none."""
         ...
 
 
 class Drive(Protocol):
-    """A function that opens a cluster, runs ``main`` on it to its end, and cleans up, whatever happens.
+    """A function that starts a cluster, runs ``main`` on it to completion, and always cleans up.
 
-    ``observers`` get all events of the trace in order; in some environments only after the run has ended. ``early``
-    gets the same events as soon as they arrive, perhaps out of order. ``trace`` gets the trace as JSON lines. The
-    function returns the environment's own figures.
+    ``observers`` receive all trace events in order, in some environments only after the run. ``early`` receives
+    the same events on arrival, possibly out of order. The trace is written to ``trace`` as JSON lines. The
+    function returns environment-specific statistics.
     """
 
     def __call__(
@@ -62,19 +59,17 @@ class Drive(Protocol):
 
 
 class Environment(msgspec.Struct, frozen=True):
-    """A kind of place where the members of a cluster live: simulation, processes, containers or hosts."""
+    """A backend that runs clusters: simulation, local processes, containers or SSH hosts."""
 
     faults: Callable[[Subject], frozenset[str]]
-    """the families of faults that the run's members can have in this environment"""
+    """Returns the fault families that this environment supports for the run."""
     check: Callable[[Subject], None]
-    """raises UsageError, one line, for a run that is not possible in this environment"""
+    """Raises UsageError if this environment cannot execute the run."""
     drive: Drive
     lacking: Callable[[Subject], Mapping[str, str]] = lambda _: {}
-    """family of faults -> why the run's members cannot have such faults in this environment, where a reason is
-    known"""
+    """Returns, for unsupported fault families, the reason why, where one is known."""
     one_clock: Callable[[RunSpec], bool] = lambda _: True
-    """whether the times in the traces of all nodes come from one clock, so that they show the order in which things
-    happened"""
+    """Returns whether all nodes' trace timestamps come from one clock and can therefore be compared."""
 
 
 def environment_of(subject: Subject) -> Environment:
@@ -84,7 +79,7 @@ def environment_of(subject: Subject) -> Environment:
 
 
 def one_clock(spec: RunSpec) -> bool:
-    """Say whether one clock gives the times of all traces in such a run."""
+    """Return whether all nodes' trace timestamps in this run come from the same clock."""
     return _environment(ENVIRONMENTS[spec.env][0]).one_clock(spec)
 
 

@@ -27,8 +27,8 @@ class UsageError(Exception):
 
 
 class OwnCodeError(UsageError):
-    """A failure of code that the user wrote, such as a client file or a plug-in, during a run. What was recorded
-    until then can be judged.
+    """An error in user-written code (a client file or plug-in) during a run. The history so far can still be
+    checked.
     """
 
 
@@ -37,14 +37,12 @@ class HarnessError(Exception):
 
 
 def refused_file(path: Path | str, error: OSError, expected: str) -> UsageError:
-    """Make the error for a file that the user named and the machine refuses to open."""
+    """Build the UsageError for a user-supplied file that cannot be opened."""
     return UsageError(f"{path}: {(error.strerror or str(error)).lower()}; expected {expected}")
 
 
 def nearest(name: str, known: Iterable[str]) -> str:
-    """Return the end of an error message about an unknown name: ``; did you mean 'x'?`` or the names that are
-    known.
-    """
+    """Return the suffix for an "unknown name" error: ``; did you mean 'x'?``, or the list of valid names."""
     names = sorted(known)
     close = get_close_matches(name, names, n=1, cutoff=0.6)
     if close:

@@ -1,6 +1,6 @@
-"""The anomalies of a run in order, the worst first.
+"""Ranks the anomalies of a run by severity.
 
-A *sign* is an anomaly with the checker that found it, written ``checker:anomaly``.
+A *sign* is a failure signature of the form ``checker:anomaly``.
 """
 
 from __future__ import annotations
@@ -30,14 +30,14 @@ _STEPS = frozenset(
         "SingleVote",
     }
 )
-"""anomalies that show a wrong step of a protocol, but not yet a broken promise to clients"""
+"""Anomalies that violate an internal protocol invariant but are not necessarily visible to clients."""
 
 
 def worst_first(results: Sequence[Result], verdict: str = "invalid") -> list[tuple[Result, Anomaly]]:
-    """Sort the anomalies behind this verdict, the worst first.
+    """Return the anomalies of all results with the given verdict, most severe first.
 
-    What clients saw comes before what only the trace shows, and a broken promise before the wrong step that led to
-    it. Answers that came too late, or never, are last.
+    Client-visible anomalies rank above those found only in the trace, and safety violations above the protocol
+    errors that caused them. Liveness anomalies come last.
     """
     found = [(result, a) for result in results if result.verdict == verdict for a in result.anomalies]
     return sorted(found, key=lambda pair: _rank(*pair))
@@ -49,5 +49,5 @@ def _rank(result: Result, anomaly: Anomaly) -> tuple[bool, bool, bool, bool]:
 
 
 def signs(results: Sequence[Result]) -> list[str]:
-    """List each sign of an invalid run once, the worst first."""
+    """Return the distinct ``checker:anomaly`` signatures of an invalid run, most severe first."""
     return list(dict.fromkeys(f"{result.checker}:{a.type}" for result, a in worst_first(results)))

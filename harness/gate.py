@@ -1,3 +1,3 @@
-"""The import path of `harness/campaigns/gate.py` in earlier versions, kept for code that uses it."""
+"""Backward-compatible alias of ``harness.campaigns.gate``."""
 
 from harness.campaigns.gate import *  # noqa: F403

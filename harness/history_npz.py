@@ -1,7 +1,6 @@
-"""A run's history in columns: ``history.npz`` beside ``history.jsonl``, the same ops in a form that is read faster.
+"""Maintains ``history.npz``, a columnar cache of a run's ``history.jsonl`` that is faster to load.
 
-``history.jsonl`` is the record, and the columns are its copy. The copy holds the size and the CRC-32 of the lines
-that it was made from, and is ignored if the lines have changed since.
+The cache stores the size and CRC-32 of the JSONL file, and is ignored if they no longer match.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ PIECE_BYTES = 1 << 20
 
 
 def origin_of(path: Path) -> dict[str, Any]:
-    """Compute what identifies the lines in a file: size and CRC-32. Raises OSError."""
+    """Return the fingerprint (size and CRC-32) of a history file. Raises OSError."""
     size = crc = 0
     with path.open("rb") as file:
         while piece := file.read(PIECE_BYTES):
@@ -29,7 +28,7 @@ def origin_of(path: Path) -> dict[str, Any]:
 
 
 def write_twin(folder: Path) -> None:
-    """Write the copy in columns of the history in a run's folder. Raises MalformedHistoryError and OSError."""
+    """Write ``history.npz`` from the ``history.jsonl`` in ``folder``. Raises MalformedHistoryError or OSError."""
     from checkers import npz  # noqa: PLC0415 (not every command needs arrays)
     from checkers.formats import jsonl  # noqa: PLC0415
 
@@ -40,8 +39,7 @@ def write_twin(folder: Path) -> None:
 
 
 def read_run(folder: Path) -> History:
-    """Read the history in a run's folder: from its copy in columns (``TWIN``) if that was made from the present
-    ``history.jsonl``, else from ``history.jsonl``.
+    """Load a run's history from the ``history.npz`` cache if it is up to date, else from ``history.jsonl``.
 
     Raises MalformedHistoryError and OSError.
     """
@@ -55,7 +53,7 @@ def read_run(folder: Path) -> History:
             if npz.load_origin(twin) == origin_of(lines):
                 return npz.load(twin)
         except MalformedHistoryError:
-            pass  # the copy is damaged: read the lines
+            pass  # corrupt cache: fall back to the JSONL file
     return jsonl.read(lines)
 
 

@@ -84,8 +84,8 @@ class Interpreter:
         return Context(now, self._threads, free, self._processes, self._stream, self._asked_before)
 
     def _begin(self, op: Op, now: int, busy: set[int]) -> Op:
-        """Record an invocation and start it. An op of type ``info`` is a note of the generator: it is recorded, and
-        no client gets it.
+        """Record an invocation and start executing it. An ``info`` op is only an annotation: it is recorded, not
+        executed.
         """
         op.time = now
         if op.type == "info":

@@ -1,4 +1,4 @@
-"""Has a run's record judged: chooses the checkers and their options, and turns their errors into results."""
+"""Selects and configures the checkers for a run, runs them, and converts their errors into results."""
 
 from __future__ import annotations
 
@@ -27,12 +27,12 @@ from harness.systems.port import HISTORIES
 from nodes.systems import System
 
 SILENT_S = 1e6
-"""The time limit of the checker ``startup`` for foreign systems (those that are not this project's), so high that it
-has no effect. Foreign members write no trace that shows their start, and the checker ``progress`` judges whether they
-serve."""
+"""An effectively infinite ``startup`` deadline for third-party systems, which write no trace of their startup.
+The ``progress`` checker covers them instead.
+"""
 SUPERVISED = 1_000_000
 CATCH_UP_S = 10.0
-"""how long a member of a foreign system may stand still before it counts as left behind"""
+"""Seconds that a node of a third-party system may make no progress before it is reported as lagging."""
 
 
 def options_of(planned: Plan) -> dict[str, Any]:
@@ -62,15 +62,15 @@ def options_of(planned: Plan) -> dict[str, Any]:
 
 
 def _standstill_s(planned: Plan) -> float:
-    """Return the longest standstill (a pause, for example) after which a member must still not take healthy members
-    for dead; 0 if the system promises nothing about that.
+    """Return the longest process pause after which a node must still not declare healthy peers dead; 0 if the
+    system gives no such guarantee.
     """
     promised = planned.system.standstill_s if planned.system is not None else None
     return promised(planned.spec.nodes, planned.config) if promised is not None else 0.0
 
 
 def watchers(system: System | None) -> tuple[str, ...]:
-    """List the checkers of the trace: those that the system names, and those of leaders where the system has any."""
+    """Return the names of the trace checkers for a system, including ``takeover`` if it has leaders."""
     if system is None:
         return ("startup", "takeover", "catch-up")
     return system.monitors if system.roles.leader is None else (*system.monitors, "takeover")
@@ -85,7 +85,7 @@ class Monitors:
         self._witnesses = Witnesses()
 
     def observe(self, index: int, time: int, node: str, kind: str, data: dict[str, Any]) -> None:
-        """Show one event of the trace to all monitors. Events of a member that a fault has made lie are left out."""
+        """Pass a trace event to all monitors, unless it comes from a node that was made Byzantine."""
         if not self._witnesses.believes(node, kind):
             return
         event = TraceEvent(index, time, node, kind, data)
@@ -93,12 +93,16 @@ class Monitors:
             monitor.observe_trace(event)
 
     def counted(self) -> dict[str, Sequence[str]]:
-        """Return the kinds of events that each monitor must have seen."""
+        """Return, by monitor name, the trace event kinds that it counts. The audit compares those counts with the
+        trace.
+        """
         return {monitor.name: monitor.counted for monitor in self.all}
 
 
 def judge(names: Sequence[str], record: Record, monitors: Sequence[Stepwise]) -> list[Result]:
-    """Run the checkers of these names on the record, and add the results of the monitors, which saw the trace."""
+    """Run the named checkers on ``record``, and append the results of ``monitors``, which have already consumed
+    the trace.
+    """
     watching = {monitor.name for monitor in monitors}
     found: list[Checker] = [checkers.create(name) for name in dict.fromkeys(names) if name not in watching]
     results = [judged(checker.name, partial(checker.check, record)) for checker in found]
@@ -108,13 +112,13 @@ def judge(names: Sequence[str], record: Record, monitors: Sequence[Stepwise]) ->
 
 
 def _concluded(monitor: Stepwise, history: Sequence[Op]) -> Result:
-    """Show the ops to a monitor and return its result."""
+    """Feed the history to a trace monitor and return its final result."""
     monitor.observe_all(history)
     return resolved(monitor.result(), history)
 
 
 def own_histories(spec: RunSpec, folder: Path) -> list[Result]:
-    """Judge the histories that the clients wrote themselves, each by the checker that the specification names."""
+    """Check the extra history files written by client code, each with the checker given in ``spec.histories``."""
     given = spec.options.get("checker", {})
     found = []
     for name, judge in spec.histories.items():
@@ -129,7 +133,7 @@ def own_histories(spec: RunSpec, folder: Path) -> list[Result]:
         }
         result = judged(label, partial(check, path, judge, **options))
         result.checker = label
-        # ``op_indexes`` count the ops of the client's own history, not the run's, so they become plain data
+        # These indexes refer to the client's history file, not to the run's history, so move them into ``data``.
         for anomaly in result.anomalies:
             anomaly.data = {**anomaly.data, "ops": anomaly.op_indexes}
             anomaly.op_indexes = []

@@ -1,7 +1,8 @@
-"""Explains lost and stale writes by the leaders: who led when the write was acknowledged, and who led later.
+"""Adds leadership changes to the explanations of lost and stale writes: who was leader at the write, and who
+next.
 
-Checkers judge what clients saw. Foreign systems report during the run who leads (``probe`` in
-harness/systems/port.py), and this module adds that to the explanations. It changes no verdict.
+The information comes from the adapters of third-party systems (``probe`` in harness/systems/port.py). It never
+changes a verdict.
 """
 
 from __future__ import annotations
@@ -18,14 +19,15 @@ from checkers.words import seconds
 from nodes.description import LED
 
 LATER_NS = 30_000_000_000
-"""When an anomaly has to do with a write, its explanation also names the leader who came next, unless that one came
-later than this after the write."""
+"""An explanation mentions the next leader only if it was elected within this time after the write."""
 ENDS = ("killed", "power_lost", "panic")
 
 
-class Reign(NamedTuple):
-    """The time for which one node led. ``stop`` is -1 if it led to the end of the run. ``events``: indexes of the
-    trace events that show when it began and ceased to lead.
+class Tenure(NamedTuple):
+    """A period during which one node was leader.
+
+    ``stop`` is -1 if it lasted until the end of the run. ``events`` holds the indexes of the trace events that
+    began and ended it.
     """
 
     node: str
@@ -38,11 +40,9 @@ class Reign(NamedTuple):
         return self.start <= time and (self.stop < 0 or time < self.stop)
 
 
-def reigns(trace: Iterable[TraceEvent]) -> list[Reign]:
-    """List for each time for which a node led, as the nodes reported it: who, from when, to when. Ordered by their
-    beginnings.
-    """
-    found: list[Reign] = []
+def tenures(trace: Iterable[TraceEvent]) -> list[Tenure]:
+    """Return all leadership periods reported in the trace, ordered by start time."""
+    found: list[Tenure] = []
     open_: dict[str, TraceEvent] = {}
     for event in trace:
         leads = event.kind == "role" and LED.leads(event.data)
@@ -50,31 +50,33 @@ def reigns(trace: Iterable[TraceEvent]) -> list[Reign]:
             continue
         begun = open_.pop(event.node, None)
         if begun is not None:
-            found.append(_reign(begun, event))
+            found.append(_tenure(begun, event))
         if leads:
             open_[event.node] = event
-    found += [_reign(begun, None) for begun in open_.values()]
+    found += [_tenure(begun, None) for begun in open_.values()]
     return sorted(found, key=lambda r: (r.start, r.node))
 
 
-def _reign(begun: TraceEvent, ended: TraceEvent | None) -> Reign:
+def _tenure(begun: TraceEvent, ended: TraceEvent | None) -> Tenure:
     events = (begun.index,) if ended is None else (begun.index, ended.index)
     stop = -1 if ended is None else ended.time
-    return Reign(begun.node, LED.number(begun.data), begun.time, stop, events)
+    return Tenure(begun.node, LED.number(begun.data), begun.time, stop, events)
 
 
-def told(results: Sequence[Result], history: Sequence[Op], trace: Iterable[TraceEvent]) -> list[Result]:
-    """Return the results, in which anomalies with an acknowledged write also say who led at that time and later."""
+def annotate(results: Sequence[Result], history: Sequence[Op], trace: Iterable[TraceEvent]) -> list[Result]:
+    """Return ``results`` with the current and next leader added to each anomaly that involves an acknowledged
+    write.
+    """
     if not any(result.anomalies for result in results):
         return list(results)
-    # members that end after the last op were stopped by the harness itself
+    # Ignore node exits after the last op: they are the harness shutting the cluster down.
     last = history[-1].time
     events = [event for event in trace if event.kind not in ENDS or event.time <= last]
-    ruled = reigns(events)
+    periods = tenures(events)
     beliefs = [e for e in events if e.kind == "believes"]
     return [
         msgspec.structs.replace(
-            result, anomalies=[_explained(a, history, ruled, beliefs) for a in result.anomalies]
+            result, anomalies=[_explained(a, history, periods, beliefs) for a in result.anomalies]
         )
         if result.verdict == "invalid"
         else result
@@ -83,14 +85,14 @@ def told(results: Sequence[Result], history: Sequence[Op], trace: Iterable[Trace
 
 
 def _explained(
-    anomaly: Anomaly, history: Sequence[Op], ruled: list[Reign], beliefs: list[TraceEvent]
+    anomaly: Anomaly, history: Sequence[Op], periods: list[Tenure], beliefs: list[TraceEvent]
 ) -> Anomaly:
     writes = [history[i] for i in anomaly.op_indexes if history[i].type == "ok" and history[i].f != "read"]
     write = max(writes, key=lambda op: op.index, default=None)
     if write is None:
         return anomaly
-    then = [r for r in ruled if r.at(write.time)]
-    after = next((r for r in ruled if write.time < r.start <= write.time + LATER_NS), None)
+    then = [r for r in periods if r.at(write.time)]
+    after = next((r for r in periods if write.time < r.start <= write.time + LATER_NS), None)
     if not then and after is None:
         return anomaly
     belief = next((b for b in reversed(beliefs) if b.node == write.node and b.time <= write.time), None)
@@ -101,16 +103,16 @@ def _explained(
         master = belief.data.get("master")
         words.append(f"{write.node} took {'itself' if master == write.node else master} for the master")
     if after is not None:
-        both = [r.node for r in ruled if r.node != after.node and r.at(after.start)]
+        both = [r.node for r in periods if r.node != after.node and r.at(after.start)]
         still = f" while {' and '.join(both)} still led" if both else ""
         words.append(f"the lead went to {after.node} at {seconds(after.start)} (term {after.term}){still}")
     words += [
-        f"{reign.node} went on as leader until {seconds(reign.stop)}"
-        for reign in then
-        if after is not None and reign.stop > after.start
+        f"{tenure.node} went on as leader until {seconds(tenure.stop)}"
+        for tenure in then
+        if after is not None and tenure.stop > after.start
     ]
     shown = [*then, *([after] if after is not None else [])]
-    seen = {i for reign in shown for i in reign.events} | ({belief.index} if belief is not None else set())
+    seen = {i for tenure in shown for i in tenure.events} | ({belief.index} if belief is not None else set())
     return msgspec.structs.replace(
         anomaly,
         explanation=f"{anomaly.explanation.rstrip('.')}. {'; '.join(words)}.",
@@ -119,7 +121,7 @@ def _explained(
     )
 
 
-def _led(then: Sequence[Reign]) -> str:
+def _led(then: Sequence[Tenure]) -> str:
     if not then:
         return "nobody led"
     said = " and ".join(f"{r.node} (term {r.term}, since {seconds(r.start)})" for r in then)

@@ -1,4 +1,4 @@
-"""The nemesis driver: plays a schedule of faults on a cluster, and records what it did and observed."""
+"""The nemesis driver: executes a fault schedule on a cluster and records each fault and its observed effect."""
 
 from __future__ import annotations
 
@@ -29,9 +29,10 @@ class Waiting(msgspec.Struct):
 
 
 class Triggers:
-    """The faults that wait for an event of the trace. ``observe`` is one of the run's observers.
+    """The pending faults that are triggered by trace events. ``observe`` must be called with every event.
 
-    A trigger on the role ``leader`` fires for whatever the system calls its leader, so a schedule fits all systems.
+    A trigger on the role ``leader`` matches the system's own name for that role, so schedules are portable
+    between systems.
     """
 
     def __init__(self, roles: Roles = LED) -> None:
@@ -55,7 +56,9 @@ class Triggers:
 
 
 class NemesisDriver:
-    """A driver that plays all faults side by side: each waits for its start or trigger, is applied, and is healed."""
+    """A driver that runs all scheduled faults concurrently: each waits for its time or trigger, is applied, then
+    healed.
+    """
 
     def __init__(
         self,
@@ -97,8 +100,10 @@ class NemesisDriver:
     async def _play(
         self, number: int, fault: Fault, before: Mailbox | None, healed: Mailbox, done: Mailbox
     ) -> None:
-        """Play one fault. If faults of its family must not overlap, first wait for the mailbox ``before``, which gets
-        an item when the previous fault is healed.
+        """Apply and heal one fault.
+
+        ``before`` is given if faults of this family must not overlap; it receives an item once the previous one
+        is healed.
         """
         try:
             await self._watch.sleep_until(self._runtime, self._origin_ns + fault.start_ms * MS)

@@ -1,5 +1,4 @@
-"""Checks the free options of a run before it begins: some part of the run must read each option, and accept its
-value.
+"""Validates a run's ``options`` mapping up front: every option must be known and have a valid value.
 
 | option | belongs to | read by |
 |---|---|---|
@@ -37,11 +36,11 @@ from workloads.port import Workload
 MAPPINGS = ("workload", "config", "checker", "latency", "disk")
 
 WAYS = ("inside", "gateway")
-"""where the harness disturbs links between containers: in their networks, or at a gateway between them"""
+"""Where link faults between containers are injected: inside their network namespaces, or at a gateway."""
 MEANS = ("netem", "proxies")
-"""what disturbs links that are ``inside``: the kernel's netem, or proxies"""
+"""How link faults are injected inside a container's network namespace."""
 WAKES = ("in-order", "timers-first")
-"""what a simulated node does first after it stood still: handle messages in their order, or fire its timers"""
+"""What a simulated node handles first after a pause: all events in arrival order, or its timers."""
 INIT_TIMEOUT_S_MAX = 3600
 AGREE_S_MAX = 3600
 
@@ -68,14 +67,14 @@ SCALARS: dict[str, tuple[str, Callable[[Any], bool]]] = {
     "link_faults": (" or ".join(MEANS), lambda value: value in MEANS),
     "image": ("the name of an image", _is_name),
 }
-"""name -> the values that it takes, in words, and a function that says whether a value is one of them"""
+"""option name -> (description of the valid values, validator)"""
 
 CLIENTS_MAX = 10_000
 """client threads in one run; a larger number is a typing error"""
 
 
 def check_options(spec: RunSpec, workload: Workload) -> None:
-    """Raise UsageError, one line, for an option that nobody reads or whose reader refuses it."""
+    """Raise UsageError for an unknown option or an invalid option value."""
     for name, value in spec.options.items():
         if name not in MAPPINGS and name not in SCALARS:
             raise UsageError(f"options: unknown option {name!r}{nearest(name, (*MAPPINGS, *SCALARS))}")
@@ -102,10 +101,9 @@ def check_options(spec: RunSpec, workload: Workload) -> None:
 
 
 def check_read(runs: Iterable[Subject], besides: Container[str] = ()) -> None:
-    """Raise UsageError, one line, for an option of checkers that no checker of these runs reads.
+    """Raise UsageError for a checker option that is not used by any checker of any of the runs.
 
-    ``besides``: names of options that somebody else reads. It is enough if a checker of one run reads the option,
-    because all runs of a campaign may share their options.
+    One run suffices because a campaign's runs may share options. Names in ``besides`` are exempt.
     """
     read: set[str] = set()
     unread: dict[str, str] = {}
@@ -129,7 +127,7 @@ def check_read(runs: Iterable[Subject], besides: Container[str] = ()) -> None:
 
 
 def _check_checkers(spec: RunSpec, workload: Workload) -> None:
-    """Raise UsageError for options that a checker refuses. To find out, each judges an empty history."""
+    """Validate the checker options by running each checker on an empty history. Raises UsageError."""
     given = spec.options.get("checker", {})
     if not given:
         return

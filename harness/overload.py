@@ -1,4 +1,4 @@
-"""The results of a run that ended in a storm: nodes that sent without end, and were stopped (harness/sim/pace.py)."""
+"""Adjusts the results of a simulated run that was aborted by a message storm (see harness/sim/pace.py)."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from checkers.record import Record, TraceEvent
 from checkers.result import Anomaly, Result
 
 
-def ended(results: Sequence[Result], record: Record) -> list[Result]:
+def storm_results(results: Sequence[Result], record: Record) -> list[Result]:
     """Return the results of a run that a storm of messages ended: first the one that reports the storm, then those of
     the checkers, with only the anomalies from before the storm.
 

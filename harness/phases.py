@@ -1,6 +1,6 @@
-"""The course of a run: start, main phase under faults, healing, a quiet period, final reads.
+"""The phases of a run: startup, main phase under faults, healing, quiet period, final reads.
 
-It is a coroutine over the ports of the cluster, and the same in all environments.
+The same coroutine runs in all environments.
 """
 
 from __future__ import annotations
@@ -21,9 +21,9 @@ from harness.watch import Until, Watch
 from workloads.generators import time_limit
 
 SETUP_PROCESS = 1_000_000_000
-"""the process number of the client that sends the requests before the run; the history has no operation of it"""
+"""Process number of the client that sends setup requests. They are not recorded in the history."""
 START_S = 1.0
-"""how long a node that the last heal starts may take until it answers"""
+"""Time allowed for a node to start serving when healing the last fault restarts it."""
 PATIENCE = 4
 """after a fault, a system may take this many times its usual recovery time until it serves again"""
 PROGRESS_NS = SECOND // 5
@@ -40,8 +40,8 @@ async def take(
     on_progress: OnProgress | None,
     cluster: Cluster,
 ) -> None:
-    """Make a run, from the start of its members to the last of the final reads. Raises HarnessError if two records of
-    the harness disagree.
+    """Run all phases, from starting the nodes to the final reads. Raises HarnessError if a harness self-check
+    fails.
     """
     spec, workload = planned.spec, planned.workload
     attempts = Attempts(cluster)
@@ -70,9 +70,9 @@ async def take(
         await driver.run(cluster.now())
         faults.put(True)
 
-    async def progress(told: OnProgress) -> None:
+    async def progress(callback: OnProgress) -> None:
         while not len(ended):
-            told(cluster.now(), len(ledger))
+            callback(cluster.now(), len(ledger))
             await cluster.sleep_until(cluster.now() + PROGRESS_NS)
 
     cluster.spawn(play())
@@ -96,7 +96,7 @@ async def take(
 
 
 def caller_of(planned: Plan, cluster: Cluster) -> Callable[..., Caller]:
-    """Choose how clients call these members: time-outs, retries, signatures, and how many equal answers they need."""
+    """Return a ``Caller`` factory configured for the system: timeout, retries, signing and reply quorum."""
     system, config = planned.system, planned.config
     patient = partial(Caller, nodes=cluster.nodes, timeout_ns=int(planned.spec.op_timeout * SECOND))
     if system is None:
@@ -111,7 +111,9 @@ def caller_of(planned: Plan, cluster: Cluster) -> Callable[..., Caller]:
 
 
 def quiet_s(planned: Plan) -> float:
-    """Compute the seconds from the last heal to the final reads: those of the run, or more if the system needs it."""
+    """Return the seconds to wait between the last heal and the final reads: ``spec.quiet``, or longer for a slow
+    system.
+    """
     recovery_s = planned.spec.recovery_s or 0.0
     if planned.system is None:
         # after the quiet period, reads are repeated until nodes agree (``requests.settle``)
@@ -121,8 +123,9 @@ def quiet_s(planned: Plan) -> float:
 
 
 def settle_s(planned: Plan) -> float:
-    """Compute how many seconds after the last heal members may still differ. If the run's settings let the system
-    recover more slowly than the default settings, the time grows in proportion.
+    """Return the seconds that replicas may take to converge after the last heal.
+
+    The system's default is scaled up if the run's configuration makes recovery slower.
     """
     system = planned.system
     if system is None or not system.settle_s or system.recovery_s is None:

@@ -1,4 +1,4 @@
-"""Plans a run: looks up the names in its specification, checks it, and draws its faults."""
+"""Plans a run: resolves the names in its specification, validates it, and generates its fault schedule."""
 
 from __future__ import annotations
 
@@ -30,17 +30,18 @@ class Plan(Subject, kw_only=True):
 
     environment: Environment
     nemesis: list[str] = msgspec.field(default_factory=list)
-    """the families of faults that this seed plays: all of the specification's, or a share of them (``swarm``)"""
+    """The fault families used in this run: all those in the specification, or a random subset with ``swarm``."""
     schedule: Schedule = Schedule()
 
 
 SPARES = (1, 3)
-"""The smallest and the largest number of spares (nodes that may join the cluster later). A seed draws one in between
-if members change and the run gives no number."""
+"""Range of the random number of spare nodes, used when a run has membership faults but does not set ``spares``."""
 
 
 def make_plan(spec: RunSpec, schedule: Schedule | None = None) -> Plan:
-    """Look up, check and plan a run. ``schedule`` replaces the one that the seed gives. Raises UsageError."""
+    """Resolve and validate ``spec``, and generate its fault schedule unless ``schedule`` is given. Raises
+    UsageError.
+    """
     planned = checked(spec)
     if schedule is None and spec.faults:
         schedule = Schedule(faults=spec.faults)
@@ -55,21 +56,21 @@ def make_plan(spec: RunSpec, schedule: Schedule | None = None) -> Plan:
 
 
 def check_spec(spec: RunSpec) -> None:
-    """Raise UsageError, one line, for a run that could not even begin."""
+    """Raise UsageError if the specification is invalid."""
     checked(spec)
 
 
 def checked(spec: RunSpec) -> Plan:
-    """Look up the names of a run and check it, but plan nothing. Raises UsageError if it could not even begin."""
+    """Resolve and validate ``spec``, and return a plan with an empty fault schedule. Raises UsageError."""
     planned = looked_up(spec)
     spec = planned.spec
     _check_spares(planned)
     _check_system(planned)
     _check_nemesis(planned)
     if spec.faults:
-        _check_given(planned)
-    _check_asked(spec)
-    _check_judges(planned)
+        _check_faults(planned)
+    _check_operations(spec)
+    _check_checkers(planned)
     planned.environment.check(planned)
     check_options(spec, planned.workload)
     try:
@@ -80,7 +81,7 @@ def checked(spec: RunSpec) -> Plan:
 
 
 def looked_up(spec: RunSpec) -> Plan:
-    """Look up what the names in the specification stand for. Raises UsageError for an unknown name."""
+    """Resolve the workload, system and environment named in ``spec``. Raises UsageError for an unknown name."""
     try:
         workload = workloads.get(spec.workload)
     except ValueError as e:
@@ -96,7 +97,7 @@ def looked_up(spec: RunSpec) -> Plan:
         spec=spec,
         streams=Streams(spec.seed, spec.overrides),
         workload=workload,
-        workload_options=_suited(spec, workload, served_by),
+        workload_options=_workload_options(spec, workload, served_by),
         system=system,
         adapter=foreign,
     )
@@ -104,14 +105,14 @@ def looked_up(spec: RunSpec) -> Plan:
 
 
 def _with_spares(spec: RunSpec) -> RunSpec:
-    """Add a number of spares, drawn by the seed, if members are to change and the specification gives none."""
+    """Pick a seed-dependent number of spare nodes if ``spec`` has membership faults but does not set ``spares``."""
     if spec.spares is not None or all(name.partition(":")[0] != MEMBERSHIP for name in spec.disturbances()):
         return spec
     return msgspec.structs.replace(spec, spares=Streams(spec.seed).stream("spares").between(*SPARES))
 
 
 def _check_spares(planned: Plan) -> None:
-    """Raise UsageError for spares if the system or the environment cannot change members."""
+    """Raise UsageError if ``spec.spares`` conflicts with the nemesis, the system or the environment."""
     spec = planned.spec
     if not spec.spares:
         if spec.spares == 0 and any(name.partition(":")[0] == MEMBERSHIP for name in spec.nemesis):
@@ -123,7 +124,7 @@ def _check_spares(planned: Plan) -> None:
 
 
 def _check_system(subject: Subject) -> None:
-    """Raise UsageError if the system lacks the planted bug, or does not answer the workload's requests."""
+    """Raise UsageError if the system does not support the requested bug, workload or configuration."""
     spec, system = subject.spec, subject.system
     bugs = system.bugs if system is not None else {}
     if spec.bug is not None and spec.bug not in bugs:
@@ -151,15 +152,19 @@ def _check_system(subject: Subject) -> None:
 
 
 def _served(subject: Subject) -> frozenset[str]:
-    """Return the requests that the system of a run answers."""
+    """Return the request types that the system under test supports."""
     described_by = subject.adapter or subject.system
     assert described_by is not None
     return frozenset(described_by.requests)
 
 
-def _suited(spec: RunSpec, workload: Workload, served_by: System | Adapter | None) -> dict[str, Any]:
-    """Return the workload's options. They switch off requests that the system does not support, if the workload can
-    do without them, and leases last longer than the system takes to recover.
+def _workload_options(
+    spec: RunSpec, workload: Workload, served_by: System | Adapter | None
+) -> dict[str, Any]:
+    """Return the workload options, with defaults adapted to the system.
+
+    Optional requests that the system does not support are disabled, and leases are made to outlast its recovery
+    time.
     """
     given = spec.options.get("workload", {})
     if not isinstance(given, dict):
@@ -173,7 +178,7 @@ def _suited(spec: RunSpec, workload: Workload, served_by: System | Adapter | Non
 
 
 def _check_nemesis(planned: Plan) -> None:
-    """Raise UsageError for an unknown family, or one that these members cannot have in this environment."""
+    """Raise UsageError for a fault family that is unknown or unsupported in this environment."""
     able = planned.environment.faults(planned)
     for name in planned.spec.nemesis:
         try:
@@ -186,7 +191,7 @@ def _check_nemesis(planned: Plan) -> None:
                 f"nemesis: {name} calls members as their clients do, and {planned.spec.system} has no client file; "
                 "expected one, as system: ./client.py"
             )
-        # families of faults from other packages check themselves whether they are possible here
+        # Only built-in fault families are checked here; plug-ins do their own checking.
         if family in nemeses.FAMILIES and family not in able:
             why = planned.environment.lacking(planned).get(family, "")
             raise UsageError(
@@ -196,7 +201,9 @@ def _check_nemesis(planned: Plan) -> None:
 
 
 def _planned_faults(subject: Subject, streams: Streams, swarm: int) -> tuple[list[str], Schedule]:
-    """Draw the families that a seed plays, and their schedule. Raises ValueError for an impossible shape."""
+    """Choose the run's fault families and generate their schedule. Raises ValueError for an impossible fault
+    variant.
+    """
     spec, system = subject.spec, subject.system
     nemesis = spec.nemesis
     if swarm:
@@ -216,8 +223,8 @@ def _planned_faults(subject: Subject, streams: Streams, swarm: int) -> tuple[lis
     )
 
 
-def _check_given(planned: Plan) -> None:
-    """Raise UsageError for faults written by hand that cannot be played."""
+def _check_faults(planned: Plan) -> None:
+    """Raise UsageError if the explicit fault list ``spec.faults`` is invalid."""
     spec = planned.spec
     if spec.nemesis:
         raise UsageError("faults: are given, so nothing is planned; expected no nemesis beside them")
@@ -228,8 +235,10 @@ def _check_given(planned: Plan) -> None:
     check_schedule(planned, Schedule(faults=spec.faults))
 
 
-def _check_judges(planned: Plan) -> None:
-    """Raise UsageError for an unknown checker, and for ``histories`` in a run without a client file to write them."""
+def _check_checkers(planned: Plan) -> None:
+    """Raise UsageError for an unknown checker, or if ``spec.histories`` is set but no client code could write
+    those files.
+    """
     spec = planned.spec
     if spec.histories and planned.adapter is None:
         raise UsageError("histories: are written by a client file; expected one, as system: ./client.py")
@@ -245,7 +254,7 @@ def _check_judges(planned: Plan) -> None:
                 raise UsageError(f"{place}: {e}") from e
 
 
-def _check_asked(spec: RunSpec) -> None:
+def _check_operations(spec: RunSpec) -> None:
     """Raise UsageError for operations written by hand whose client or node does not exist."""
     for number, asked in enumerate(spec.operations):
         if asked.client >= spec.clients():
@@ -257,7 +266,7 @@ def _check_asked(spec: RunSpec) -> None:
 
 
 def check_schedule(planned: Plan, schedule: Schedule) -> None:
-    """Raise UsageError, one line, for a fault that this run's environment or nodes cannot have."""
+    """Raise UsageError if a scheduled fault has an invalid target or is unsupported in this environment."""
     able, spec = planned.environment.faults(planned), planned.spec
     for number, fault in enumerate(schedule.faults):
         try:

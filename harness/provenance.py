@@ -1,4 +1,4 @@
-"""Which build made a run: versions, and a hash of the sources."""
+"""Identifies the build that produced a run: versions and a hash of the sources."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ PACKAGES = ("checkers", "fleet", "harness", "nemeses", "nodes", "workloads")
 
 @cache
 def made_by() -> dict[str, str]:
-    """Return the versions of Splitbrain and Python, and a hash of the five packages' source files."""
+    """Return the versions of Splitbrain and Python, and a hash of Splitbrain's source files."""
     root = Path(__file__).resolve().parent.parent
     digest = blake2b(digest_size=12)
     for package in PACKAGES:
@@ -31,7 +31,7 @@ def made_by() -> dict[str, str]:
 
 
 def own_files(spec: RunSpec) -> list[str]:
-    """List the paths of the user's Python files that a run names."""
+    """Return the paths of the user-written Python files that ``spec`` refers to."""
     judging = spec.options.get("checker")
     model = judging.get("model") if isinstance(judging, dict) else None
     names = (
@@ -47,6 +47,6 @@ def own_files(spec: RunSpec) -> list[str]:
 
 
 def named_files(spec: RunSpec) -> dict[str, Any]:
-    """Return the user's files that a run names, with their SHA-256, and the folder that their paths start from."""
+    """Return the SHA-256 of each user file that ``spec`` refers to, and the working directory, for ``run.yaml``."""
     files = {name: file_sha256(Path(name)) for name in own_files(spec)}
     return {"folder": str(Path.cwd()), "files": files} if files or spec.bin else {}

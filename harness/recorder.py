@@ -1,4 +1,4 @@
-"""The recorder: ops in the order in which they happened, in memory and in ``history.jsonl``."""
+"""Records operations in real-time order, in memory and in ``history.jsonl``."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from checkers.history import Op, encode
 class Recorder:
     """A writer that gives each op its index and appends it to the history.
 
-    If ``unbuffered``, each line reaches the operating system at once. Live runs use that, so that a harness which is
-    killed in the middle leaves a readable beginning.
+    If ``unbuffered``, every line is flushed. Real-time runs use this so that a killed harness leaves a valid
+    prefix.
     """
 
     def __init__(self, path: Path, *, unbuffered: bool) -> None:

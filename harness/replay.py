@@ -1,7 +1,7 @@
-"""Makes a run again, with the same plan and seed. In simulation the record must come out byte for byte the same.
+"""Repeats a run with the same plan and seed. A simulated run must produce byte-identical output.
 
-A difference is a defect of the harness (something depended on the wall clock, on the order of a set, on an address),
-unless another build of the sources made the record: `run.yaml` names the build.
+A difference means nondeterminism in the harness (wall clock, set order, memory addresses), unless the run was
+recorded by a different build; ``run.yaml`` identifies the build.
 """
 
 from __future__ import annotations
@@ -33,11 +33,11 @@ LINE_MAX = 400
 
 
 class Difference(msgspec.Struct, kw_only=True):
-    """The first difference between two records. ``line`` counts from 1; the text of a missing line is empty.
+    """The first differing line between a recorded run and its replay. ``line`` counts from 1; a missing line is
+    empty.
 
-    ``time_ns`` is the simulated time of the differing line, where it can be read. Up to ``agreed_step``, the number
-    of an event of the simulation, both traces agree. ``agreed_hash`` is the hash of the simulation's state at that
-    event.
+    ``time_ns`` is the virtual time of that line, if it has one. ``agreed_step`` is the last simulation step at
+    which both traces match, and ``agreed_hash`` the state hash at that step.
     """
 
     file: str
@@ -73,7 +73,7 @@ class Replayed(msgspec.Struct, kw_only=True):
 
 
 def load_spec(folder: Path) -> tuple[RunSpec, dict[str, Any]]:
-    """Read the specification in a run's folder, and which build made the run."""
+    """Read ``run.yaml`` in ``folder``. Return the specification and the build information (``made_by``)."""
     path = folder / RUN_FILE
     data = load_yaml(path, "the run.yaml of a run")
     if not isinstance(data, dict):
@@ -84,7 +84,7 @@ def load_spec(folder: Path) -> tuple[RunSpec, dict[str, Any]]:
 
 
 def changed_files(made_by: dict[str, Any]) -> list[str]:
-    """List the user's files that a run named and that have changed or gone since."""
+    """Return the user files listed in ``made_by`` that were modified or deleted since the run."""
     files, folder = made_by.get("files"), Path(str(made_by.get("folder", "")))
     if not isinstance(files, dict):
         return []
@@ -92,7 +92,7 @@ def changed_files(made_by: dict[str, Any]) -> list[str]:
 
 
 def recorded_verdict(folder: Path) -> Verdict | None:
-    """Read the verdict in a run's ``results.json``; None for a run that never came to one."""
+    """Return the verdict from a run's ``results.json``, or None if it has none."""
     try:
         data: Any = msgspec.json.decode((folder / RESULTS_FILE).read_bytes())
         found: Verdict = msgspec.convert(data["verdict"], Verdict)
@@ -102,9 +102,10 @@ def recorded_verdict(folder: Path) -> Verdict | None:
 
 
 def replay(folder: Path, store: Store, env: EnvName | None = None) -> Replayed:
-    """Make the run in ``folder`` again and compare. A live replay is a run of its own in the store.
+    """Repeat the run in ``folder``. A simulated replay is compared with the original; any other is stored as a
+    new run.
 
-    ``env``: play the schedule in that environment instead, as a run of its own with nothing to compare.
+    ``env`` selects a different environment in which to execute the recorded fault schedule.
     """
     from harness.plan import make_plan  # noqa: PLC0415 (imports every environment)
     from harness.run import execute  # noqa: PLC0415 (imports every environment)

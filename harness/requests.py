@@ -1,10 +1,10 @@
-"""What clients do in a run, phase by phase: requests that set nodes up, the main phase, and the final reads.
+"""The client requests of each phase of a run: setup, main phase and final reads.
 
-Every phase ends, whatever nodes answer. Final reads end when none has succeeded for ``PATIENCE_S``. With a slow
-system they go on for longer, until the checker "progress" can tell whether the system is dead.
+Every phase terminates regardless of how nodes respond. Final reads are abandoned when none has succeeded for
+``PATIENCE_S``, or longer for a system that recovers slowly.
 
-Nobody knows how soon the members of foreign systems agree. Where a workload's final answers have to agree, its reads
-are repeated until they do, or until ``agree_s`` have passed; then the final phase begins.
+The convergence time of a third-party system is unknown. If the workload requires convergence, its reads are
+therefore repeated before the final phase until all nodes agree or ``agree_s`` has passed.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ PAUSE_S = 0.25
 """seconds between two rounds of final reads, or two attempts at a request of the set-up"""
 
 
-class Patience(msgspec.Struct, frozen=True):
+class IdleTimeout(msgspec.Struct, frozen=True):
     """A generator that runs ``gen`` until nothing has succeeded for ``limit`` ns. ``since``: when an operation last
     succeeded.
     """
@@ -50,11 +50,11 @@ class Patience(msgspec.Struct, frozen=True):
 
     def op(self, ctx: Context) -> Emission:
         answer = None if ctx.time > self.since + self.limit else self.gen.op(ctx)
-        return None if answer is None else (answer[0], Patience(self.limit, self.since, answer[1]))
+        return None if answer is None else (answer[0], IdleTimeout(self.limit, self.since, answer[1]))
 
     def update(self, ctx: Context, op: Op) -> Gen:
         since = op.time if op.type == "ok" else self.since
-        return Patience(self.limit, since, self.gen.update(ctx, op))
+        return IdleTimeout(self.limit, since, self.gen.update(ctx, op))
 
 
 class Round(msgspec.Struct, frozen=True):
@@ -74,23 +74,23 @@ class Round(msgspec.Struct, frozen=True):
 async def set_up(
     workload: Workload, cluster: Cluster, call: Call, patience_s: float = SET_UP_S, size: int | None = None
 ) -> None:
-    """Send the requests with which a run begins. A node has ``patience_s`` to answer each.
+    """Send the workload's setup requests, retrying each for up to ``patience_s``.
 
-    ``size``: how many nodes are members from the start; the others are spares, which refuse requests. Raises
-    UsageError, one line, with the node that did not take a request and what it said.
+    Only the first ``size`` nodes are set up; the rest are spares. Raises UsageError if a node rejects a request
+    or never answers.
     """
     for node, body in workload.setup(cluster.nodes[:size]) if workload.setup is not None else ():
         deadline = cluster.now() + int(patience_s * SECOND)
-        while (why := await _refusal(cluster, call, node, body, deadline, patience_s)) is not None:
+        while (why := await _try_setup(cluster, call, node, body, deadline, patience_s)) is not None:
             if why:
                 raise UsageError(one_line(why))
             await cluster.sleep_until(cluster.now() + int(PAUSE_S * SECOND))
 
 
-async def _refusal(
+async def _try_setup(
     cluster: Cluster, call: Call, node: str, body: dict[str, Any], deadline: int, patience_s: float
 ) -> str | None:
-    """Send a request. Returns None if the node took it, ``""`` if it may take it later, else why it refused."""
+    """Send a setup request. Return None on success, "" if it should be retried, or else an error message."""
     request = f"`{body['type']}`"
     try:
         await call(node, body)
@@ -108,7 +108,7 @@ async def _refusal(
 
 
 async def settle(subject: Subject, runtime: Runtime, interpreter: Interpreter) -> None:
-    """Read in rounds until all nodes answer the same, or the time for that is over."""
+    """Repeat the workload's final reads until all nodes agree or the ``agree_s`` timeout expires."""
     if subject.workload.final is None or "convergence" not in subject.workload.checkers:
         return
     deadline = runtime.now() + int(subject.spec.options.get("agree_s", AGREE_S) * SECOND)
@@ -121,7 +121,7 @@ async def settle(subject: Subject, runtime: Runtime, interpreter: Interpreter) -
 
 
 def main(subject: Subject, runtime: Runtime) -> Gen:
-    """Make the requests of the main phase, while faults come and go."""
+    """Return the operation generator for the main phase."""
     spec = subject.spec
     if spec.operations:
         return script((asked for asked in spec.operations if not asked.final), runtime.now())
@@ -129,20 +129,20 @@ def main(subject: Subject, runtime: Runtime) -> Gen:
 
 
 def final(subject: Subject, runtime: Runtime) -> Gen:
-    """Make the final reads, which are repeated until they are answered."""
+    """Return the operation generator for the final reads."""
     if subject.spec.operations:
         return script((asked for asked in subject.spec.operations if asked.final), runtime.now())
     assert subject.workload.final is not None
     gen: Gen = subject.workload.final(subject.workload_options)
-    # the project's own systems had their time to recover before, in the quiet period
+    # Built-in systems have already had their recovery time in the quiet period.
     recovery_s = (subject.spec.recovery_s or 0.0) if subject.system is None else 0.0
-    return Patience(int(max(PATIENCE_S, PATIENCE * recovery_s) * SECOND), runtime.now(), gen)
+    return IdleTimeout(int(max(PATIENCE_S, PATIENCE * recovery_s) * SECOND), runtime.now(), gen)
 
 
 def agree(answers: Sequence[Op]) -> bool:
-    """Return whether all reads were answered, and equal reads had equal answers. The order of a list does not count.
+    """Return whether all reads succeeded and reads of the same key returned the same value, ignoring list order.
 
-    The refusals of nodes that do not serve reads, such as backups, do not count if other nodes answer.
+    Rejections by nodes that do not serve reads, such as backups, are ignored as long as some node answered.
     """
     seen: dict[tuple[str, bytes], Any] = {}
     for op in answers:

@@ -1,8 +1,8 @@
-"""Changes the members of a cluster while it runs, as its operator would.
+"""Changes the membership of a running cluster, as an operator would.
 
-The harness sends the system's own requests (``nodes/description.py``, ``Membership``), one change at a time, until
-the members say that the right nodes belong to the cluster, or the time is over. A request may be lost, refused, or
-served without an answer. So the harness asks who the members are after every change, and does not rely on answers.
+It sends the system's admin requests (``nodes.description.Membership``) one at a time, until the cluster reports
+the desired membership or the deadline passes. Requests and replies can be lost, so it queries the membership
+again after every change.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from nodes.description import Membership
 from workloads.port import CallTimeoutError
 
 OPERATOR = client_name(1_000_000_000)
-"""the client that also sets clusters up (checkers/requests.py); it has no operation in the history"""
+"""The client id for membership requests, shared with the setup phase. Its requests are not in the history."""
 FIRST_ID = 1_000_000
 """The first ``msg_id`` of the operator's requests. The set-up has used lower numbers under the same client name, and
 no two requests of a client may have the same one."""
@@ -33,7 +33,7 @@ REFUSALS_MAX = 3
 """definite refusals in a row after which the operator gives up"""
 
 
-class Ground(Wire, Protocol):
+class ClusterControl(Wire, Protocol):
     """The interface by which the ``Roster`` acts on a cluster: requests to members, and starting and stopping
     nodes.
     """
@@ -54,49 +54,48 @@ class Ground(Wire, Protocol):
 
 
 class Roster:
-    """The members of one cluster. ``ways``: the system's requests that add and remove members; None if members cannot
-    change.
+    """A tracker and controller of one cluster's membership.
+
+    ``membership`` describes the system's membership requests; it is None if membership is fixed.
     """
 
-    def __init__(self, ground: Ground, spec: RunSpec, ways: Membership | None) -> None:
+    def __init__(self, cluster: ClusterControl, spec: RunSpec, membership: Membership | None) -> None:
         self.members = spec.member_names()
-        """the names of the members, as the cluster gave them last"""
+        """The membership that the cluster last reported."""
         self.asleep: set[str] = set()
         """nodes that may be down without a fault: spares that have not joined yet, and members that were removed"""
         self._outside: set[str] = set()
         """Nodes that do not belong to the cluster. To join it they must be started, or restarted if they still
         run."""
-        if ways is not None and ways.joins:
+        if membership is not None and membership.joins:
             self.asleep.update(spec.node_names()[spec.nodes :])
             self._outside.update(self.asleep)
-        self._ground = ground
-        self._ways = ways
+        self._cluster = cluster
+        self._membership = membership
         self._attempt_ns = int(max(ATTEMPT_S, spec.recovery_s or 0.0) * SECOND)
-        self._asked = FIRST_ID
+        self._msg_id = FIRST_ID
 
     def refusal(self, node: str) -> dict[str, Any] | None:
         """Return the error that clients get from a spare that is not started; None if the node itself can answer."""
-        if node not in self.asleep or self._ground.up(node):
+        if node not in self.asleep or self._cluster.up(node):
             return None
         return {"type": "error", "code": 11, "text": f"{node} is a spare: it belongs to no cluster"}
 
     async def seen(self) -> dict[str, dict[str, str]]:
-        """Ask every node that serves for the state of all nodes. Returns the answer of each node that gave one: a map
-        from the names of nodes to their states.
-        """
-        assert self._ways is not None
-        ground, heard = self._ground, {}  # type: Ground, dict[str, dict[str, Any]]
-        asked = [node for node in ground.nodes if ground.serving(node)]
+        """Query every running node for its membership view. Return {responding node: {member: state}}."""
+        assert self._membership is not None
+        cluster, heard = self._cluster, {}  # type: ClusterControl, dict[str, dict[str, Any]]
+        asked = [node for node in cluster.nodes if cluster.serving(node)]
 
         def believe(node: str, body: dict[str, Any]) -> dict[str, Any] | None:
             heard[node] = body
             return body if len(heard) == len(asked) else None
 
         if asked:
-            self._asked += 1
+            self._msg_id += 1
             with suppress(CallTimeoutError):
-                await ground.ask_all(
-                    OPERATOR, asked, {"type": self._ways.seen}, self._asked, self._attempt_ns, believe
+                await cluster.ask_all(
+                    OPERATOR, asked, {"type": self._membership.seen}, self._msg_id, self._attempt_ns, believe
                 )
         return {
             node: {name: str(member.get("state")) for name, member in heard[node]["members"].items()}
@@ -104,108 +103,113 @@ class Roster:
             if isinstance(heard.get(node, {}).get("members"), dict)
         }
 
-    async def told(self) -> dict[str, tuple[str, ...]]:
-        """Ask every node that serves who belongs to the cluster. Returns nothing if members cannot change."""
-        ways = self._ways
-        if ways is None:
+    async def member_lists(self) -> dict[str, tuple[str, ...]]:
+        """Return the member list as reported by each running node; empty if the system's membership is fixed."""
+        membership = self._membership
+        if membership is None:
             return {}
         seen = await self.seen()
-        return {n: tuple(m for m in self._ground.nodes if w.get(m) in ways.belongs) for n, w in seen.items()}
+        return {
+            n: tuple(m for m in self._cluster.nodes if w.get(m) in membership.belongs)
+            for n, w in seen.items()
+        }
 
-    async def look(self) -> dict[str, str]:
+    async def refresh(self) -> dict[str, str]:
         """Return the state of each node as the leader reports it, else as most members do, and update ``members``."""
         seen = await self.seen()
-        assert self._ways is not None
-        leader = self._ground.leader()
+        assert self._membership is not None
+        leader = self._cluster.leader()
         words = [seen[leader]] if leader in seen else [seen[n] for n in self.members if n in seen]
         if not words:
             return {}
         said = Counter(tuple(sorted(word.items())) for word in words)
         states = dict(said.most_common(1)[0][0])
-        belong = tuple(n for n in self._ground.nodes if states.get(n) in self._ways.belongs)
+        belong = tuple(n for n in self._cluster.nodes if states.get(n) in self._membership.belongs)
         self.members = belong or self.members
         return states
 
     async def regroup(self, wanted: Sequence[str], deadline_ns: int) -> list[str]:
         """Change the members until they are those ``wanted``. Returns a line for each change with its outcome."""
-        ground, told, refusals = self._ground, [], 0  # type: Ground, list[str], int
-        if self._ways is None:
+        cluster, log, refusals = self._cluster, [], 0  # type: ClusterControl, list[str], int
+        if self._membership is None:
             return ["the members of this system cannot change"]
-        deadline_ns = max(deadline_ns, ground.now() + ATTEMPTS * self._attempt_ns)
+        deadline_ns = max(deadline_ns, cluster.now() + ATTEMPTS * self._attempt_ns)
         while True:
-            states = await self.look()
-            come = [n for n in wanted if n not in self.members]
-            learners = [n for n in ground.nodes if self._ways.promote and states.get(n) == LEARNER]
-            go = [n for n in (*self.members, *learners) if n not in wanted]
-            if states and not come and not go:
-                return told
-            if ground.now() >= deadline_ns or refusals == REFUSALS_MAX:
-                return [*told, "not done in time" if refusals < REFUSALS_MAX else "given up"]
-            # If no node has answered who the members are, no request for a change would succeed either.
-            if states and (come or go):
-                what, answer = await self._change(come, go, states, deadline_ns)
+            states = await self.refresh()
+            to_add = [n for n in wanted if n not in self.members]
+            learners = [n for n in cluster.nodes if self._membership.promote and states.get(n) == LEARNER]
+            to_remove = [n for n in (*self.members, *learners) if n not in wanted]
+            if states and not to_add and not to_remove:
+                return log
+            if cluster.now() >= deadline_ns or refusals == REFUSALS_MAX:
+                return [*log, "not done in time" if refusals < REFUSALS_MAX else "given up"]
+            # Empty ``states`` means that the membership query went unanswered, so a change would fail too.
+            if states and (to_add or to_remove):
+                what, answer = await self._change(to_add, to_remove, states, deadline_ns)
                 refusals = refusals + 1 if answer.startswith("error") else 0
-                if told[-1:] != [f"{what}: {answer}"]:
-                    told.append(f"{what}: {answer}")
-            await ground.sleep_until(ground.now() + PAUSE_NS)
+                if log[-1:] != [f"{what}: {answer}"]:
+                    log.append(f"{what}: {answer}")
+            await cluster.sleep_until(cluster.now() + PAUSE_NS)
 
     async def _change(
-        self, come: Sequence[str], go: Sequence[str], states: dict[str, str], deadline_ns: int
+        self, to_add: Sequence[str], to_remove: Sequence[str], states: dict[str, str], deadline_ns: int
     ) -> tuple[str, str]:
         """Request one change of the members. Returns what was requested, such as ``add n3``, and the outcome."""
-        ways = self._ways
-        assert ways is not None
-        if come and go and ways.replace:
-            body = {"type": ways.replace, "member": go[0], "by": come[0]}
-            return f"replace {go[0]} by {come[0]}", await self._ask(body, deadline_ns)
-        if come:
-            return f"add {come[0]}", await self._add(ways, come[0], states.get(come[0]), deadline_ns)
-        return f"remove {go[0]}", await self._remove(ways, go[0], deadline_ns)
+        membership = self._membership
+        assert membership is not None
+        if to_add and to_remove and membership.replace:
+            body = {"type": membership.replace, "member": to_remove[0], "by": to_add[0]}
+            return f"replace {to_remove[0]} by {to_add[0]}", await self._ask(body, deadline_ns)
+        if to_add:
+            return f"add {to_add[0]}", await self._add(
+                membership, to_add[0], states.get(to_add[0]), deadline_ns
+            )
+        return f"remove {to_remove[0]}", await self._remove(membership, to_remove[0], deadline_ns)
 
-    async def _add(self, ways: Membership, name: str, state: str | None, deadline_ns: int) -> str:
+    async def _add(self, membership: Membership, name: str, state: str | None, deadline_ns: int) -> str:
         answer = "ok"
         # a node that is a member without a vote was added by an earlier attempt, and has only to be promoted
-        if ways.add and not (ways.promote and state is not None):
-            answer = await self._ask({"type": ways.add, "member": name}, deadline_ns)
+        if membership.add and not (membership.promote and state is not None):
+            answer = await self._ask({"type": membership.add, "member": name}, deadline_ns)
         if answer != "ok":
             return answer
-        if ways.joins and name in self._outside:
+        if membership.joins and name in self._outside:
             self.asleep.discard(name)
-            await self._ground.admit(name, (*self.members, name))
-            if not self._ground.up(name):
+            await self._cluster.admit(name, (*self.members, name))
+            if not self._cluster.up(name):
                 return "it does not start"
             self._outside.discard(name)
-        if ways.promote:
-            answer = await self._ask({"type": ways.promote, "member": name}, deadline_ns)
+        if membership.promote:
+            answer = await self._ask({"type": membership.promote, "member": name}, deadline_ns)
         return answer
 
-    async def _remove(self, ways: Membership, name: str, deadline_ns: int) -> str:
-        self._asked += 1
-        if ways.leave and not self._ground.serving(name):
+    async def _remove(self, membership: Membership, name: str, deadline_ns: int) -> str:
+        self._msg_id += 1
+        if membership.leave and not self._cluster.serving(name):
             return "it is down, and would come back with what it has"
-        if ways.leave and await self._once(name, {"type": ways.leave}) == {}:
-            self._outside.add(name)  # it goes on running, to hand over its data
+        if membership.leave and await self._once(name, {"type": membership.leave}) == {}:
+            self._outside.add(name)  # the node keeps running to hand over its data
             return "ok"
-        ends = ways.joins and not ways.leave
+        ends = membership.joins and not membership.leave
         if ends:
-            self.asleep.add(name)  # its program may end by itself when it is removed: that is no crash
-        answer = await self._ask({"type": ways.remove, "member": name}, deadline_ns, but=name)
+            self.asleep.add(name)  # a removed node may exit, which must not count as a crash
+        answer = await self._ask({"type": membership.remove, "member": name}, deadline_ns, but=name)
         if ends and answer == "ok":
-            await self._ground.kill(name)
+            await self._cluster.kill(name)
             self._outside.add(name)
         elif ends:
             self.asleep.discard(name)
         return answer
 
     async def _ask(self, body: dict[str, Any], deadline_ns: int, but: str = "") -> str:
-        """Send a request to each member in turn, the leader first, until one does it or refuses it for good."""
-        ground, answer = self._ground, "nobody answers"
-        self._asked += 1
+        """Send a request to each member in turn, leader first, until success, a permanent error or the deadline."""
+        cluster, answer = self._cluster, "nobody answers"
+        self._msg_id += 1
         while True:
-            leader = ground.leader()
+            leader = cluster.leader()
             members = sorted((n for n in self.members if n != but), key=lambda n: n != leader)
             for member in members or self.members:
-                if not ground.serving(member):
+                if not cluster.serving(member):
                     continue
                 error = await self._once(member, body)
                 if error is None:
@@ -216,14 +220,14 @@ class Roster:
                     answer = f"error {error['code']}: {error.get('text', '')}"
                     if error["code"] in DEFINITE - RETRIED:
                         return answer
-            if ground.now() >= deadline_ns:
+            if cluster.now() >= deadline_ns:
                 return answer.replace("error", "refused", 1)
-            await ground.sleep_until(ground.now() + PAUSE_NS)
+            await cluster.sleep_until(cluster.now() + PAUSE_NS)
 
     async def _once(self, member: str, body: dict[str, Any]) -> dict[str, Any] | None:
         """Send a request to a member. Returns its error, ``{}`` if it did as asked, None if it did not answer."""
         try:
-            reply = await self._ground.call(OPERATOR, member, body, self._asked, self._attempt_ns)
+            reply = await self._cluster.call(OPERATOR, member, body, self._msg_id, self._attempt_ns)
         except CallTimeoutError:
             return None
         return {"code": reply.get("code", 13), **reply} if reply["type"] == "error" else {}

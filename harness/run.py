@@ -1,7 +1,8 @@
-"""Makes one run: from a specification to a record, a verdict and a report.
+"""Executes one run: from a specification to a recorded history, a verdict and a report.
 
-The data pass through these steps: spec -> schedule (data) -> cluster of the environment -> interpreter and nemesis
-driver, which record -> checkers, which see the record and nothing else -> results.json -> report.html.
+The fault schedule is generated from the specification. The interpreter (clients) and the nemesis driver (faults)
+then act on the cluster and record what happens. Checkers read only that record, and their results go to
+``results.json`` and ``report.html``.
 """
 
 from __future__ import annotations
@@ -32,14 +33,14 @@ from harness.errors import OwnCodeError
 from harness.history_npz import write_twin
 from harness.judgement import Monitors, judge, options_of, own_histories, watchers
 from harness.nemesis import Triggers
-from harness.overload import ended
+from harness.overload import storm_results
 from harness.plan import Plan, check_spec, make_plan  # noqa: F401 (programs import check_spec from here)
 from harness.provenance import made_by, named_files
 from harness.recorder import Recorder
 from harness.spec import MS, SECOND, RunSpec
 from harness.store import RESULTS_FILE, RUN_FILE, write_atomic
 from harness.tracefile import Elections, TraceFile
-from harness.watch import Watch, judges_of
+from harness.watch import Watch, online_checkers
 from nemeses.disk import LOST
 from nemeses.schedule import Schedule
 
@@ -48,7 +49,7 @@ LATE_S = 1.0
 
 
 class Outcome(msgspec.Struct):
-    """The outcome of a run. ``summary`` holds figures for campaigns; docs/formats.md explains them."""
+    """The outcome of a run. ``summary`` holds statistics, described in docs/formats.md."""
 
     verdict: Verdict
     results: list[Result]
@@ -64,10 +65,10 @@ def execute(
     report: bool = True,
     on_progress: phases.OnProgress | None = None,
 ) -> Outcome:
-    """Make a run and write its folder. ``schedule`` replaces the one that a specification gives.
+    """Execute a run and write its files to ``folder``. ``schedule`` overrides the generated fault schedule.
 
-    Raises UsageError before anything is written, and HarnessError if the harness's own accounts disagree
-    (harness/accounts). What a failing run recorded stays readable.
+    Raises UsageError (before anything is written) for an invalid specification, and HarnessError if a self-check
+    fails (harness/accounts). Files recorded before an error remain readable.
     """
     started = time.perf_counter()
     planned = run if isinstance(run, Plan) else make_plan(run, schedule)
@@ -92,7 +93,7 @@ def execute(
 
 
 class Recording:
-    """One run and its folder: makes the run, and has its record judged."""
+    """A run in progress: executes it, records it in its folder, and runs the checkers on the result."""
 
     def __init__(self, planned: Plan, folder: Path) -> None:
         """Write the specification and the schedule, so that an interrupted run can be made again."""
@@ -108,14 +109,14 @@ class Recording:
         self._trace = folder / "trace.jsonl"
         self._options = options_of(planned)
         self._recorder = Recorder(folder / "history.jsonl", unbuffered=not spec.simulated)
-        # Runs that lose a disk are not judged while they go on. A write that was lost with its disk is no violation,
-        # and only the whole record shows which writes these are (checkers/lost_disks.py).
+        # Disable online checking if a disk will be wiped: writes lost with the disk are not violations, and
+        # identifying them takes the complete history (checkers/lost_disks.py).
         watched = spec.stop_on_violation and not any(
             (fault.family, fault.shape) == ("disk", LOST) for fault in planned.schedule.faults
         )
         watching = planned.checkers if watched else ()
-        judges = judges_of(watching, self._options, None if spec.simulated else time.perf_counter)
-        self._guard = Watch(self._recorder, judges, living=not spec.simulated)
+        judges = online_checkers(watching, self._options, None if spec.simulated else time.perf_counter)
+        self._guard = Watch(self._recorder, judges, threaded=not spec.simulated)
         self._elections, self._tally = Elections(planned.roles), Tally()
         self._monitors = Monitors(planned, self._options)
         self._world: dict[str, Any] = {}
@@ -147,24 +148,24 @@ class Recording:
         trust(WellFormed().check(Record(recorder.ops, options={"whole": not self._cut_short})).why)
 
     def results(self) -> list[Result]:
-        """Judge the record. Raises HarnessError where a checker did not see all of it."""
+        """Run the checkers. Raises HarnessError if one of them did not cover the whole history or trace."""
         planned, ops = self._planned, self._recorder.ops
         testimony = Testimony(TraceFile(self._trace))
         record = excused(Record(ops, testimony, planned.spec.member_names(), self._options))
         names = (*planned.checkers, *watchers(planned.system), "bite")
         results = judge(names, record, self._monitors.all)
         if planned.adapter is not None:
-            results = leaders.told(results, ops, TraceFile(self._trace))
+            results = leaders.annotate(results, ops, TraceFile(self._trace))
         trust(unseen(self._tally, self._trace, results, self._monitors.counted()))
         trust(uncovered(results, record.history))
         trust(self._guard.discrepancy(results))
         results += own_histories(planned.spec, self._folder)
         if self._cut_short:
             results = [Result("unknown", "run", why=self._cut_short), *results]
-        return ended(results, record) if self._tally.kinds.get(Storm.name) else results
+        return storm_results(results, record) if self._tally.kinds.get(Storm.name) else results
 
     def summary(self, results: Sequence[Result]) -> dict[str, Any]:
-        """Return figures for campaigns and reports."""
+        """Return the run's statistics for campaigns and reports."""
         ops, lags = self._recorder.ops, convergence(results)
         late = late_s(self._planned.schedule, ops)
         return {
@@ -205,7 +206,7 @@ def late_s(schedule: Schedule, ops: Sequence[Op]) -> float:
 
 
 def _write(outcome: Outcome, seed: int) -> None:
-    """Write ``results.json``, and the signed proof against members that lied."""
+    """Write ``results.json``, and ``evidence.json`` if there is signed proof of Byzantine behaviour."""
     written = {
         "verdict": outcome.verdict,
         "seed": seed,
@@ -222,5 +223,7 @@ def _write(outcome: Outcome, seed: int) -> None:
 
 
 def bite_counts(results: Sequence[Result], by: str) -> dict[str, Any]:
-    """Count the faults that bit, did not bite, and never fired, by ``families`` or ``shapes``."""
+    """Return the counts of effective, ineffective and untriggered faults. ``by`` is "families" or "shapes"
+    (variants).
+    """
     return next((r.coverage.get(by, {}) for r in results if r.checker == "bite"), {})

@@ -58,5 +58,5 @@ class Runtime(Protocol):
         ...
 
     def spawn(self, coroutine: Coroutine[Any, Any, None]) -> None:
-        """Run a coroutine beside the caller. An exception in it ends the run with an error of the harness."""
+        """Start a coroutine as a background task. An exception in it aborts the run."""
         ...

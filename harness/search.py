@@ -1,3 +1,3 @@
-"""The import path that tests written by ``splitbrain shrink`` use."""
+"""Re-exports for the regression tests that ``splitbrain shrink`` generates."""
 
 from harness.shrinking.search import shown as shown  # noqa: PLC0414  exported from here

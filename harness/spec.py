@@ -1,4 +1,4 @@
-"""The specification of one run: everything that its plan follows from. A run's ``run.yaml`` has it, for replays."""
+"""The specification of a run: all inputs that determine its plan. It is stored in ``run.yaml`` for replays."""
 
 from __future__ import annotations
 
@@ -15,9 +15,7 @@ ENVIRONMENTS: dict[str, tuple[str, str]] = {
     "docker": ("harness.live.containers.environment", "harness.live.foreign.containers"),
     "ssh": ("harness.live.hosts.environment", "harness.live.hosts.environment"),
 }
-"""name -> the two modules of the environment (harness/environment.py): the first for the project's own nodes and for
-binaries, the second for members of foreign systems
-"""
+"""environment name -> (module for built-in systems and Maelstrom binaries, module for third-party systems)"""
 
 if TYPE_CHECKING:
     EnvName = str
@@ -57,16 +55,16 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     Groce et al., ISSTA 2012). 0: each run uses all of them
     """
     liars: Annotated[int, msgspec.Meta(ge=0, le=100)] = 0
-    """how many members lie, if the nemesis makes some lie (``byzantine``); 0: as many as the system tolerates, and
-    one if it tolerates none
+    """Number of Byzantine nodes under the ``byzantine`` nemesis. 0 means as many as the system tolerates, but at
+    least one.
     """
     interval: Annotated[float, msgspec.Meta(gt=0, le=3600)] | None = None
     """mean seconds from the start of one fault to that of the next, for each family; None: about ``recovery_s``, or a
     second if that is not known
     """
     recovery_s: Annotated[float, msgspec.Meta(gt=0, le=3600)] | None = None
-    """how long the system takes to serve again after it lost its leader or another member: measured, or stated by the
-    system. Lengths of faults and the patience of checkers follow from it. None: not known
+    """Seconds that the system needs to serve again after losing a node, measured or declared; None if unknown.
+    Fault durations and checker timeouts are scaled to it.
     """
     faults: list[Fault] = []
     """a schedule written by hand, as in ``schedule.yaml``, in place of one that the seed draws from ``nemesis``"""
@@ -74,8 +72,8 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     """operations of clients written by hand, in place of those that the workload draws"""
     nodes: Annotated[int, msgspec.Meta(ge=1, le=10_000)] = 5
     spares: Annotated[int, msgspec.Meta(ge=0, le=100)] | None = None
-    """nodes beside the members that can join later; None: a number that the seed draws if members are to change
-    (``membership``), else none
+    """Number of extra nodes that can join later. None means a random number if there are membership faults, else
+    zero.
     """
     time_limit: Annotated[float, msgspec.Meta(gt=0, le=86400)] = 10.0
     """seconds of the main phase; healing, quiet period and final reads come after it"""
@@ -96,7 +94,7 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     """the file that lists the hosts, for env ssh"""
     options: dict[str, Any] = {}
     overrides: dict[str, dict[int, int]] = {}
-    """draws to replace in a replay: stream name -> number of the draw -> its 64 bits"""
+    """Random values to override: stream name -> position in the stream -> 64-bit value."""
 
     @property
     def simulated(self) -> bool:
@@ -109,7 +107,7 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
         return int(text[:-1]) * len(self.node_names()) if text.endswith("n") else int(text)
 
     def disturbances(self) -> list[str]:
-        """List the kinds of the run's faults, each once: ``nemesis``, or ``family:shape`` if written by hand."""
+        """Return the run's fault types: ``nemesis``, or else the distinct ``family:shape`` names in ``faults``."""
         return self.nemesis or list(dict.fromkeys(f"{f.family}:{f.shape}" for f in self.faults))
 
     def node_names(self) -> tuple[str, ...]:
@@ -125,7 +123,7 @@ _CHOICES = {"env": get_args(EnvName), "transport": get_args(Transport), "format"
 
 
 def known(place: str) -> tuple[str, ...]:
-    """List what a specification may contain at ``place``, for the messages of ``harness.decode``: the values of a
-    field that permits only a few, otherwise the names of all fields.
+    """Return suggestions for error messages: the allowed values if the field ``place`` is an enum, else all field
+    names.
     """
     return _CHOICES.get(place, RunSpec.__struct_fields__)

@@ -1,3 +1,3 @@
-"""The former import path of `harness/campaigns/limits.py`, which still works."""
+"""Backward-compatible alias of ``harness.campaigns.limits``."""
 
 from harness.campaigns.limits import *  # noqa: F403

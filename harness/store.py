@@ -4,7 +4,7 @@
     store/<campaign>/<utc time>-<seed>/        a campaign; its runs are in runs/, baselines in baseline/
     store/<name>/latest, store/latest          links to the newest
 
-Files are replaced atomically or appended in order, so a killed harness leaves a readable beginning.
+Files are replaced atomically or appended in order, so a killed harness leaves valid, if incomplete, files.
 """
 
 from __future__ import annotations
@@ -26,12 +26,12 @@ DROPPED = ("history.jsonl", "trace.jsonl")
 
 
 def slug(text: str) -> str:
-    """Turn ``text`` into the name of a folder."""
+    """Convert ``text`` to a safe directory name."""
     return re.sub(r"[^A-Za-z0-9._-]+", "-", text).strip("-.")[:80] or "run"
 
 
 def utc_now() -> str:
-    """Return the wall clock as ``20261122T174500Z``. It names folders, and no decision depends on it."""
+    """Return the current UTC time in the form ``20261122T174500Z``."""
     return datetime.now(UTC).strftime("%Y%m%dT%H%M%SZ")
 
 
@@ -117,7 +117,7 @@ class Store:
         return sorted(found, key=lambda p: (p.name[:16], p.stat().st_mtime_ns, p.name), reverse=True)
 
     def find(self, text: str) -> Path:
-        """Find the folder of a run or campaign that a user means: a path, a path in the store, or ``latest``."""
+        """Resolve a run or campaign folder given as a path, a path relative to the store, or ``latest``."""
         for path in (Path(text), self.root / text):
             folder = (
                 path.parent if path.name in {RUN_FILE, CAMPAIGN_FILE, *DROPPED} and path.is_file() else path

@@ -43,7 +43,7 @@ def mix_many(z: npt.NDArray[np.uint64]) -> npt.NDArray[np.uint64]:
 
 
 class Stream:
-    """The draws of one purpose and entity. ``overrides`` replaces draws by their number (from 1), for replays."""
+    """One deterministic random stream. ``overrides`` maps positions in the stream (from 1) to replacement values."""
 
     __slots__ = ("_ahead", "_drawn", "_key", "_overrides")
 
@@ -56,7 +56,7 @@ class Stream:
 
     @property
     def count(self) -> int:
-        """The number of draws given out so far."""
+        """The number of random values consumed so far."""
         return self._drawn - len(self._ahead)
 
     def bits(self) -> int:
@@ -66,7 +66,9 @@ class Stream:
         return self._ahead.pop()
 
     def _draw_ahead(self) -> None:
-        """Draw a few numbers at first, then many at once: with numpy the same numbers cost a tenth."""
+        """Refill the buffer: one value at a time for a new stream, later in numpy batches, which are ten times
+        cheaper.
+        """
         first = self._drawn + 1
         if first <= FEW or np is None:
             draws = [mix((self._key + first * GAMMA) & MASK)]
@@ -122,5 +124,5 @@ class Streams:
         return found
 
     def counts(self) -> dict[str, int]:
-        """Return the number of draws by stream name, which shows where two runs first differed."""
+        """Return the number of values consumed from each stream, which helps locate where two runs diverged."""
         return {name: self._streams[name].count for name in sorted(self._streams)}

@@ -1,4 +1,4 @@
-"""The subject of a run: its specification, and the values that the names in it stand for."""
+"""Defines ``Subject``: a run specification with its workload and system resolved to objects."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ MEMBERSHIP = "membership"
 
 
 class Subject(msgspec.Struct, kw_only=True):
-    """A specification whose names have been looked up. ``harness/plan.py`` makes it for all other modules."""
+    """A run specification with its workload and system resolved to objects. Created by ``harness/plan.py``."""
 
     spec: RunSpec
     streams: Streams
@@ -38,7 +38,7 @@ class Subject(msgspec.Struct, kw_only=True):
 
     @property
     def config(self) -> dict[str, Any]:
-        """The options of the system's members."""
+        """The configuration passed to the system's nodes."""
         found: dict[str, Any] = self.spec.options.get("config", {})
         return found
 
@@ -49,39 +49,37 @@ class Subject(msgspec.Struct, kw_only=True):
 
     @property
     def roles(self) -> Roles:
-        """The roles that members can have. Adapters report the roles of ``LED``."""
+        """The system's node roles. Third-party systems use the default leader-based roles."""
         return LED if self.system is None else self.system.roles
 
     @property
     def served(self) -> tuple[str, ...]:
-        """The nodes that clients ask: all but the adapter's helpers."""
+        """The nodes that receive client requests: all except the adapter's auxiliary nodes."""
         names = self.spec.node_names()
         return names[: len(names) - (self.adapter.helpers if self.adapter is not None else 0)]
 
     @property
     def membership(self) -> Membership | None:
-        """How members change while the system runs; None if they cannot."""
+        """The system's requests for changing membership; None if membership is fixed."""
         described_by = self.adapter or self.system
         return described_by.membership if described_by is not None else None
 
     @property
     def changes(self) -> frozenset[str]:
-        """The faults that change the members: the family ``membership``, or none if the system's members are
-        fixed.
-        """
+        """The set containing the ``membership`` fault family if the system supports it, else the empty set."""
         return frozenset() if self.membership is None else frozenset({MEMBERSHIP})
 
     @property
     def bears(self) -> frozenset[str]:
-        """The faults that this system claims to tolerate although a correct system need not."""
+        """The faults beyond the standard fault model that this system claims to tolerate."""
         described_by = self.adapter or self.system
         return described_by.bears if described_by is not None else frozenset()
 
     def may_have(self, family: str) -> bool:
-        """Return whether faults of this family can come in this run."""
+        """Return whether this run's schedule can contain faults of the given family."""
         return self.families is None or family in self.families
 
 
 def role_options(roles: Roles) -> dict[str, str]:
-    """Make the options that tell checkers what the trace calls a leader, and the epoch of its election."""
+    """Return checker options with the system's names for its leader role and its election epoch (such as "term")."""
     return {"leader": roles.leader or "", "epoch": roles.epoch}

@@ -1,4 +1,4 @@
-"""Reads the trace of a run, and counts its leaders."""
+"""Reads a run's trace and counts the leader elections in it."""
 
 from __future__ import annotations
 
@@ -49,9 +49,7 @@ def load_trace(path: Path) -> list[TraceEvent]:
 
 
 class Elections:
-    """The times at which leaders were elected. If a fault was in force when a new leader was elected, the fault
-    counts as the reason of the election.
-    """
+    """A trace observer that records when leaders were elected, so that elections can be attributed to faults."""
 
     def __init__(self, roles: Roles = LED) -> None:
         self._roles = roles
@@ -67,11 +65,13 @@ class Elections:
         return len(self._times)
 
     def changes(self) -> int:
-        """Return the number of leaders after the first."""
+        """Return the number of elections, not counting the first."""
         return max(0, len(self._times) - 1)
 
     def deposed_by(self, ops: Sequence[Op]) -> dict[str, int]:
-        """Count the changes of leader by the families of faults in force, or healed less than a second before."""
+        """Count leader changes per fault family that was active at the time or had been healed within the
+        previous second.
+        """
         spans = _spans(ops)
         deposed: dict[str, int] = {}
         for time in self._times[1:]:

@@ -1,3 +1,3 @@
-"""The import path of `harness/history_npz.py` in earlier versions, kept for code that uses it."""
+"""Backward-compatible alias of ``harness.history_npz``."""
 
 from harness.history_npz import *  # noqa: F403

@@ -1,4 +1,4 @@
-"""Rewrites results about histories without times: explanations name operations by their numbers."""
+"""Removes meaningless zero timestamps from the results for histories that have no timing information."""
 
 from __future__ import annotations
 
@@ -16,9 +16,7 @@ def is_timed(history: History) -> bool:
 
 
 def told(result: Result) -> Result:
-    """Return the result without times in its explanations and pictures. Only the numbers of ops stay: ``ops 6,
-    7``.
-    """
+    """Return ``result`` with timestamps removed from its anomalies, which then refer to operations by index only."""
     return replace(result, anomalies=[_untimed(anomaly) for anomaly in result.anomalies])
 
 
@@ -29,8 +27,8 @@ _SPAN = re.compile(
 _MOMENT = re.compile(r" (?:at 0\.000000 s\b|\((?:by )?0\.000000 s\))")
 
 
-def _ordered(text: str) -> str:
-    """Remove times from a text, so that ``ops 6, 7`` is left."""
+def _strip_times(text: str) -> str:
+    """Remove zero timestamps from ``text``, keeping operation indexes such as ``ops 6, 7``."""
     return _MOMENT.sub("", _SPAN.sub(r"\2\1", text))
 
 
@@ -38,9 +36,9 @@ def _untimed(anomaly: Anomaly) -> Anomaly:
     """Remove times from an anomaly's explanation and from its cycle."""
     data, cycle = anomaly.data, anomaly.data.get("cycle")
     if isinstance(cycle, list):
-        data = data | {"cycle": [part | {"when": _ordered(_told(part))} for part in cycle]}
-    return replace(anomaly, explanation=_ordered(anomaly.explanation), data=data)
+        data = data | {"cycle": [part | {"when": _strip_times(_with_indexes(part))} for part in cycle]}
+    return replace(anomaly, explanation=_strip_times(anomaly.explanation), data=data)
 
 
-def _told(part: dict[str, Any]) -> str:
+def _with_indexes(part: dict[str, Any]) -> str:
     return f"{part['when']} (ops {', '.join(str(index) for index in part['ops'])})"

@@ -1,8 +1,7 @@
-"""Judges the ops while a run goes on, and ends its main phase at the first violation.
+"""Online checking: checks operations as they are recorded and ends the main phase at the first violation.
 
-``Watch`` stands between the ledger and the recorder, so checkers see exactly what is recorded. It ends the generator
-and the schedule; healing, the quiet period and the final reads follow as usual. In a simulation the world waits until
-the checkers are done with an op; a live run does not (``Aside``).
+A violation stops the workload and the fault schedule; healing, the quiet period and the final reads follow as
+usual. Checkers run synchronously in simulation, and in a background thread in real-time runs.
 """
 
 from __future__ import annotations
@@ -32,13 +31,12 @@ class Stop(msgspec.Struct, frozen=True):
     checker: str
 
 
-def judges_of(
+def online_checkers(
     names: Sequence[str], options: Mapping[str, Any], clock: Callable[[], float] | None = None
 ) -> list[Online]:
-    """Create those checkers that can judge operations while the run goes on (their online form).
+    """Create the online versions of the named checkers, skipping those that have none or that reject ``options``.
 
-    A checker whose online form does not accept these options is left out: it judges the whole history later.
-    ``clock``: for a live run, a function that returns the time in seconds, by which checkers limit their work
+    ``clock`` returns seconds. Real-time runs pass it so that checkers can limit their work
     (checkers/following.py).
     """
     online = registry.online if clock is None else partial(registry.online, clock=clock)
@@ -53,8 +51,10 @@ def judges_of(
     return found
 
 
-class Aside:
-    """A thread that works on one op after the other. If the work raises an exception, the next call raises it."""
+class BackgroundWorker:
+    """A background thread that calls ``work`` on each queued op. An exception from ``work`` is re-raised by the
+    next call.
+    """
 
     def __init__(self, work: Callable[[Op], None]) -> None:
         self._work = work
@@ -70,7 +70,7 @@ class Aside:
         self._ops.put(op)
 
     def close(self) -> None:
-        """End the thread once the op in hand is done. Ops that still wait are dropped."""
+        """Stop the thread after the current op, discarding any that are still queued."""
         self._over = True
         self._ops.put(None)
         self._thread.join()
@@ -85,22 +85,22 @@ class Aside:
 
 
 class Watch:
-    """Passes each op on to the recorder, and then shows it to checkers. ``stop`` is None until one of them has seen a
+    """An op sink that records each op and then feeds it to online checkers. ``stop`` is set at the first
     violation.
     """
 
-    def __init__(self, sink: Sink, judges: Sequence[Online], *, living: bool = False) -> None:
+    def __init__(self, sink: Sink, judges: Sequence[Online], *, threaded: bool = False) -> None:
         self._sink = sink
         self._judges = list(judges)
         self._waiting: list[Mailbox] = []
         self._seen: Stop | None = None
-        self._aside = Aside(self._observe) if judges and living else None
+        self._worker = BackgroundWorker(self._observe) if judges and threaded else None
         self.stop: Stop | None = None
 
     def record(self, op: Op) -> Op:
         recorded = self._sink.record(op)
         if self._judges and self.stop is None:
-            (self._aside or self._observe)(recorded)
+            (self._worker or self._observe)(recorded)
             self.stop = self._seen
             if self.stop is not None:
                 # Copy the list: a coroutine that is woken may remove its mailbox from the list at once.
@@ -109,9 +109,9 @@ class Watch:
         return recorded
 
     def close(self) -> None:
-        """End the checkers' thread: no more ops will come."""
-        if self._aside is not None:
-            self._aside.close()
+        """Stop the background checker thread, if there is one."""
+        if self._worker is not None:
+            self._worker.close()
 
     def _observe(self, op: Op) -> None:
         for judge in list(self._judges):
@@ -146,7 +146,9 @@ class Watch:
         return item
 
     def discrepancy(self, results: Sequence[Result]) -> str:
-        """Return one line if a violation was seen during the run and not in the whole history, else an empty text."""
+        """Return an error message if an online checker's violation is not confirmed by the final results, else
+        "".
+        """
         stop = self.stop
         if stop is None or any(r.checker == stop.checker and r.verdict == "invalid" for r in results):
             return ""

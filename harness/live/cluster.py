@@ -346,7 +346,7 @@ class LiveCluster(LiveRuntime):
         return await self._roster.regroup(members, deadline_ns)
 
     async def roster(self) -> dict[str, tuple[str, ...]]:
-        return await self._roster.told()
+        return await self._roster.member_lists()
 
     def up(self, node: str) -> bool:
         return self._states[node].member.up

@@ -2,14 +2,14 @@
 
 | module | holds |
 |---|---|
-| `world` | the heap of virtual time, the rolling hash, the trace |
-| `tasks` | the harness's coroutines, resumed by the heap |
-| `network` | links between nodes: delay, cuts, rules |
+| `world` | the event queue, the rolling hash, the trace |
+| `tasks` | the harness's coroutines, in virtual time |
+| `network` | links between nodes: latency, partitions, link faults |
 | `disk` | files that lose or tear un-synced bytes when the power fails |
-| `node` | the host of one core: effects, kill, power loss, pause, lies |
-| `timers` | a core's timers |
-| `storage` | a core's log on its disk: one fsync at a time |
-| `processor` | a limited share of the processor |
+| `node` | runs one protocol state machine and applies faults to it |
+| `timers` | a node's timers |
+| `storage` | a node's write-ahead log: one fsync at a time |
+| `processor` | CPU throttling |
 | `skew` | a node's clocks, which may jump or run at a wrong rate |
 | `pace` | the limit on how much nodes do in a virtual second |
 | `frame_balance` | the check that every frame sent was delivered, lost or refused |

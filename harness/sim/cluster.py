@@ -1,4 +1,4 @@
-"""The simulated cluster. It implements the ports of faults (nemeses/port.py) and of the harness's runtime."""
+"""The simulated cluster. It implements ``FaultPort`` (nemeses/port.py) and ``Runtime`` (harness/runtime.py)."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from harness.errors import HarnessError, UsageError
 from harness.roster import Roster
 from harness.runtime import Believe, Mailbox
 from harness.sim.frame_balance import balance, leaked
-from harness.sim.network import InForce, Latency, SimLink
+from harness.sim.network import ActiveFaults, Latency, SimLink
 from harness.sim.node import Program, SimNode
 from harness.sim.pace import Pace, limit
 from harness.sim.storage import DiskLatency
@@ -55,8 +55,8 @@ def check_options(spec: RunSpec) -> None:
         option(spec, name)
 
 
-def _asked(links: Iterable[Link]) -> Container[Link]:
-    """Return the links as a container that tells quickly whether a link is in it."""
+def _as_set(links: Iterable[Link]) -> Container[Link]:
+    """Return the links in a container with fast membership tests."""
     return links if isinstance(links, Links) else frozenset(links)
 
 
@@ -97,10 +97,10 @@ class SimCluster:
         self._leader: str | None = None
         self._waiting: dict[tuple[str, int], Callable[[dict[str, Any], str], None]] = {}
         """(client, msg_id) -> a function to call with each answer and the name of the node that gave it"""
-        self._in_force = InForce()
+        self._in_force = ActiveFaults()
         self._troubled = {name: LinkCount() for name in self.nodes}
         """node -> how many of the frames that it sent were refused or altered, over all its links"""
-        self._holds = dict.fromkeys(self.nodes, 0)
+        self._pauses = dict.fromkeys(self.nodes, 0)
         self._client_stream = streams.stream("client-link")
         latency = option(spec, "latency")
         disk = option(spec, "disk")
@@ -133,7 +133,7 @@ class SimCluster:
             )
 
     def drive(self, main: Coroutine[Any, Any, None]) -> None:
-        """Run the coroutine ``main`` to its end, and the world with it. Its exceptions pass through."""
+        """Run the simulation until the coroutine ``main`` finishes. Its exceptions propagate."""
         task: Task = self.tasks.spawn(main)
         try:
             self.world.run(task)
@@ -142,11 +142,11 @@ class SimCluster:
             self.world.flush()
 
     def audit(self) -> None:
-        """Raise HarnessError if frames appeared or disappeared uncounted."""
+        """Raise HarnessError if the simulated network's frame counters do not add up."""
         if wrong := balance(self.world, self._nodes):
             raise HarnessError(f"network: {wrong}")
 
-    # --- the runtime port ---------------------------------------------------------------------------------
+    # --- Runtime interface --------------------------------------------------------------------------------
 
     def now(self) -> int:
         return self.world.time
@@ -229,7 +229,7 @@ class SimCluster:
         if waiting is not None:
             waiting(body, node)
 
-    # --- the port of faults -------------------------------------------------------------------------------
+    # --- FaultPort interface ------------------------------------------------------------------------------
 
     async def start_all(self) -> None:
         for name in self.nodes:
@@ -251,10 +251,10 @@ class SimCluster:
             self._leader = None
 
     async def cut(self, links: Iterable[Link]) -> int:
-        return self._in_force.cut(_asked(links))
+        return self._in_force.cut(_as_set(links))
 
     async def shape(self, links: Iterable[Link], rule: LinkRule) -> int:
-        return self._in_force.shape(_asked(links), rule)
+        return self._in_force.shape(_as_set(links), rule)
 
     async def release(self, handle: int) -> None:
         self._in_force.release(handle)
@@ -279,7 +279,7 @@ class SimCluster:
         return await self._roster.regroup(members, deadline_ns)
 
     async def roster(self) -> dict[str, tuple[str, ...]]:
-        return await self._roster.told()
+        return await self._roster.member_lists()
 
     def up(self, node: str) -> bool:
         return self._nodes[node].up
@@ -308,15 +308,15 @@ class SimCluster:
         """Pause a node that is up. A node that is paused twice needs two resumes."""
         member = self._nodes[node]
         if member.up:
-            self._holds[node] = self._holds[node] + 1 if member.paused else 1
+            self._pauses[node] = self._pauses[node] + 1 if member.paused else 1
             member.pause()
 
     async def resume(self, node: str) -> None:
         """Undo one pause. The node continues when all its pauses are undone. When a node dies, all its pauses end."""
         member = self._nodes[node]
         if member.paused:
-            self._holds[node] -= 1
-            if not self._holds[node]:
+            self._pauses[node] -= 1
+            if not self._pauses[node]:
                 member.resume()
 
     async def set_clock(self, node: str, offset_ns: int, rate_ppm: int) -> None:
@@ -360,7 +360,7 @@ class SimCluster:
         return states
 
     async def refresh(self) -> None:
-        """Do nothing: the counts are always up to date."""
+        """Do nothing: simulated link counters are always up to date."""
 
     def links(self) -> dict[Link, LinkCount]:
         if len(self.nodes) > EACH_MAX:

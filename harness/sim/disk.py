@@ -20,7 +20,7 @@ SECTOR = 512
 
 
 class SimFile:
-    """A file and what a power loss would do to it.
+    """A simulated file that tracks which of its content would survive a power loss.
 
     ``undo`` holds the bytes that each un-synced overwrite replaced, as (offset, bytes), the oldest first.
     """
@@ -86,8 +86,8 @@ REFUSALS: dict[str, tuple[int, frozenset[str]]] = {
 class SimFiles:
     """The directory of one node.
 
-    If ``deferred``, a sync only begins, and the simulated machine (harness/sim/node.py) finishes it after the disk's
-    latency.
+    If ``deferred`` is set, ``fdatasync`` only starts a sync; the caller completes it with ``finish_syncs`` after
+    the simulated disk latency.
     """
 
     def __init__(self) -> None:
@@ -96,7 +96,7 @@ class SimFiles:
         self.refused = 0
         self.damaged = 0
         """bytes that ``damage`` changed"""
-        self._aside: tuple[str, bytes, bytes] | None = None
+        self._backup: tuple[str, bytes, bytes] | None = None
         """name of the damaged file, and its content before and after the damage"""
         self._names: dict[str, SimFile] = {}
         self._durable_names: dict[str, SimFile] = {}
@@ -115,7 +115,7 @@ class SimFiles:
         file.data += data
 
     def pwrite(self, name: str, offset: int, data: bytes) -> None:
-        self._may("pwrite")
+        self._check_allowed("pwrite")
         file = self._file(name)
         end = offset + len(data)
         assert end <= len(file.data), "overwrites stay within the file"
@@ -123,7 +123,7 @@ class SimFiles:
         file.data[offset:end] = data
 
     def fdatasync(self, name: str) -> None:
-        self._may("fdatasync")
+        self._check_allowed("fdatasync")
         file = self._file(name)
         file.begin_sync()
         self._syncing.append(file)
@@ -141,16 +141,16 @@ class SimFiles:
         self._syncing = []
 
     def rename(self, old: str, new: str) -> None:
-        self._may("rename")
+        self._check_allowed("rename")
         self._names[new] = self._file(old)
         del self._names[old]
 
     def sync_directory(self) -> None:
-        self._may("sync_directory")
+        self._check_allowed("sync_directory")
         self._durable_names = dict(self._names)
 
     def remove(self, name: str) -> None:
-        self._may("remove")
+        self._check_allowed("remove")
         self._file(name)
         del self._names[name]
 
@@ -161,12 +161,14 @@ class SimFiles:
         return name in self._names
 
     def lose_power(self, stream: Stream) -> int:
-        """Lose or tear un-synced names and bytes. Return how many bytes were lost."""
+        """Simulate power loss: revert unsynced directory changes, and drop or tear unsynced data. Return the
+        bytes lost.
+        """
         self._names = dict(self._durable_names)
         return sum(self._names[name].lose_power(stream) for name in sorted(self._names))
 
     def damage(self, damage: Damage) -> int:
-        """Change the data of a node that is down. Return how many bytes differ or are gone."""
+        """Corrupt or wipe the files of a stopped node. Return the number of bytes changed or removed."""
         if damage.how == LOST:
             self.damaged = sum(len(file.data) for file in self._names.values())
             self._names, self._durable_names = {}, {}
@@ -187,22 +189,22 @@ class SimFiles:
             del file.data[at:]
         after = bytes(file.data)
         file.rewritten()
-        self._aside = (name, before, after)
+        self._backup = (name, before, after)
         self.damaged = sum(map(int.__ne__, before, after)) + len(before) - len(after)
         return self.damaged
 
     def mend(self, *, down: bool) -> None:
         """Undo ``damage``, if the node is ``down`` and has not changed the data since."""
-        aside, self._aside, self.damaged = self._aside, None, 0
-        if aside is None or not down:
+        backup, self._backup, self.damaged = self._backup, None, 0
+        if backup is None or not down:
             return
-        name, before, after = aside
+        name, before, after = backup
         file = self._names.get(name)
         if file is not None and file.data == after:
             file.data[:] = before
             file.rewritten()
 
-    def _may(self, operation: str) -> None:
+    def _check_allowed(self, operation: str) -> None:
         """Raise OSError if the disk refuses the operation."""
         if self.refuses and operation in REFUSALS[self.refuses][1]:
             self.refused += 1
@@ -212,7 +214,7 @@ class SimFiles:
     def _append_refused(self, name: str, data: bytes) -> None:
         """Raise OSError if the disk refuses to append. A full disk still writes half of the data."""
         try:
-            self._may("append")
+            self._check_allowed("append")
         except OSError:
             if self.refuses == "full":
                 self._names.setdefault(name, SimFile()).data += data[: len(data) // 2]

@@ -1,8 +1,8 @@
-"""The balance of frames in the simulated network: no frame appears or disappears uncounted, or passes a cut link.
+"""Self-checks of the simulated network: every frame is accounted for, and none crosses a partition.
 
 | rule | checked by |
 |---|---|
-| each frame sent, or doubled by a rule, was delivered, refused, lost by a rule, or is in flight | `balance` |
+| each frame sent, or duplicated by a fault, was delivered, blocked or dropped, or is in flight | `balance` |
 | a node received as many frames as links delivered to it | `balance` |
 | no frame reaches a node over a link that is cut | `leaked` |
 
@@ -13,13 +13,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from harness.sim.network import InForce, SimLink
+from harness.sim.network import ActiveFaults, SimLink
 from harness.sim.node import SimNode
 from harness.sim.world import World
 
 
 def balance(world: World, nodes: Mapping[str, SimNode]) -> str:
-    """Return one line about the first count that does not add up, or an empty string."""
+    """Compare the nodes' frame counters with those of the links. Return the first mismatch as a message, or ""."""
     flying = in_flight(world)
     inbound = dict.fromkeys(nodes, 0)
     for name, node in nodes.items():
@@ -45,8 +45,8 @@ def in_flight(world: World) -> dict[tuple[str, str], int]:
     return flying
 
 
-def leaked(in_force: InForce) -> str:
-    """Return one line about a link that delivered frames while it was cut, or an empty string."""
+def leaked(in_force: ActiveFaults) -> str:
+    """Return an error message if any link delivered frames while it was cut, else ""."""
     for (src, dst), frames in in_force.leaks.items():
         return f"{src}>{dst} delivered {frames} frames while it was cut"
     return ""

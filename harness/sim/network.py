@@ -1,11 +1,10 @@
 """The network between simulated nodes, with one object for each directed link.
 
-A frame is refused if the link is cut when the frame arrives. So a cut also loses frames in flight, as a firewall rule
-does. Frames under a rule may overtake each other.
+A frame is dropped if its link is cut (partitioned) when it arrives, so frames in flight are lost too, as with a
+firewall. A ``LinkRule`` adds delay, loss or duplication, and can reorder frames.
 
-``InForce`` holds all cuts and rules, by the groups of nodes that they name, and a version number that grows with each
-change. A link looks for its cuts and rules only if that number has changed since its last frame, so unused links cost
-nothing.
+``ActiveFaults`` holds the active cuts and rules, with a version number. A link refreshes its cached copy only when it
+carries a frame and the version has changed, so idle links cost nothing.
 """
 
 from __future__ import annotations
@@ -61,8 +60,8 @@ def exponential(bits: int, mean_ns: int) -> int:
     return (minus_log2_fp32 * mean_ns * 693_147 // 1_000_000) >> 32
 
 
-class InForce:
-    """The cuts and rules on links at the moment, by handle."""
+class ActiveFaults:
+    """The active partitions (``cuts``) and link-fault rules, keyed by the handle that releases them."""
 
     def __init__(self) -> None:
         self.version = 0
@@ -73,7 +72,7 @@ class InForce:
         """frames that reached a node over a link that was cut: there should be none"""
         self._last_handle = 0
         self._severed: dict[Link, bool] = {}
-        """link -> whether it is cut, as ``severs`` has computed since the cuts last changed"""
+        """link -> whether it is cut, as ``is_cut`` has computed since the cuts last changed"""
 
     def cut(self, links: Container[Link]) -> int:
         handle = self._next()
@@ -94,7 +93,7 @@ class InForce:
             del self.rules[handle]
         self._severed.clear()
 
-    def severs(self, link: Link) -> bool:
+    def is_cut(self, link: Link) -> bool:
         """Return whether the link is cut."""
         found = self._severed.get(link)
         if found is None:
@@ -103,11 +102,11 @@ class InForce:
 
     def passed(self, link: Link) -> None:
         """Check a frame that reaches its node. If its link is cut, count it as a leak, which must never happen."""
-        if self.severs(link):
+        if self.is_cut(link):
             self.leaks[link] = self.leaks.get(link, 0) + 1
 
     def rules_of(self, link: Link) -> tuple[LinkRule, ...]:
-        """Return the rules on the link, the oldest first."""
+        """Return the active fault rules for a link, oldest first."""
         return tuple(rule for links, rule in self.rules.values() if link in links)
 
     def _next(self) -> int:
@@ -119,8 +118,8 @@ class InForce:
 class SimLink:
     """A directed link.
 
-    ``deliver(src, message)`` hands a frame to the receiving node. ``sender`` counts what was refused and altered on
-    all links of the sending node. ``stream`` is the name of the link's random streams.
+    ``deliver(src, message)`` hands a frame to the receiving node. ``sender`` holds the counters shared by all
+    links of the sending node. ``stream`` names the link's random streams.
     """
 
     __slots__ = (
@@ -154,7 +153,7 @@ class SimLink:
         dst: str,
         latency: Latency,
         deliver: Callable[[str, Any], None],
-        in_force: InForce,
+        in_force: ActiveFaults,
         sender: LinkCount,
         stream: str,
     ) -> None:
@@ -165,7 +164,7 @@ class SimLink:
         self.sender = sender
         self._in_force = in_force
         self._version = 0
-        """the version of ``InForce`` from which ``cut`` and ``rules`` were read"""
+        """the version of ``ActiveFaults`` from which ``cut`` and ``rules`` were read"""
         self._stream: Stream = world.streams.stream("link", stream)
         self._rule_stream: Stream = world.streams.stream("link-rule", stream)
         self._min = (latency.mean_us if latency.dist == "constant" else latency.min_us) * US
@@ -185,16 +184,16 @@ class SimLink:
         self.doubled = 0
         """copies of frames that a rule added"""
 
-    def _look(self) -> None:
-        """Look up whether this link is cut, and its rules, after a change."""
+    def _refresh(self) -> None:
+        """Refresh the cached ``cut`` and ``rules`` after the active faults have changed."""
         link = (self.src, self.dst)
         self._version = self._in_force.version
-        self.cut = self._in_force.severs(link)
+        self.cut = self._in_force.is_cut(link)
         self.rules = self._in_force.rules_of(link)
 
     def send(self, message: Any) -> None:
         if self._version != self._in_force.version:
-            self._look()
+            self._refresh()
         world, bits = self._world, self._stream.bits()
         delay = self._min + (bits * self._span >> 64)
         if self._exponential:
@@ -208,7 +207,7 @@ class SimLink:
             world.at(time, self._arrive, message)
 
     def _send_by_rules(self, message: Any, delay: int) -> None:
-        """Send a frame that rules may lose, delay or duplicate."""
+        """Send a frame, applying the link's fault rules: loss, corruption, delay and duplication."""
         draw = self._rule_stream
         copies, altered = 1, False
         for rule in self.rules:
@@ -239,7 +238,7 @@ class SimLink:
             world.at(world.time + delay + gap, self._arrive, message)
 
     def _queue(self, message: Any, rate_bytes_s: int) -> int:
-        """Return how many us the message needs to pass a link of that rate, behind those before it."""
+        """Queue a message on the rate-limited link. Return its queueing plus transmission delay in microseconds."""
         now = self._world.time
         took = len(_encode(message)) * SECOND // rate_bytes_s
         self._busy_until = max(self._busy_until, now) + took
@@ -247,7 +246,7 @@ class SimLink:
 
     def _arrive(self, message: Any, _: Any) -> None:
         if self._version != self._in_force.version:
-            self._look()
+            self._refresh()
         if self.cut:
             self.refused += 1
             self.sender.refused += 1

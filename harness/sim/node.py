@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from harness.sim.network import InForce, SimLink
+from harness.sim.network import ActiveFaults, SimLink
 from harness.sim.pace import Pace
 from harness.sim.processor import Processor
 from harness.sim.skew import SimClock
@@ -40,7 +40,7 @@ class Program(NamedTuple):
     """msgspec union of the records that the core persists"""
     wal: MakeWal
     lies: Mapping[str, Way] = {}
-    """ways of lying that only members with the core's protocol have"""
+    """Protocol-specific Byzantine behaviours, by name."""
 
 
 class SimNode:
@@ -57,7 +57,7 @@ class SimNode:
         name: str,
         program: Program,
         links: Mapping[str, SimLink],
-        in_force: InForce,
+        in_force: ActiveFaults,
         pace: Pace,
         latency: DiskLatency,
         reply: Callable[[str, str, int, dict[str, Any]], None],
@@ -94,11 +94,11 @@ class SimNode:
         self._storage = Storage(world, name, latency, self._stored, self._disk_failed)
         self._processor = Processor(world, lambda: self.up, self._go_on)
         self._headroom: int | None = None
-        self._room = 0
+        self._memory_left = 0
         """bytes that the node may still allocate under its memory limit"""
         self._lie = Lie()
         self._liar: Liar | None = None
-        """the wrapper of the core, once this incarnation was told to lie"""
+        """The Byzantine wrapper around the core; None until this process is made Byzantine."""
         self._lies = 0
         """how many lies the node's earlier incarnations told"""
         self._core: Core | None = None
@@ -107,8 +107,9 @@ class SimNode:
         """
         self._durable_token = 0
         self._written: deque[tuple[int, int]] = deque()
-        """Writes that are not durable yet: the token of each, and how many events the trace had when it was made.
-        Once the write is durable, the trace notes that what these events report is durable too."""
+        """Writes that are not yet durable, as (token, trace length at the time of the write). The length goes
+        into the ``synced`` trace event.
+        """
         self._backlog: list[kernel.Event] = []
         self._perform: dict[type, Callable[[Any], None]] = {
             Send: self._send,
@@ -119,18 +120,20 @@ class SimNode:
             kernel.Trace: self._trace,
         }
 
-    # --- life ---------------------------------------------------------------------------------------------
+    # --- lifecycle ----------------------------------------------------------------------------------------
 
     @property
     def up(self) -> bool:
         return self._core is not None
 
     def start(self) -> None:
-        """Start a new incarnation: read the log and hand it to a new core. A corrupt log is a panic."""
+        """Start or restart the node: recover its log and pass it to a new state machine. A corrupt log crashes
+        the node.
+        """
         assert self._core is None, f"{self.name} is up"
         self.incarnation += 1
         self.exit_status = None
-        self._room = self._headroom or 0
+        self._memory_left = self._headroom or 0
         try:
             recovered = self._storage.open(self._program.wal, self._program.records)
         except WalCorruptError as e:
@@ -202,10 +205,10 @@ class SimNode:
     def limit_memory(self, headroom_kb: int | None) -> None:
         """Limit the node's memory. The growth of its log counts as the memory that it uses."""
         self._headroom = None if headroom_kb is None else headroom_kb << 10
-        self._room = self._headroom or 0
+        self._memory_left = self._headroom or 0
 
     def lie(self, plan: Lie) -> None:
-        """Make the node lie, in its later incarnations too."""
+        """Make the node behave Byzantine according to ``plan``, including after restarts."""
         self._lie = plan
         if self._core is None:
             return
@@ -216,7 +219,7 @@ class SimNode:
             self._perform[type(effect)](effect)
 
     def state(self) -> NodeState:
-        """Return the node's state as it would be read on the node."""
+        """Return a snapshot of the node's process, clock, disk and resource state."""
         time, second, storage = self._world.time, 1_000_000_000, self._storage
         now = self.clock.read(time)
         ahead = self.clock.monotonic(time + second) - now.monotonic_ns - second
@@ -309,12 +312,12 @@ class SimNode:
         except MemoryError:
             self._die(SIGKILL, "killed", {"why": "out of memory"})
         if self._world.time >= self._usage_due and self._core is not None:
-            told = usage.usage(self._core, self._storage.log_bytes, self.sent_bytes)
-            self._world.trace(self.name, usage.KIND, told)
-            self._usage_due = self._world.time + usage.pause_ns(told, self._world.time - self._born)
+            sample = usage.usage(self._core, self._storage.log_bytes, self.sent_bytes)
+            self._world.trace(self.name, usage.KIND, sample)
+            self._usage_due = self._world.time + usage.pause_ns(sample, self._world.time - self._born)
 
     def _disk_failed(self, error: OSError) -> None:
-        """Stop the node, because it cannot store. A real node's process does the same (nodes/host.py)."""
+        """Crash the node after a disk error, as a real node does (nodes/host.py)."""
         self.panic = f"OSError: {error}"
         self._die(PANIC, "panic", {"why": self.panic})
 
@@ -360,8 +363,8 @@ class SimNode:
     def _persist(self, effect: Persist) -> None:
         size = self._storage.write(effect.records, effect.compacts)
         if self._headroom is not None:
-            self._room -= size
-            if self._room < 0:
+            self._memory_left -= size
+            if self._memory_left < 0:
                 raise MemoryError
         self._written.append((effect.token, self._world.traced))
         self._storage.sync(effect.token)

@@ -33,17 +33,16 @@ def limit(spec: RunSpec) -> int:
 
 
 class Budget(msgspec.Struct):
-    """The number of events that one node may still handle (``left``) until it needs a new budget. ``since``: the
-    virtual time, in ns, at which it got the present one.
-    """
+    """A node's event budget: ``left`` events remain of the allowance granted at virtual time ``since`` (ns)."""
 
     left: int
     since: int = 0
 
 
 class Pace:
-    """Keeps the budgets of all nodes. ``trace(node, kind, data)`` is called when a node goes over the limit (a
-    storm).
+    """A detector of message storms, which limits each node to ``each`` events per virtual second.
+
+    It reports a storm by calling ``trace(node, kind, data)``.
     """
 
     def __init__(self, each: int, trace: Callable[[str, str, dict[str, Any]], None]) -> None:
@@ -76,18 +75,18 @@ class Pace:
                 other.left = 0
         if self._left:
             self._left -= 1
-            self._seen[_told(node, event)] += 1
+            self._seen[_describe(node, event)] += 1
             if not self._left:
-                self._tell(time)
+                self._report_storm(time)
         return self._left > 0
 
-    def _tell(self, time: int) -> None:
+    def _report_storm(self, time: int) -> None:
         seen = sorted(self._seen.items(), key=lambda item: (-item[1], item[0]))
         data = {"limit": self.each, "sample_ns": time - self._began, "seen": dict(seen[:SHOWN_MAX])}
         self._trace(self._stormy, "storm", data)
 
 
-def _told(node: str, event: Event) -> str:
+def _describe(node: str, event: Event) -> str:
     """Describe an event, as in ``n0 sent append_entries to n1``."""
     match event:
         case Receive():

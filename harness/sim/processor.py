@@ -1,4 +1,4 @@
-"""A node's processor in simulation. A fault may limit it to a share."""
+"""Simulates CPU throttling of a node."""
 
 from __future__ import annotations
 
@@ -12,7 +12,8 @@ FULL_PERCENT = 100
 
 
 class Processor:
-    """A processor that may be limited to a share: the node works at the start of each period, and then stands still.
+    """A simulated CPU with an optional quota: the node runs at the start of each period and is stalled for the
+    rest.
 
     ``is_up`` tells whether the node has a running process. ``go_on`` is called when the node may work again.
     """
@@ -23,8 +24,9 @@ class Processor:
         self._go_on = go_on
         self._percent = FULL_PERCENT
         self._limits = 0
-        """How often the limit was set. A planned event remembers this number. If the limit was set again since, the
-        number is another one, and the event is ignored."""
+        """Generation counter, incremented when the limit is set. Scheduled events from older generations are
+        ignored.
+        """
         self.stopped_at: int | None = None
         """when the node used up its share of this period, or None if it has not"""
         self._stopped_ns = 0
@@ -35,7 +37,7 @@ class Processor:
 
     @property
     def stopped_ns(self) -> int:
-        """Return how long the node stood still in total."""
+        """The total time for which the node was throttled."""
         running = self._world.time - self.stopped_at if self.stopped_at is not None and self._is_up() else 0
         return self._stopped_ns + running
 

@@ -58,8 +58,9 @@ class Storage:
         self._failed = failed
         self._wal: Wal
         self._openings = 0
-        """How often the log was closed. A planned event remembers this number. If the log was closed since, the
-        number is another one, and the event is ignored."""
+        """Generation counter, incremented when the log is closed. Sync completions from older generations are
+        ignored.
+        """
         self._token = 0
         """the number (token) under which the node last asked for a sync; ``stored`` gets it when the sync is done"""
         self._syncing = False
@@ -88,13 +89,13 @@ class Storage:
         return recovered
 
     def close(self) -> None:
-        """Forget the sync that is under way, because the process is gone. The files stay as they are."""
+        """Abandon the fsync in progress because the node has died. The files are left unchanged."""
         self._openings += 1
         self.files.abandon_syncs()
         self._syncing = False
 
     def hinder(self, trouble: DiskTrouble) -> None:
-        """Make the disk slow or let it refuse operations. A ``DiskTrouble()`` ends both."""
+        """Make the disk slow or failing. An empty ``DiskTrouble()`` restores normal operation."""
         self.trouble = trouble
         self.files.refuses = trouble.refuses
 

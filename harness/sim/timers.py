@@ -1,4 +1,4 @@
-"""The timers of one core in simulation, by name."""
+"""The named timers of a simulated node."""
 
 from __future__ import annotations
 
@@ -11,11 +11,10 @@ from nodes.kernel import CancelTimer, SetTimer
 
 
 class SimTimer:
-    """A timer with at most one entry in the heap, so that setting it again is cheap.
+    """A timer that is cheap to reset, because it has at most one live entry in the event queue.
 
-    If the entry comes up too early, because the timer was set again meanwhile, it is planned again. A delay has a
-    fixed and a random part. The random part is drawn only when the fixed part is over, and most timers are set again
-    before that, so they need no random number.
+    If the timer was pushed back, the entry fires early and is rescheduled. The random part of a delay is drawn
+    only after its fixed part has elapsed; most timers are reset before then and never need a random number.
     """
 
     __slots__ = ("armed", "drawn", "earliest", "generation", "name", "planned", "spread")
@@ -32,7 +31,7 @@ class SimTimer:
 
 
 class Timers:
-    """All timers of a core. ``fire(name)`` is called when a timer is due by the node's own clock."""
+    """The timers of one node. ``fire(name)`` is called when a timer expires according to the node's own clock."""
 
     def __init__(self, world: World, clock: SimClock, stream: Stream, fire: Callable[[str], None]) -> None:
         self._world = world
@@ -62,7 +61,7 @@ class Timers:
             timer.armed = False
 
     def clear(self) -> None:
-        """Forget all timers, because the core is gone."""
+        """Cancel all timers, when the node dies."""
         for timer in self._timers.values():
             timer.generation = -1
         self._timers = {}

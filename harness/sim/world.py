@@ -1,4 +1,4 @@
-"""The heap of virtual time. Everything that happens in a simulation is an entry ``(time, sequence, call)``.
+"""The discrete-event scheduler. Every simulated event is a heap entry ``(time, sequence, call)``.
 
 There is no real time, no thread and no socket. Entries with the same time are ordered by ``sequence``, which counts
 all entries, so the order is always the same. The rolling hash covers the time and sequence of every step, and each
@@ -23,7 +23,7 @@ Observer = Callable[[int, int, str, str, dict[str, Any]], None]
 
 
 class Finite(Protocol):
-    """An activity that ends."""
+    """Anything with a ``done`` flag, such as a task."""
 
     @property
     def done(self) -> bool: ...
@@ -51,18 +51,16 @@ class World:
         self._observers = observers
 
     def at(self, time: int, call: Callable[[Any, Any], None], a: Any = None, b: Any = None) -> None:
-        """Plan ``call(a, b)`` for ``time``, after everything that is already planned for that time."""
+        """Schedule ``call(a, b)`` at ``time``, after any events already scheduled for that time."""
         self._sequence = sequence = self._sequence + 1
         heappush(self._heap, (time, sequence, call, a, b))
 
     def planned(self) -> Iterator[Callable[[Any, Any], None]]:
-        """Return the calls still to come, in no particular order."""
+        """Return the callbacks of all pending events, in no particular order."""
         return (entry[2] for entry in self._heap)
 
     def run(self, main: Finite) -> None:
-        """Take steps until ``main`` is done. Raises RuntimeError if nothing is left to happen before that (a
-        deadlock).
-        """
+        """Process events until ``main`` is done. Raises RuntimeError if the queue runs empty first (a deadlock)."""
         heap = self._heap
         while not main.done:
             if not heap:

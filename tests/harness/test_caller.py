@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from harness.caller import Answers, Caller
+from harness.caller import Caller, ReplyQuorum
 from harness.runtime import Believe
 from nodes.description import Ask
 from tests.nemeses.fake import run
@@ -93,14 +93,14 @@ def test_a_refusal_that_two_give_is_one(refusal: dict[str, Any]) -> None:
 
 
 def test_a_member_has_one_vote() -> None:
-    answers = Answers(2)
+    answers = ReplyQuorum(2)
     assert answers.believe("n0", YES) is None
     assert answers.believe("n0", YES) is None
     assert answers.believe("n1", YES) == YES
 
 
 def test_a_value_of_another_type_is_another_answer() -> None:
-    answers = Answers(2)
+    answers = ReplyQuorum(2)
     assert answers.believe("n0", {"type": "read_ok", "value": 1}) is None
     assert answers.believe("n1", {"type": "read_ok", "value": True}) is None
     assert answers.believe("n2", {"type": "read_ok", "value": 1.0}) is None

@@ -5,7 +5,7 @@ from __future__ import annotations
 from checkers.history import Op
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result
-from harness.leaders import reigns, told
+from harness.leaders import annotate, tenures
 
 S = 1_000_000_000
 
@@ -30,12 +30,12 @@ HISTORY = [
 
 
 def test_a_reign_ends_with_another_role_or_with_the_node() -> None:
-    assert [(r.node, r.start, r.stop) for r in reigns(TRACE)] == [("n0", 0, 12 * S), ("n1", 8 * S, 20 * S)]
+    assert [(r.node, r.start, r.stop) for r in tenures(TRACE)] == [("n0", 0, 12 * S), ("n1", 8 * S, 20 * S)]
 
 
 def test_both_leaders_and_the_failover_are_named() -> None:
     lost = Result("invalid", "set-full", [Anomaly("lost", [0, 1, 3], explanation="element 7 is missing")])
-    (result,) = told([lost], HISTORY, TRACE)
+    (result,) = annotate([lost], HISTORY, TRACE)
     (anomaly,) = result.anomalies
     assert anomaly.explanation == (
         "element 7 is missing. When process 0's add was acknowledged, at 6.000000 s, n0 (term 1, since 0.000000 s) "
@@ -49,11 +49,11 @@ def test_both_leaders_and_the_failover_are_named() -> None:
 def test_what_is_not_invalid_or_has_no_write_keeps_its_words() -> None:
     valid = Result("valid", "set-full", [Anomaly("stale", [1])])
     of_a_read = Result("invalid", "set-full", [Anomaly("unexpected", [3])])
-    assert told([valid, of_a_read], HISTORY, TRACE) == [valid, of_a_read]
+    assert annotate([valid, of_a_read], HISTORY, TRACE) == [valid, of_a_read]
 
 
 def test_the_end_of_the_run_is_not_the_end_of_a_reign() -> None:
     lost = Result("invalid", "set-full", [Anomaly("lost", [0, 1, 3], explanation="element 7 is missing")])
     taken_down = [*TRACE[:4], TraceEvent(4, 32 * S, "n1", "killed", {"exit_status": -9})]
-    (result,) = told([lost], HISTORY, taken_down)
+    (result,) = annotate([lost], HISTORY, taken_down)
     assert result.anomalies[0].trace_indexes == [0, 1, 2, 3]

@@ -26,5 +26,5 @@ def test_final_reads_last_until_a_dead_system_can_be_told(
     env = "sim" if system == "raft" else "process"
     planned = make_plan(RunSpec(system=system, env=env, nodes=3, recovery_s=recovery_s, nemesis=["kill"]))
     reads = requests.final(planned, Clock())
-    assert isinstance(reads, requests.Patience)
+    assert isinstance(reads, requests.IdleTimeout)
     assert reads.limit == patience_s * SECOND

@@ -20,7 +20,7 @@ from checkers.result import Result
 from harness.errors import HarnessError
 from harness.run import Outcome, execute
 from harness.spec import SECOND, RunSpec
-from harness.watch import Aside
+from harness.watch import BackgroundWorker
 from tests.harness.fake import install
 
 Patch = pytest.MonkeyPatch
@@ -137,7 +137,7 @@ def test_a_living_run_does_not_wait_for_its_judges_and_hears_what_they_raise() -
         assert go_on.wait(60)
         raise KeyError(op.f)
 
-    aside = Aside(work)
+    aside = BackgroundWorker(work)
     for op in (Op(n, n, 0, "info", "read") for n in range(9)):
         aside(op)
     assert begun.wait(60)

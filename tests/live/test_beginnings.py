@@ -186,7 +186,7 @@ def test_final_reads_end_when_nobody_answers() -> None:
 
     final = registry.get("kafka").final
     assert final is not None
-    asked = drive(requests.Patience(10_000_000_000, 0, final({})), never, ops_max=1000)
+    asked = drive(requests.IdleTimeout(10_000_000_000, 0, final({})), never, ops_max=1000)
     assert max(op.time for op in asked) <= 12_000_000_000
 
 
