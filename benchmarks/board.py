@@ -1,15 +1,13 @@
-"""The board of a fleet: notes and claims a second with their latency, and what each agent's `splitbrain-mcp` costs.
+"""Measures the throughput and latency of a fleet's board, and the start-up time and memory of `splitbrain-mcp`.
 
     python benchmarks/board.py [--seconds 5] [--agents 1 20 100] [--members 1 3]
 
-Members are processes on loopback with fsync, which demand the key. Agents are clients of their own (`fleet.client`)
-in this one process; each makes its next request when it has an answer. A note is 100 bytes, under one of 64 keys. A
-claim takes a lock of the agent's own, which it then releases. CPU is user and system time of all members, and of all
-clients, for each note or claim.
+Members are processes on loopback, with fsync and authentication. Each agent is an `AsyncFleet` in this process and
+has one request in flight. "notes" writes 100 bytes to one of 64 keys. "claims" acquires and releases an uncontended
+lock; its latency is that of acquiring. The last two columns are CPU time (user and system) per note or claim.
 
-`splitbrain-mcp` is started alone, 20 times: its median time, on the wall and of processors, until it answers
-`initialize`; its resident memory, and the part that it shares with no other process. The time to the first note is
-that from `splitbrain fleet up` in an empty folder on.
+The figures for `splitbrain-mcp` are medians of 20 starts, taken when it has answered `initialize`. The time to the
+first note includes `splitbrain fleet up` in an empty directory.
 """
 
 from __future__ import annotations
@@ -71,28 +69,28 @@ async def drive(step: Step, address: str, key_file: Path, agents: int, seconds: 
     return load.measured()
 
 
-def measure(nodes: Running, key_file: Path, wanted: list[int], seconds: float) -> None:
-    led = leader(nodes.metrics_ports)
-    ports = nodes.client_ports[led:] + nodes.client_ports[:led]
+def measure(nodes: Running, key_file: Path, agent_counts: list[int], seconds: float) -> None:
+    leader_index = leader(nodes.metrics_ports)
+    ports = nodes.client_ports[leader_index:] + nodes.client_ports[:leader_index]
     address = ",".join(f"127.0.0.1:{port}" for port in ports)
     for step in (note, claim):
-        for agents in wanted:
-            theirs, mine = cpu_of(nodes.pids), own_cpu()
+        for agents in agent_counts:
+            member_cpu, client_cpu = cpu_of(nodes.pids), own_cpu()
             m = asyncio.run(drive(step, address, key_file, agents, seconds))
-            theirs, mine = cpu_of(nodes.pids) - theirs, own_cpu() - mine
+            member_cpu, client_cpu = cpu_of(nodes.pids) - member_cpu, own_cpu() - client_cpu
             print(
                 f"{step.__name__ + 's':8} {len(nodes.pids):7d} {agents:7d} {m.rate:8.0f}"
                 f" {percentile(m.latencies, 50) * 1e3:8.2f} {percentile(m.latencies, 99) * 1e3:8.2f}"
-                f" {1e6 * theirs / m.count:11.0f} {1e6 * mine / m.count:11.0f}",
+                f" {1e6 * member_cpu / m.count:11.0f} {1e6 * client_cpu / m.count:11.0f}",
                 flush=True,
             )
 
 
-def start() -> tuple[float, float, float, float]:
-    """Start one `splitbrain-mcp`. Returns ms on the wall and of processors, MB resident and private."""
+def measure_mcp_start() -> tuple[float, float, float, float]:
+    """Start `splitbrain-mcp`. Return its wall and CPU time in ms, and its resident and private memory in MB."""
     begun = time.perf_counter()
     command = [sys.executable, "-c", "from fleet.mcp import main; main()"]
-    # compiled modules are kept, as in an installation
+    # allow cached bytecode, which an installed package has
     environment = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=environment) as process:
         assert process.stdin is not None
@@ -111,7 +109,7 @@ def start() -> tuple[float, float, float, float]:
 
 
 def first_note(folder: Path) -> float:
-    """Start a fleet and write a note. Returns the seconds."""
+    """Return the seconds that it takes to start a fleet, write a note and read it back."""
     splitbrain = [sys.executable, "-m", "harness.cli", "fleet"]
     begun = time.perf_counter()
     subprocess.run([*splitbrain, "up"], cwd=folder, stdout=subprocess.DEVNULL, check=True)
@@ -130,9 +128,9 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=5.0)
     parser.add_argument("--agents", type=int, nargs="+", default=[1, 20, 100])
     parser.add_argument("--members", type=int, nargs="+", default=[1, 3])
-    given = parser.parse_args()
+    options = parser.parse_args()
     wall, ran, resident, private = (
-        median(column) for column in zip(*(start() for _ in range(STARTS)), strict=True)
+        median(column) for column in zip(*(measure_mcp_start() for _ in range(STARTS)), strict=True)
     )
     print(
         f"splitbrain-mcp: {wall:.0f} ms, {ran:.0f} ms of a processor; {resident:.1f} MB, {private:.1f} MB its own"
@@ -141,12 +139,12 @@ def main() -> None:
         print(f"from `splitbrain fleet up` to the first note: {first_note(Path(name)):.1f} s")
     print("what     members  agents        /s   p50 ms   p99 ms members µs  clients µs")
     os.environ["SPLITBRAIN_GUARDED"] = "1"
-    for members in given.members:
+    for members in options.members:
         with tempfile.TemporaryDirectory(dir=".") as name:
             key_file = Path(name) / "key"
             key_file.write_text("benchmark")
             with running("fleet", members, Path(name)) as nodes:
-                measure(nodes, key_file, given.agents, given.seconds)
+                measure(nodes, key_file, options.agents, options.seconds)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""The nine tools by which an agent uses the board, and the locks and tasks that the agent holds."""
+"""The tools that ``splitbrain-mcp`` offers to an agent: their schemas and implementations."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from fleet.keeper import Keeper
 PATIENCE_S = 5.0
 WAIT_S = 20
 WAIT_MAX_S = 50
-"""the longest wait for a task in one call, in s: many clients give up a call after a minute"""
+"""Longest time that ``task_claim`` may block. Many MCP clients time a call out after a minute."""
 LISTED_MAX = 100
 AGENT_VARIABLE = "SPLITBRAIN_AGENT"
 
@@ -42,25 +42,25 @@ class Agent:
 
     def __init__(self) -> None:
         self.name = ""
-        self.introduce("agent")
+        self.set_name("agent")
         self._lock = threading.Lock()
         self._fleet: Fleet | None = None
         self._keeper: Keeper
 
-    def introduce(self, client: str) -> None:
-        """Name the agent after the program that it serves, unless an environment variable gives a name."""
+    def set_name(self, client: str) -> None:
+        """Set the agent's name to ``$SPLITBRAIN_AGENT``, or derive it from the MCP client's name, host and pid."""
         own = f"{client[:100]}@{socket.gethostname()[:60]}-{os.getpid()}"
         self.name = os.environ.get(AGENT_VARIABLE) or own
 
-    def leave(self) -> None:
-        """Cancel the agent's waiting calls, then release its locks and tasks: such a call could claim one again."""
+    def close(self) -> None:
+        """Cancel pending calls so that they acquire nothing more, then release the agent's locks and tasks."""
         if self._fleet is not None:
             self._fleet.close()
             self._keeper.close()
 
     @property
     def fleet(self) -> Fleet:
-        """The client of the fleet, made when it is first needed: the fleet may be started after the agent.
+        """The fleet's client, created on first use so that the fleet can be started after the agent.
 
         Raises Refused if there is no fleet.
         """
@@ -71,18 +71,18 @@ class Agent:
             return self._fleet
 
     def store(self, key: str, value: Any, namespace: str = "default", if_revision: int | None = None) -> Json:
-        revision = self.fleet.put(_path(namespace, key), value, if_revision=if_revision)
+        revision = self.fleet.put(_full_key(namespace, key), value, if_revision=if_revision)
         return {"success": True, "key": key, "namespace": namespace, "revision": revision}
 
     def retrieve(self, key: str, namespace: str = "default") -> Json:
-        note = self.fleet.get(_path(namespace, key))
+        note = self.fleet.get(_full_key(namespace, key))
         found = {"found": note.revision > 0, "value": note.value, "revision": note.revision}
         return {"key": key, "namespace": namespace, **found}
 
     def list(self, namespace: str = "default", prefix: str = "") -> Json:
-        keys = sorted(self.fleet.keys(_path(namespace, prefix)))
-        inside = len(_path(namespace, ""))
-        return {"entries": [{"key": key[inside:]} for key in keys[:LISTED_MAX]], "total": len(keys)}
+        keys = sorted(self.fleet.keys(_full_key(namespace, prefix)))
+        skip = len(_full_key(namespace, ""))
+        return {"entries": [{"key": key[skip:]} for key in keys[:LISTED_MAX]], "total": len(keys)}
 
     def create(self, name: str, what: str = "", after: tuple[str, ...] = ()) -> Json:
         self.fleet.add(name, what, after=after)
@@ -97,7 +97,7 @@ class Agent:
         return {"success": True, "name": task.name, "what": task.what, "token": task.token}
 
     def complete(self, name: str, result: Any = None, token: int | None = None) -> Json:
-        task = self._held(name, token)
+        task = self._find_claim(name, token)
         try:
             self.fleet.done(task, result)
         except Refused as e:
@@ -114,7 +114,7 @@ class Agent:
         return {"success": True, "name": name, "token": claim.token}
 
     def unlock(self, name: str) -> Json:
-        claim = self._held(name)
+        claim = self._find_claim(name)
         self._keeper.drop(claim)
         self.fleet.release(claim)
         return {"success": True}
@@ -127,17 +127,17 @@ class Agent:
         held = {"you": self.name, "yours": [claim.name for claim in self._keeper.held]}
         return {"tasks": claimed.counts, "agents": agents, **held, "members": self.fleet.members()}
 
-    def _held(self, name: str, token: int | None = None) -> Claim:
+    def _find_claim(self, name: str, token: int | None = None) -> Claim:
         claim = self._keeper.get(name) if self.fleet else None
         if token is not None and (claim is None or claim.token != token):
-            return Claim(name, token, until=0)  # unknown here: the fleet checks the token
+            return Claim(name, token, until=0)  # not claimed by this process; the fleet validates it
         if claim is None:
             raise Refused(PRECONDITION_FAILED, f"this agent does not hold {name!r}")
         return claim
 
 
-def _path(namespace: str, key: str) -> str:
-    """Return the note's key on the board: a namespace is a folder there, and the default namespace is the root."""
+def _full_key(namespace: str, key: str) -> str:
+    """Return ``namespace/key``, or just ``key`` in the default namespace."""
     return key if namespace == "default" else f"{namespace}/{key}"
 
 
@@ -196,20 +196,20 @@ TYPES: dict[str, tuple[type, ...]] = {
 }
 
 
-def check(name: str, tool: Tool, arguments: Json) -> None:
-    """Raise Refused if a call lacks an argument, or one has another type."""
+def check_arguments(name: str, tool: Tool, arguments: Json) -> None:
+    """Raise Refused if a required argument of the tool is missing or an argument has the wrong type."""
     for argument, schema in tool.arguments.items():
         if argument not in arguments:
             if argument in tool.required:
                 raise Refused(MALFORMED, f"{name} needs {argument!r}; nothing was done")
-        elif "type" in schema and not _fits(arguments[argument], schema):
+        elif "type" in schema and not _matches_schema(arguments[argument], schema):
             got = json.dumps(arguments[argument])[:80]
             raise Refused(
                 MALFORMED, f"{name}: {argument!r} must be {schema['type']}, got {got}; nothing was done"
             )
 
 
-def _fits(value: object, schema: Json) -> bool:
+def _matches_schema(value: object, schema: Json) -> bool:
     if not isinstance(value, TYPES[schema["type"]]) or isinstance(value, bool):
         return False
-    return not isinstance(value, list) or all(_fits(item, schema["items"]) for item in value)
+    return not isinstance(value, list) or all(_matches_schema(item, schema["items"]) for item in value)

@@ -1,8 +1,8 @@
-"""The state machine of the board: notes, claims and tasks, and one number that counts their changes.
+"""The board: the replicated state machine that stores a fleet's notes, claims and tasks.
 
-A note's revision and a claim's token are the number of the change that made them, so both only grow. A claim is a
-lock, a leadership, a reservation, or somebody's work on the task of that name. It ends with its lease, by the time in
-the log: no member reads a clock.
+Every change increments one counter, the revision. A note's revision and a claim's fencing token are both taken from
+that counter, so they only increase. A claim is a lease on a name: on the task of that name if there is one,
+otherwise a plain lock. Leases expire according to the timestamps in the Raft log, never a member's own clock.
 """
 
 from __future__ import annotations
@@ -27,25 +27,26 @@ from nodes.tables import Table
 FORMAT = 1
 """version of the format of the board's snapshots"""
 CHANGES_MAX = 10_000
-"""the number of latest changes that the board remembers, for the request ``since``"""
+"""Number of recent changes that are kept to answer ``since`` requests."""
 
 _encode = msgspec.json.Encoder().encode
 
 
 def refusal(code: int, text: str, **more: Any) -> Body:
+    """Build an error reply with additional fields."""
     return {**kernel.error(code, text), **more}
 
 
 class Board(Machine):
-    """The state machine of one member."""
+    """One cluster member's copy of the notes, claims and tasks, to which Raft applies committed requests."""
 
     def __init__(self) -> None:
         self._notes, self._claims, self._tasks = Records(Note), Records(Claim), Records(Task)
         self._changes: Table[int, Body] = Table()
-        """number of a change -> the change, for the last ``CHANGES_MAX`` changes of the board"""
+        """The most recent ``CHANGES_MAX`` changes, keyed by revision."""
         self.tables = (self._notes, self._claims, self._tasks, self._changes)
         self._revision = self._late_results = self.digest = 0
-        self._answer: dict[str, Callable[[Any], Body]] = {
+        self._handlers: dict[str, Callable[[Any], Body]] = {
             "put": self._put,
             "get": self._get,
             "list": self._list,
@@ -60,7 +61,7 @@ class Board(Machine):
         }
         self.loaded(0)
 
-    # --- as Raft sees it ------------------------------------------------------------------------------------
+    # --- the interface that Raft calls ----------------------------------------------------------------------
 
     @property
     def figures(self) -> tuple[int | None, ...]:
@@ -73,20 +74,20 @@ class Board(Machine):
         self._revision, self._late_results, self.digest = (figure or 0 for figure in figures[1:])
 
     def loaded(self, now_ms: int) -> None:
-        """Make the indexes, which snapshots do not have."""
+        """Rebuild the in-memory indexes after a snapshot was loaded; snapshots do not contain them."""
         self.now = now_ms
         tasks = self._tasks
         self._counts = Counter(task.state for task in tasks.values())
         self._ready = [(task.added, name) for name, task in tasks.items() if task.state == "ready"]
-        """heap of ready tasks, the oldest first; entries of tasks that are no longer ready may remain in it"""
+        """Heap of (revision at creation, name) of ready tasks. It may contain stale entries."""
         self._leases = [(claim.until, name) for name, claim in self._claims.items()]
-        """heap of (end of the lease, name); entries of claims that were renewed or given back may remain in it"""
+        """Heap of (expiry time, name) of claims. Renewing or releasing a claim leaves a stale entry."""
         heapify(self._ready)
         heapify(self._leases)
-        self._followers: dict[str, list[str]] = {}
-        """task -> the tasks that wait for it: they have it in ``after``"""
+        self._dependents: dict[str, list[str]] = {}
+        """Maps a task's name to the names of the tasks that depend on it."""
         for name, task in tasks.items():
-            self._follow(name, task)
+            self._index_dependencies(name, task)
 
     @property
     def due(self) -> int | None:
@@ -113,7 +114,7 @@ class Board(Machine):
     def pass_time(self, now_ms: int) -> None:
         self.now = now_ms
         while (due := self.due) is not None and due <= now_ms:
-            self._free(self._leases[0][1], "expired")
+            self._end_claim(self._leases[0][1], "expired")
 
     def refuse(self, body: Body) -> Body | None:
         if body.get("type") not in TYPES:
@@ -130,7 +131,7 @@ class Board(Machine):
 
     def read(self, body: Body) -> Body:
         kind = body["type"]
-        return {"type": f"{kind}_ok"} | self._answer[kind](parse(body))
+        return {"type": f"{kind}_ok"} | self._handlers[kind](parse(body))
 
     def apply(self, body: Body) -> Body:
         reply = self.read(body)
@@ -138,9 +139,10 @@ class Board(Machine):
         return reply
 
     def can_serve(self, body: Body, ahead: Sequence[str | None]) -> bool:
-        """Return whether a waiting request can be answered now: what it wants is available, or never will be.
+        """Return whether a blocking ``claim`` or ``since`` request should stop waiting.
 
-        ``ahead``: the names in claims that are in the log but not applied yet; None for a claim of any task.
+        It should if it would succeed now, or can never succeed. ``ahead`` lists the names requested by claims that
+        are in the log but not yet applied; None stands for a claim of the next ready task.
         """
         if body["type"] == "since":
             return bool(body["revision"] < self._revision)
@@ -153,36 +155,36 @@ class Board(Machine):
 
     # --- notes ----------------------------------------------------------------------------------------------
 
-    def _put(self, asked: requests.Put) -> Body:
-        key, note = asked.key, self._notes.get(asked.key)
+    def _put(self, request: requests.Put) -> Body:
+        key, note = request.key, self._notes.get(request.key)
         revision = 0 if note is None else note.revision
-        if asked.if_revision not in (None, revision):
+        if request.if_revision not in (None, revision):
             return refusal(
                 kernel.PRECONDITION_FAILED,
-                f"{key!r} has revision {revision}, not {asked.if_revision}",
+                f"{key!r} has revision {revision}, not {request.if_revision}",
                 revision=revision,
             )
-        revision = self._change("note", key)
-        if asked.value is None:
+        revision = self._record_change("note", key)
+        if request.value is None:
             self._notes.remove(key)
         else:
-            self._notes[key] = Note(asked.value, revision)
+            self._notes[key] = Note(request.value, revision)
         return {"revision": revision}
 
-    def _get(self, asked: requests.Get) -> Body:
-        note = self._notes.get(asked.key, Note(None, 0))
+    def _get(self, request: requests.Get) -> Body:
+        note = self._notes.get(request.key, Note(None, 0))
         return {"value": note.value, "revision": note.revision}
 
-    def _list(self, asked: requests.List) -> Body:
-        keys = sorted(key for key in self._notes if key.startswith(asked.prefix))
-        rest = [key for key in keys if key > asked.after]
-        found = [[key, self._notes[key].revision] for key in rest[: asked.limit]]
+    def _list(self, request: requests.List) -> Body:
+        keys = sorted(key for key in self._notes if key.startswith(request.prefix))
+        rest = [key for key in keys if key > request.after]
+        found = [[key, self._notes[key].revision] for key in rest[: request.limit]]
         return {"keys": found, "total": len(keys)}
 
     # --- claims ---------------------------------------------------------------------------------------------
 
-    def _claim(self, asked: requests.Claim) -> Body:
-        name = self._next() if asked.name is None else asked.name
+    def _claim(self, request: requests.Claim) -> Body:
+        name = self._oldest_ready_task() if request.name is None else request.name
         if name is None:
             counts = self._counts
             left, claimed = counts["waiting"] + counts["claimed"], counts["claimed"]
@@ -194,48 +196,48 @@ class Board(Machine):
         if task is not None and task.state != "ready":
             return refusal(kernel.PRECONDITION_FAILED, f"task {name!r} is {task.state}", state=task.state)
         if task is None:
-            token, told = self._change("claim", name, holder=asked.holder), {}
+            token, extra = self._record_change("claim", name, holder=request.holder), {}
         else:
-            token = self._move(name, task, "claimed", tries=task.tries + 1, holder=asked.holder)
-            told = {"what": task.what}
-        claim = self._hold(name, Claim(asked.holder, token, self.now + asked.lease_ms, self.now))
+            token = self._set_state(name, task, "claimed", tries=task.tries + 1, holder=request.holder)
+            extra = {"what": task.what}
+        claim = self._store_claim(name, Claim(request.holder, token, self.now + request.lease_ms, self.now))
         tries = 1 if task is None else task.tries + 1
-        return {"name": name, "token": token, "until": claim.until, "tries": tries, **told}
+        return {"name": name, "token": token, "until": claim.until, "tries": tries, **extra}
 
-    def _renew(self, asked: requests.Renew) -> Body:
-        claim = self._claims.get(asked.name)
-        if claim is None or not self._is_holder(claim, asked.token):
-            return self._late(asked.name, asked.token)
-        until = max(claim.until, self.now + asked.lease_ms)
-        return {"until": self._hold(asked.name, replace(claim, until=until)).until}
+    def _renew(self, request: requests.Renew) -> Body:
+        claim = self._claims.get(request.name)
+        if claim is None or not self._is_holder(claim, request.token):
+            return self._stale_token_error(request.name, request.token)
+        until = max(claim.until, self.now + request.lease_ms)
+        return {"until": self._store_claim(request.name, replace(claim, until=until)).until}
 
-    def _release(self, asked: requests.Release) -> Body:
-        claim = self._claims.get(asked.name)
-        if claim is None or not self._is_holder(claim, asked.token):
-            return self._late(asked.name, asked.token)
-        self._free(asked.name, "released")
+    def _release(self, request: requests.Release) -> Body:
+        claim = self._claims.get(request.name)
+        if claim is None or not self._is_holder(claim, request.token):
+            return self._stale_token_error(request.name, request.token)
+        self._end_claim(request.name, "released")
         return {}
 
     def _is_holder(self, claim: Claim, token: int) -> bool:
         """Return whether this token still holds the claim. The holder's name is not compared."""
         return claim.token == token
 
-    def _hold(self, name: str, claim: Claim) -> Claim:
+    def _store_claim(self, name: str, claim: Claim) -> Claim:
         self._claims[name] = claim
         heappush(self._leases, (claim.until, name))
         return claim
 
-    def _free(self, name: str, why: str) -> None:
-        """End a claim. The task of that name is ready again; the try does not count, as nobody reported a failure."""
+    def _end_claim(self, name: str, why: str) -> None:
+        """Remove a claim. If it was on a task, make the task ready again without counting the attempt."""
         self._claims.remove(name)
         task = self._tasks.get(name)
         if task is None:
-            self._change("claim", name, holder=None, why=why)
+            self._record_change("claim", name, holder=None, why=why)
         else:
-            self._move(name, task, "ready", why=why, tries=task.tries - 1)
+            self._set_state(name, task, "ready", why=why, tries=task.tries - 1)
 
-    def _late(self, name: str, token: int) -> Body:
-        """Return the refusal for a client whose token does not hold the claim any more, or never did."""
+    def _stale_token_error(self, name: str, token: int) -> Body:
+        """Build the error reply for a request whose token is not that of the current claim on ``name``."""
         claim = self._claims.get(name)
         holder = claim.holder if claim is not None else None
         text = f"token {token} does not hold {name!r} any more; {holder or 'nobody'} has it"
@@ -243,63 +245,66 @@ class Board(Machine):
 
     # --- tasks ----------------------------------------------------------------------------------------------
 
-    def _add(self, asked: requests.Add) -> Body:
-        name, task = asked.name, self._tasks.get(asked.name)
-        if task is not None and task.state == "failed" and asked.after in ((), task.after):
-            return {"revision": self._move(name, task, "ready", what=asked.what or task.what, tries=0)}
-        if task is not None and (task.what, task.after) == (asked.what, asked.after):
+    def _add(self, request: requests.Add) -> Body:
+        name, task = request.name, self._tasks.get(request.name)
+        if task is not None and task.state == "failed" and request.after in ((), task.after):
+            return {"revision": self._set_state(name, task, "ready", what=request.what or task.what, tries=0)}
+        if task is not None and (task.what, task.after) == (request.what, request.after):
             return {"revision": task.added}
         if task is not None:
             return kernel.error(kernel.KEY_ALREADY_EXISTS, f"task {name!r} exists, with other fields")
         if name in self._claims:
             return kernel.error(kernel.KEY_ALREADY_EXISTS, f"{name!r} is a lock, which somebody holds")
-        unknown = [other for other in asked.after if other not in self._tasks]
+        unknown = [other for other in request.after if other not in self._tasks]
         if unknown:
             return kernel.error(kernel.KEY_DOES_NOT_EXIST, f"after: {unknown[0]!r} is no task")
-        task = Task(asked.what, asked.after, self._revision + 1, 0, "waiting")
+        task = Task(request.what, request.after, self._revision + 1, 0, "waiting")
         self._counts["waiting"] += 1
-        self._follow(name, task)
-        return {"revision": self._move(name, task, "ready" if self._is_ready(task) else "waiting")}
+        self._index_dependencies(name, task)
+        return {"revision": self._set_state(name, task, "ready" if self._is_ready(task) else "waiting")}
 
-    def _done(self, asked: requests.Done) -> Body:
-        return self._finish(asked, "done")
+    def _done(self, request: requests.Done) -> Body:
+        return self._finish(request, "done")
 
-    def _fail(self, asked: requests.Fail) -> Body:
-        return self._finish(asked, "ready" if asked.again else "failed")
+    def _fail(self, request: requests.Fail) -> Body:
+        return self._finish(request, "ready" if request.again else "failed")
 
-    def _finish(self, asked: requests.Done | requests.Fail, state: requests.State) -> Body:
+    def _finish(self, request: requests.Done | requests.Fail, state: requests.State) -> Body:
         """Store a task's result and put the task into ``state``, if the sender still holds the task."""
-        name, claim, task = asked.name, self._claims.get(asked.name), self._tasks.get(asked.name)
+        name, claim, task = request.name, self._claims.get(request.name), self._tasks.get(request.name)
         if task is None:
             return kernel.error(kernel.KEY_DOES_NOT_EXIST, f"{name!r} is no task")
-        if claim is None or not self._is_holder(claim, asked.token):
-            taken = self._changes.get(asked.token, {})
+        if claim is None or not self._is_holder(claim, request.token):
+            taken = self._changes.get(request.token, {})
             holder = taken.get("holder") if taken.get("name") == name else None
             self._late_results += 1
-            self._change("late", name, token=asked.token, holder=holder, state=task.state)
-            return self._late(name, asked.token)
+            self._record_change("late", name, token=request.token, holder=holder, state=task.state)
+            return self._stale_token_error(name, request.token)
         self._claims.remove(name)
-        revision = self._move(name, task, state, result=asked.result)
-        for follower in self._followers.get(name, ()) if state == "done" else ():
-            waiting = self._tasks[follower]
+        revision = self._set_state(name, task, state, result=request.result)
+        for dependent in self._dependents.get(name, ()) if state == "done" else ():
+            waiting = self._tasks[dependent]
             if waiting.state == "waiting" and self._is_ready(waiting):
-                self._move(follower, waiting, "ready")
+                self._set_state(dependent, waiting, "ready")
         return {"revision": revision}
 
     def _is_ready(self, task: Task) -> bool:
         """Return whether all tasks in ``task.after`` are done, so that this one can be claimed."""
         return all(self._tasks[name].state == "done" for name in task.after)
 
-    def _next(self) -> str | None:
+    def _oldest_ready_task(self) -> str | None:
         """Return the ready task that was added first."""
         while self._ready and self._tasks[self._ready[0][1]].state != "ready":
             heappop(self._ready)
         return self._ready[0][1] if self._ready else None
 
-    def _move(self, name: str, task: Task, state: requests.State, **more: Any) -> int:
-        """Put a task into another state. Returns the number of the change."""
+    def _set_state(self, name: str, task: Task, state: requests.State, **more: Any) -> int:
+        """Change a task's state and return the new revision.
+
+        The keywords ``what``, ``result`` and ``tries`` update the task; all others go into the change log entry.
+        """
         fields = {field: more.pop(field) for field in ("what", "result", "tries") if field in more}
-        revision = self._change("task", name, state=state, **more)
+        revision = self._record_change("task", name, state=state, **more)
         self._counts[task.state] -= 1
         self._counts[state] += 1
         self._tasks[name] = replace(task, state=state, revision=revision, **fields)
@@ -307,16 +312,16 @@ class Board(Machine):
             heappush(self._ready, (task.added, name))
         return revision
 
-    def _follow(self, name: str, task: Task) -> None:
+    def _index_dependencies(self, name: str, task: Task) -> None:
         for earlier in dict.fromkeys(task.after):
-            self._followers.setdefault(earlier, []).append(name)
+            self._dependents.setdefault(earlier, []).append(name)
 
-    def _list_tasks(self, asked: requests.Tasks) -> Body:
-        names = [name for name, task in self._tasks.items() if asked.state in (None, task.state)]
-        if asked.after is not None:
-            added = self._tasks[asked.after].added if asked.after in self._tasks else 0
+    def _list_tasks(self, request: requests.Tasks) -> Body:
+        names = [name for name, task in self._tasks.items() if request.state in (None, task.state)]
+        if request.after is not None:
+            added = self._tasks[request.after].added if request.after in self._tasks else 0
             names = [name for name in names if self._tasks[name].added > added]
-        tasks = [self._describe(name) for name in names[: asked.limit]]
+        tasks = [self._task_as_dict(name) for name in names[: request.limit]]
         return {
             "tasks": tasks,
             "counts": {state: self._counts[state] for state in STATES},
@@ -324,26 +329,26 @@ class Board(Machine):
             "now": self.now,
         }
 
-    def _describe(self, name: str) -> Body:
+    def _task_as_dict(self, name: str) -> Body:
         task, claim = self._tasks[name], self._claims.get(name)
         held = dict.fromkeys(Claim.__struct_fields__) if claim is None else msgspec.structs.asdict(claim)
         return {"name": name, **msgspec.structs.asdict(task), **held}
 
     # --- changes --------------------------------------------------------------------------------------------
 
-    def _change(self, kind: str, name: str, **more: Any) -> int:
-        """Number a change of the board, and keep it for ``since`` requests. Returns the number."""
+    def _record_change(self, kind: str, name: str, **more: Any) -> int:
+        """Increment the revision, append an entry to the change log, and return the new revision."""
         self._revision = revision = self._revision + 1
         change = {"revision": revision, "kind": kind, "name": name, **more}
         self._changes[revision] = change
         self._changes.remove(revision - CHANGES_MAX)
         return revision
 
-    def _since(self, asked: requests.Since) -> Body:
-        first, last = asked.revision + 1, min(asked.revision + asked.limit, self._revision)
+    def _since(self, request: requests.Since) -> Body:
+        first, last = request.revision + 1, min(request.revision + request.limit, self._revision)
         oldest = self._revision - len(self._changes) + 1
         if first < oldest:
             text = f"changes before {oldest} are forgotten"
             return refusal(kernel.PRECONDITION_FAILED, text, oldest=oldest)
         changes = [self._changes[number] for number in range(first, last + 1)]
-        return {"revision": max(last, asked.revision), "changes": changes}
+        return {"revision": max(last, request.revision), "changes": changes}

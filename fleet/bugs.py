@@ -1,4 +1,4 @@
-"""The board's planted bugs. Each removes or weakens one guard, as Raft's planted bugs do (nodes/raft/bugs.py)."""
+"""Deliberately broken variants of the board, used to test the checkers. Each disables one safety check."""
 
 from __future__ import annotations
 
@@ -25,13 +25,13 @@ class IgnoresTokens(Member):
 
 
 class LateRenewals(Board):
-    def _renew(self, asked: Renew) -> Body:
-        name, task = asked.name, self._tasks.get(asked.name)
+    def _renew(self, request: Renew) -> Body:
+        name, task = request.name, self._tasks.get(request.name)
         if name not in self._claims:
             if task is not None and task.state == "ready":
-                self._move(name, task, "claimed")
-            self._hold(name, Claim("", asked.token, self.now, self.now))
-        return super()._renew(asked)
+                self._set_state(name, task, "claimed")
+            self._store_claim(name, Claim("", request.token, self.now, self.now))
+        return super()._renew(request)
 
 
 class RenewsAfterExpiry(Member):

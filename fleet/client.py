@@ -1,4 +1,4 @@
-"""The client of a fleet's board, plain and async, by the standard library alone.
+"""Blocking and asyncio clients for a fleet's notes, locks and tasks. They need only the standard library.
 
     from fleet.client import Fleet
 
@@ -7,8 +7,8 @@
     if task is not None:
         fleet.done(task, result="ok")
 
-A request is sent again until its outcome is certain, and is carried out once. ``Refused`` says that it was not
-carried out, ``Unknown`` that nobody knows. A ``Fleet`` may be used by many threads, an ``AsyncFleet`` by many tasks.
+Requests are retried automatically and executed at most once. ``Refused`` means that a request was not executed,
+``Unknown`` that it may have been. Threads can share a ``Fleet``, and asyncio tasks an ``AsyncFleet``.
 """
 
 from __future__ import annotations
@@ -21,17 +21,15 @@ from typing import Any, Concatenate, NamedTuple, ParamSpec, Self, TypeVar
 from fleet.errors import NOTHING_READY, Refused, Unknown
 from fleet.folder import locate
 from fleet.session import Body, Sessions
-from fleet.wire import Blocking, Suspending, Transport
+from fleet.wire import Blocking, NonBlocking, Transport
 
 __all__ = ["AsyncFleet", "Changes", "Claim", "Fleet", "Note", "Refused", "Tasks", "Unknown"]
 
 LEASE_S = 30.0
 PATIENCE_S = 10.0
 WAIT_MAX_S = 20.0
-"""the longest that one request waits at a member. Longer waits take several requests, so that a dead connection is
-noticed
-"""
-PAGE = 1000
+"""Longest time that one request blocks on the server. Longer waits are split, to detect dead connections."""
+PAGE_SIZE = 1000
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -64,17 +62,19 @@ class Tasks(NamedTuple):
 
 class Changes(NamedTuple):
     revision: int
-    """the number of the last change in ``changes``; pass it to the next ``since`` to get the changes that follow"""
+    """Revision of the last entry in ``changes``. Pass it to ``since`` to get the changes that follow."""
     changes: list[dict[str, Any]]
 
 
 class AsyncFleet:
-    """A client of the board. Without arguments it finds the fleet as `fleet/folder.py` says.
+    """An asyncio client for a fleet's shared notes, locks and tasks.
 
-    Raises Refused if there is no fleet.
+    ``address`` is the fleet's directory or ``HOST:PORT,HOST:PORT``. It defaults to ``$SPLITBRAIN_FLEET``, then to
+    the nearest ``.fleet`` directory; Refused is raised if there is none. Each request is retried for up to
+    ``patience_s`` seconds.
     """
 
-    _transport: Callable[[], Transport] = Suspending
+    _transport: Callable[[], Transport] = NonBlocking
 
     def __init__(
         self, address: str | None = None, key_file: str | None = None, *, patience_s: float = PATIENCE_S
@@ -86,11 +86,11 @@ class AsyncFleet:
 
         With ``if_revision`` the note is written only if it still has that revision; 0: only if it does not exist.
         """
-        return int((await self._ask("put", key=key, value=value, if_revision=if_revision))["revision"])
+        return int((await self._send("put", key=key, value=value, if_revision=if_revision))["revision"])
 
     async def get(self, key: str) -> Note:
         """Read a note."""
-        reply = await self._ask("get", key=key)
+        reply = await self._send("get", key=key)
         return Note(key, reply["value"], reply["revision"])
 
     async def keys(self, prefix: str = "") -> dict[str, int]:
@@ -98,9 +98,9 @@ class AsyncFleet:
         found: dict[str, int] = {}
         after = None
         while True:
-            page = (await self._ask("list", prefix=prefix, after=after, limit=PAGE))["keys"]
+            page = (await self._send("list", prefix=prefix, after=after, limit=PAGE_SIZE))["keys"]
             found.update(page)
-            if len(page) < PAGE:
+            if len(page) < PAGE_SIZE:
                 return found
             after = page[-1][0]
 
@@ -114,14 +114,14 @@ class AsyncFleet:
         end = time.monotonic() + wait_s
         while True:
             begun = time.monotonic()
-            piece_s = min(max(end - begun, 0.0), WAIT_MAX_S)
-            wait_ms, lease_ms = int(piece_s * 1000), int(lease_s * 1000)
+            poll_s = min(max(end - begun, 0.0), WAIT_MAX_S)
+            wait_ms, lease_ms = int(poll_s * 1000), int(lease_s * 1000)
             fields = {"name": name, "holder": holder, "lease_ms": lease_ms, "wait_ms": wait_ms}
             try:
-                reply = await self._ask("claim", piece_s, **fields)
+                reply = await self._send("claim", poll_s, **fields)
             except Refused as e:
                 now = time.monotonic()
-                if piece_s == WAIT_MAX_S and now >= begun + piece_s and now < end:
+                if poll_s == WAIT_MAX_S and now >= begun + poll_s and now < end:
                     continue
                 if name is None and e.code == NOTHING_READY:
                     return None
@@ -131,31 +131,31 @@ class AsyncFleet:
             )
 
     async def renew(self, claim: Claim, *, lease_s: float = LEASE_S) -> Claim:
-        """Begin the lease anew. Raises Refused if the claim has ended."""
+        """Extend a claim's lease to ``lease_s`` seconds from now. Raises Refused if it is no longer held."""
         lease_ms = int(lease_s * 1000)
-        reply = await self._ask("renew", name=claim.name, token=claim.token, lease_ms=lease_ms)
+        reply = await self._send("renew", name=claim.name, token=claim.token, lease_ms=lease_ms)
         return claim._replace(until=reply["until"])
 
     async def release(self, claim: Claim) -> None:
-        """Give a lock or a task back. Raises Refused if the claim has ended."""
-        await self._ask("release", name=claim.name, token=claim.token)
+        """Release a lock or an unfinished task. Raises Refused if it is no longer held."""
+        await self._send("release", name=claim.name, token=claim.token)
 
     async def add(self, name: str, what: str = "", *, after: str | Iterable[str] = ()) -> int:
-        """Add a task, which is ready when all those in ``after`` are done. Returns its revision.
+        """Add a task, which becomes ready once all tasks in ``after`` are done, and return its revision.
 
-        A failed task that is added again becomes ready, with a new ``what`` if there is one.
+        Adding a failed task again retries it; a non-empty ``what`` then replaces its description.
         """
         before = [after] if isinstance(after, str) else list(after)
-        return int((await self._ask("add", name=name, what=what, after=before))["revision"])
+        return int((await self._send("add", name=name, what=what, after=before))["revision"])
 
     async def done(self, claim: Claim, result: Any = None) -> int:
         """Finish a task. Raises Refused if the claim has ended: the result is then not stored."""
-        reply = await self._ask("done", name=claim.name, token=claim.token, result=result)
+        reply = await self._send("done", name=claim.name, token=claim.token, result=result)
         return int(reply["revision"])
 
     async def fail(self, claim: Claim, result: Any = None, *, again: bool = True) -> int:
-        """Give up a task. It becomes ready again, or stays failed."""
-        reply = await self._ask("fail", name=claim.name, token=claim.token, result=result, again=again)
+        """Report that a task failed. It is retried if ``again`` is true, otherwise marked as failed."""
+        reply = await self._send("fail", name=claim.name, token=claim.token, result=result, again=again)
         return int(reply["revision"])
 
     async def tasks(self, state: str | None = None) -> Tasks:
@@ -163,29 +163,29 @@ class AsyncFleet:
         found: list[dict[str, Any]] = []
         after = None
         while True:
-            reply = await self._ask("tasks", state=state, after=after, limit=PAGE)
+            reply = await self._send("tasks", state=state, after=after, limit=PAGE_SIZE)
             found += reply["tasks"]
-            if len(reply["tasks"]) < PAGE:
+            if len(reply["tasks"]) < PAGE_SIZE:
                 return Tasks(found, reply["counts"])
             after = reply["tasks"][-1]["name"]
 
     async def since(self, revision: int, *, wait_s: float = 0.0, limit: int | None = None) -> Changes:
         """Return what changed after this revision, in order; waits up to ``wait_s`` for a change."""
-        piece_s = min(wait_s, WAIT_MAX_S)
-        reply = await self._ask("since", piece_s, revision=revision, wait_ms=int(piece_s * 1000), limit=limit)
+        poll_s = min(wait_s, WAIT_MAX_S)
+        reply = await self._send("since", poll_s, revision=revision, wait_ms=int(poll_s * 1000), limit=limit)
         return Changes(reply["revision"], reply["changes"])
 
     async def members(self) -> dict[str, str]:
-        """List the members of the cluster: voter or learner."""
-        reply = await self._ask("members")
+        """Return the state of each cluster member, such as "voter" or "learner", by name."""
+        reply = await self._send("members")
         return {name: member["state"] for name, member in reply["members"].items()}
 
     async def request(self, kind: str, /, **fields: Any) -> Body:
         """Send a request that has no method of its own, such as a change of the members. Returns the answer."""
-        return await self._ask(kind, **fields)
+        return await self._send(kind, **fields)
 
     def close(self) -> None:
-        """Hang up. Requests that still wait are withdrawn."""
+        """Close all connections and cancel pending requests."""
         self._sessions.close()
 
     async def __aenter__(self) -> Self:
@@ -194,7 +194,7 @@ class AsyncFleet:
     async def __aexit__(self, *_: object) -> None:
         self.close()
 
-    async def _ask(self, kind: str, wait_s: float = 0.0, /, **fields: Any) -> Body:
+    async def _send(self, kind: str, wait_s: float = 0.0, /, **fields: Any) -> Body:
         """Send a request. Fields that are None are left out, except ``value`` and ``result``."""
         given = {
             name: field for name, field in fields.items() if field is not None or name in ("value", "result")
@@ -202,11 +202,11 @@ class AsyncFleet:
         return await self._sessions.ask({"type": kind, **given}, wait_s)
 
 
-class _Blocking(AsyncFleet):
+class _BlockingFleet(AsyncFleet):
     _transport = Blocking
 
 
-def _plain(
+def _blocking_method(
     method: Callable[Concatenate[AsyncFleet, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[Fleet, P], T]:
     """Turn an async method into a blocking one. Its transport blocks, so the coroutine ends without suspending."""
@@ -228,21 +228,21 @@ class Fleet:
     def __init__(
         self, address: str | None = None, key_file: str | None = None, *, patience_s: float = PATIENCE_S
     ) -> None:
-        self._fleet = _Blocking(address, key_file, patience_s=patience_s)
+        self._fleet = _BlockingFleet(address, key_file, patience_s=patience_s)
 
-    put = _plain(AsyncFleet.put)
-    get = _plain(AsyncFleet.get)
-    keys = _plain(AsyncFleet.keys)
-    claim = _plain(AsyncFleet.claim)
-    renew = _plain(AsyncFleet.renew)
-    release = _plain(AsyncFleet.release)
-    add = _plain(AsyncFleet.add)
-    done = _plain(AsyncFleet.done)
-    fail = _plain(AsyncFleet.fail)
-    tasks = _plain(AsyncFleet.tasks)
-    since = _plain(AsyncFleet.since)
-    members = _plain(AsyncFleet.members)
-    request = _plain(AsyncFleet.request)
+    put = _blocking_method(AsyncFleet.put)
+    get = _blocking_method(AsyncFleet.get)
+    keys = _blocking_method(AsyncFleet.keys)
+    claim = _blocking_method(AsyncFleet.claim)
+    renew = _blocking_method(AsyncFleet.renew)
+    release = _blocking_method(AsyncFleet.release)
+    add = _blocking_method(AsyncFleet.add)
+    done = _blocking_method(AsyncFleet.done)
+    fail = _blocking_method(AsyncFleet.fail)
+    tasks = _blocking_method(AsyncFleet.tasks)
+    since = _blocking_method(AsyncFleet.since)
+    members = _blocking_method(AsyncFleet.members)
+    request = _blocking_method(AsyncFleet.request)
 
     def close(self) -> None:
         self._fleet.close()

@@ -1,4 +1,4 @@
-"""What a request to the board can end with, other than its answer."""
+"""Exceptions and error codes of the fleet's client."""
 
 from __future__ import annotations
 
@@ -8,14 +8,14 @@ UNREACHABLE = 11
 """no member could serve the request (Maelstrom's temporarily-unavailable)"""
 MALFORMED = 12
 NOT_ALLOWED = 14
-"""the member does not hold the same key as this client, or refuses the client (Maelstrom's abort)"""
+"""Authentication failed: the client's key is missing or differs from the server's (Maelstrom's abort)."""
 NOTHING_READY = 20
 PRECONDITION_FAILED = 22
 """somebody else holds the lock or task, or the note has another revision than the request expects"""
 
 
-class Refused(Exception):  # noqa: N818  the name is the outcome
-    """The request was not carried out, for certain. ``body``: the member's whole answer, with a lock's holder."""
+class Refused(Exception):  # noqa: N818  named after the outcome of the request
+    """A request that definitely was not executed. ``body`` is the server's error reply, if there was one."""
 
     def __init__(self, code: int, text: str, body: dict[str, Any] | None = None) -> None:
         super().__init__(text)
@@ -25,4 +25,4 @@ class Refused(Exception):  # noqa: N818  the name is the outcome
 
 
 class Unknown(Exception):  # noqa: N818
-    """Nobody answered in time. The request may have been carried out, or may still be."""
+    """A request whose outcome is unknown because no reply arrived. It may have been executed, or may yet be."""

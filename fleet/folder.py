@@ -1,6 +1,6 @@
-"""Finds a running fleet: the addresses of its members, and the key that they share.
+"""Finds a running fleet: the addresses of its members and their shared key.
 
-``fleet up`` writes both into a folder ``.fleet``. Any folder below the one that holds it belongs to that fleet.
+``splitbrain fleet up`` writes both to a ``.fleet`` directory. Like ``.git``, it is also found from subdirectories.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ Address = tuple[str, int]
 
 
 class Cluster:
-    """The members of a fleet, as a client sees them. ``addresses`` may change while the fleet runs."""
+    """Connection settings for a fleet. ``addresses`` is a function because the membership can change."""
 
     def __init__(self, addresses: Callable[[], list[Address]], secret: bytes) -> None:
         self.addresses = addresses
@@ -34,17 +34,17 @@ def locate(address: str | None = None, key_file: str | None = None) -> Cluster:
 
     Raises Refused if there is none.
     """
-    said = address or os.environ.get(FLEET_VARIABLE) or above()
-    if os.path.isdir(said):  # noqa: PTH112  pathlib takes longer to import than all of this
-        folder = _inner(said)
+    location = address or os.environ.get(FLEET_VARIABLE) or find_project_dir()
+    if os.path.isdir(location):  # noqa: PTH112  pathlib is slow to import
+        folder = _data_dir(location)
         key_file = key_file or os.path.join(folder, "key")  # noqa: PTH118
-        return Cluster(lambda: _members(folder), _read(key_file).strip())
-    known = [_address(part) for part in said.split(",")]
+        return Cluster(lambda: _read_addresses(folder), _read(key_file).strip())
+    known = [_parse_address(part) for part in location.split(",")]
     key_file = key_file or os.environ.get(KEY_VARIABLE)
     return Cluster(lambda: known, _read(key_file).strip() if key_file else b"")
 
 
-def above() -> str:
+def find_project_dir() -> str:
     """Return the nearest folder with a ``.fleet``: the current one, or one above. Raises Refused if there is none."""
     folder = start = os.getcwd()  # noqa: PTH109
     while not os.path.isdir(os.path.join(folder, FOLDER)):  # noqa: PTH112, PTH118
@@ -56,25 +56,25 @@ def above() -> str:
     return folder
 
 
-def _inner(folder: str) -> str:
+def _data_dir(folder: str) -> str:
     """Return the folder's ``.fleet`` if there is one, else the folder itself."""
     inner = os.path.join(folder, FOLDER)  # noqa: PTH118
     return inner if os.path.isdir(inner) else folder  # noqa: PTH112
 
 
-def _members(folder: str) -> list[Address]:
+def _read_addresses(folder: str) -> list[Address]:
     path = os.path.join(folder, "fleet.json")  # noqa: PTH118
     try:
         described = json.loads(_read(path))
         if described["format"] != FORMAT:
             raise Refused(MALFORMED, f"{path}: format {described['format']}, this version reads {FORMAT}")
-        return [_address(member["client"]) for member in described["members"].values()]
+        return [_parse_address(member["client"]) for member in described["members"].values()]
     except (ValueError, KeyError, TypeError, AttributeError) as e:
         text = f"{path}: expected the members of a fleet, as `splitbrain fleet up` writes them: {e!r}"
         raise Refused(MALFORMED, text) from e
 
 
-def _address(text: str) -> Address:
+def _parse_address(text: str) -> Address:
     host, colon, port = text.strip().rpartition(":")
     if not (host and colon and port.isdecimal() and 0 < int(port) < 1 << 16):
         raise Refused(MALFORMED, f"a fleet is a folder or HOST:PORT,HOST:PORT...; got {text!r}")

@@ -1,4 +1,4 @@
-"""Renews the claims of a process while it runs, and gives them back when it ends."""
+"""Background renewal of the leases on locks and tasks that a process holds."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ from fleet.errors import PRECONDITION_FAILED, Refused, Unknown
 
 
 class Keeper:
-    """The claims of one process, by name, and a thread that renews them.
+    """A set of claims (leases on locks or tasks) that a background thread renews until ``close`` is called.
 
-    If the process is killed, its thread dies, too, and the leases end soon after. A claim whose lease was lost is
-    kept: a result can still be sent with it, which the fleet refuses, but records as late.
+    ``get`` still returns a claim after its lease has expired, so that the task's result can be submitted; the fleet
+    rejects that result and records it as late.
     """
 
     def __init__(self, fleet: Fleet, lease_s: float = LEASE_S) -> None:
@@ -22,7 +22,7 @@ class Keeper:
         self._held: dict[str, Claim] = {}
         self._lost: set[int] = set()
         self._closed = threading.Event()
-        threading.Thread(target=self._renew, name="keeper", daemon=True).start()
+        threading.Thread(target=self._renew_loop, name="keeper", daemon=True).start()
 
     def keep(self, claim: Claim) -> None:
         self._held[claim.name] = claim
@@ -31,23 +31,23 @@ class Keeper:
         return self._held.get(name)
 
     def drop(self, claim: Claim) -> None:
-        """Stop renewing a claim: it is finished, or was given back."""
+        """Stop renewing a claim, without releasing it."""
         if self._held.get(claim.name) == claim:
             del self._held[claim.name]
 
     @property
     def held(self) -> list[Claim]:
-        """The claims that are not lost, as far as this process knows."""
+        """The claims that are not known to have expired."""
         return [claim for claim in list(self._held.values()) if claim.token not in self._lost]
 
     def close(self) -> None:
-        """Give everything back."""
+        """Stop the renewal thread and release all claims."""
         self._closed.set()
         for claim in self.held:
             with suppress(Refused, Unknown):
                 self._fleet.release(claim)
 
-    def _renew(self) -> None:
+    def _renew_loop(self) -> None:
         while not self._closed.wait(self._lease_s / 3):
             for claim in self.held:
                 try:
@@ -56,4 +56,4 @@ class Keeper:
                     if e.code == PRECONDITION_FAILED:
                         self._lost.add(claim.token)
                 except Unknown:
-                    pass  # the next turn tries again
+                    pass  # retried in the next iteration

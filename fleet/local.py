@@ -1,13 +1,13 @@
-"""The members of a fleet that run on this machine, and the folder ``.fleet`` with all that they keep.
+"""Starts and stops a fleet's members on this machine, and manages their data directory ``.fleet``.
 
 | file | what |
 |---|---|
 | `fleet.json` | all members with their addresses; clients read it |
-| `key` | the secret that members and clients prove |
+| `key` | the shared secret with which members and clients authenticate |
 | `n1/` | a member of this machine: its log, what it printed, and `process.json` |
 
-A member listens on three ports in a row: for the other members, for clients, for metrics. So its address for the
-other members tells all three.
+A member listens on three consecutive ports: for its peers, for clients and for metrics. Its peer address therefore
+determines the other two.
 """
 
 from __future__ import annotations
@@ -31,16 +31,14 @@ from fleet.folder import FOLDER, FORMAT
 from nodes.daemon import Daemon, end, start
 from nodes.tcp.settings import address
 
-HERE = "127.0.0.1"
+LOOPBACK = "127.0.0.1"
 PORT = 7400
-"""A member that other machines reach listens on this port and the next two. If one of them is taken, or if only this
-machine reaches the member, it gets three ports from ``PORTS``
-"""
+"""Preferred first port of a member that other machines connect to. Each member uses three consecutive ports."""
 PORTS = range(10_000, 32_768, 3)
-"""ports to choose from. Higher ones may be taken at any time: Linux gives them to outgoing connections"""
-TRIES = 100
-READY_S = 30.0
-LOOK_S = 1.0
+"""Candidates for a randomly chosen first port, all below Linux's range of ephemeral ports."""
+PORT_ATTEMPTS = 100
+READY_TIMEOUT_S = 30.0
+PROBE_TIMEOUT_S = 1.0
 
 
 S = TypeVar("S", bound=msgspec.Struct)
@@ -68,7 +66,7 @@ class Description(msgspec.Struct):
 
 
 class Process(Daemon, kw_only=True):
-    """A member's process. ``first``: the fleet's members when this one was first started, with their addresses."""
+    """A member's process and the settings to restart it. ``first`` maps the initial members to their addresses."""
 
     address: str
     first: dict[str, str]
@@ -77,7 +75,7 @@ class Process(Daemon, kw_only=True):
 
 
 class Local:
-    """The members that were started on this machine from one folder. ``root`` is the ``.fleet`` in that folder."""
+    """A manager for the member processes that run on this machine and keep their data in ``folder/.fleet``."""
 
     def __init__(self, folder: Path) -> None:
         self.root = folder.absolute() / FOLDER
@@ -92,12 +90,12 @@ class Local:
         found = sorted(self.root.glob("*/process.json"))
         return {path.parent.name: _read(path, Process) for path in found}
 
-    def client(self, patience_s: float = READY_S) -> Fleet:
+    def client(self, patience_s: float = READY_TIMEOUT_S) -> Fleet:
         return Fleet(str(self.root), patience_s=patience_s)
 
     @property
-    def described(self) -> dict[str, str]:
-        """The fleet's members by ``fleet.json``: name -> the address that the other members dial."""
+    def saved_members(self) -> dict[str, str]:
+        """The peer address of each member by name, as stored in ``fleet.json``."""
         description = _read(self.root / "fleet.json", Description)
         return {name: member.peer for name, member in description.members.items()}
 
@@ -109,29 +107,29 @@ class Local:
         key.touch(mode=0o600)
         key.write_text((secret or secrets.token_hex(32)) + "\n")
 
-    def describe(self, members: Mapping[str, str]) -> None:
-        """Write ``fleet.json``. ``members``: name -> the address that the other members dial."""
+    def save_members(self, members: Mapping[str, str]) -> None:
+        """Write ``fleet.json`` from a mapping of member names to peer addresses."""
         known = {name: Addresses.of(peer) for name, peer in members.items()}
         temporary = self.root / "fleet.json.tmp"
         temporary.write_bytes(msgspec.json.format(msgspec.json.encode(Description(FORMAT, known))) + b"\n")
         temporary.replace(self.root / "fleet.json")
 
     def start(self, name: str, where: str, first: Mapping[str, str], system: str = "fleet") -> None:
-        """Start a member that listens at ``where``. ``first``: the fleet's members, with their addresses.
+        """Start a member whose peer address is ``where``. ``first`` maps the initial members to their addresses.
 
-        Unless ``name`` is among them, the new member waits until the fleet adds it.
+        If ``name`` is not among them, the new member waits to be added to the cluster.
         """
         host, port = address(where)
-        book = ",".join(f"{member}={peer}" for member, peer in {**first, name: where}.items())
+        peers = ",".join(f"{member}={peer}" for member, peer in {**first, name: where}.items())
         folder = self.root / name
         folder.mkdir(exist_ok=True)
         command = [
             *(sys.executable, "-P", "-m", "nodes", system, "--tcp", "--guarded", "--node", name),
-            *("--peers", book, "--members", ",".join(first), "--bind", host),
+            *("--peers", peers, "--members", ",".join(first), "--bind", host),
             *("--client-port", str(port + 1), "--metrics-port", str(port + 2)),
             *("--key-file", str(self.root / "key"), "--data", str(folder)),
         ]
-        # the member would take variables with this prefix for its flags
+        # a member reads SPLITBRAIN_* variables as options, so it must not inherit ours
         environment = {k: value for k, value in os.environ.items() if not k.startswith("SPLITBRAIN_")}
         environment["PYTHONPATH"] = str(Path(__file__).parents[1])
         daemon = start(command, folder / "stderr.log", environment)
@@ -159,7 +157,7 @@ class Local:
             except Refused:
                 self.remove(name)
                 raise
-            self.describe(members(fleet))
+            self.save_members(members(fleet))
 
     def remove(self, name: str) -> None:
         """End a member that runs on this machine, and delete its data. Other names are ignored."""
@@ -175,14 +173,14 @@ class Local:
         return list(up)
 
     def await_ready(self) -> None:
-        """Wait until the fleet serves. Raises Refused if a member of this machine ends, or after ``READY_S``."""
-        deadline = time.monotonic() + READY_S
+        """Wait until the fleet answers requests. Raises Refused on timeout or if a local member exits."""
+        deadline = time.monotonic() + READY_TIMEOUT_S
         while True:
             for name, process in self.processes.items():
                 if not process.up:
-                    raise Refused(UNREACHABLE, f"{name} ended at once: {self._last_words(name)}")
+                    raise Refused(UNREACHABLE, f"{name} ended at once: {self._exit_reason(name)}")
             try:
-                with self.client(LOOK_S) as fleet:
+                with self.client(PROBE_TIMEOUT_S) as fleet:
                     members(fleet)
             except (Refused, Unknown) as e:
                 if time.monotonic() > deadline or (isinstance(e, Refused) and e.code != UNREACHABLE):
@@ -190,8 +188,8 @@ class Local:
             else:
                 return
 
-    def _last_words(self, name: str) -> str:
-        """Return the reason in the last line that a member logged."""
+    def _exit_reason(self, name: str) -> str:
+        """Return why a member exited, according to the last line of its log."""
         lines = (self.root / name / "stderr.log").read_text().splitlines() or ["it said nothing"]
         with suppress(msgspec.MsgspecError):
             return str(msgspec.json.decode(lines[-1], type=dict[str, object]).get("reason", lines[-1]))
@@ -210,31 +208,31 @@ def _read(path: Path, kind: type[S]) -> S:
 
 
 def members(fleet: Fleet) -> dict[str, str]:
-    """Ask who belongs to the fleet. Returns name -> the address that the other members dial.
+    """Query the fleet for the peer address of each member, by name.
 
-    It is empty for a fleet without a leader: there nobody can join, and members do not report their addresses.
+    The result is empty for a gossip fleet, whose members do not report their addresses.
     """
-    told = fleet.request("members")["members"]
-    return {name: member["address"] for name, member in told.items() if "address" in member}
+    reply = fleet.request("members")["members"]
+    return {name: member["address"] for name, member in reply.items() if "address" in member}
 
 
 def free_name(taken: Iterable[str]) -> str:
-    """Return the first of n1, n2... that no member has or had."""
+    """Return a member name like ``n4`` whose number is higher than any in ``taken``."""
     numbers = [int(name[1:]) for name in taken if name[:1] == "n" and name[1:].isdecimal()]
     return f"n{max(numbers, default=0) + 1}"
 
 
 def free_port(host: str) -> int:
-    """Find three ports in a row on which nobody listens. Raises Refused if this machine has no such address."""
-    usual = [] if host == HERE else [PORT]
-    for port in (*usual, *secrets.SystemRandom().sample(PORTS, TRIES)):
+    """Return the first of three consecutive free ports. Raises Refused if ``host`` is not a local address."""
+    usual = [] if host == LOOPBACK else [PORT]
+    for port in (*usual, *secrets.SystemRandom().sample(PORTS, PORT_ATTEMPTS)):
         if is_free(host, port):
             return port
     raise Refused(MALFORMED, f"cannot listen at {host}: expected an address of this machine")
 
 
 def is_free(host: str, port: int) -> bool:
-    """Return whether a member could listen here, on three ports in a row."""
+    """Return whether ``port`` and the next two ports can be bound on ``host``."""
     try:
         for each in range(port, port + 3):
             socket.create_server((host, each)).close()

@@ -1,8 +1,7 @@
-"""``splitbrain-mcp``: the board of a fleet as nine tools for one agent, in the Model Context Protocol over stdio.
+"""``splitbrain-mcp``: a Model Context Protocol server, over stdio, for a fleet's notes, locks and tasks.
 
-The agent's MCP client starts it, in a folder of the fleet or with ``SPLITBRAIN_FLEET`` and ``SPLITBRAIN_KEY_FILE``
-(`fleet/folder.py`). It renews what its agent holds, and gives that back when the agent goes. It needs the standard
-library alone, as each agent has a process of its own.
+Each agent's MCP client starts its own server, which finds the fleet as described in fleet/folder.py. The server
+renews the agent's leases and releases them on exit. It imports only the standard library, to stay small.
 """
 
 from __future__ import annotations
@@ -14,7 +13,7 @@ import sys
 import threading
 from typing import Any, BinaryIO
 
-from fleet.agent import TOOLS, Agent, Json, Tool, check
+from fleet.agent import TOOLS, Agent, Json, Tool, check_arguments
 from fleet.errors import Refused, Unknown
 from fleet.folder import FORMAT
 
@@ -41,7 +40,7 @@ class RpcError(Exception):
 
 
 class Server:
-    """Answers one client. Calls run at the same time, as some wait."""
+    """A JSON-RPC server for one MCP client. Each tool call runs in its own thread, because it may block."""
 
     def __init__(self, output: BinaryIO) -> None:
         self.agent = Agent()
@@ -49,16 +48,16 @@ class Server:
         self._lock = threading.Lock()
         self._cancelled: set[Any] = set()
 
-    def take(self, line: bytes) -> None:
-        """Serve a message."""
+    def handle(self, line: bytes) -> None:
+        """Parse and dispatch one JSON-RPC message."""
         try:
             message = json.loads(line)
         except (ValueError, RecursionError) as e:
-            self._fail(None, RpcError(PARSE_ERROR, f"not JSON: {e}"))
+            self._send_error(None, RpcError(PARSE_ERROR, f"not JSON: {e}"))
             return
         if not isinstance(message, dict) or not isinstance(message.get("method"), str):
             if not isinstance(message, dict) or not message.keys() & {"result", "error"}:
-                self._fail(None, RpcError(INVALID_REQUEST, "expected an object with a method"))
+                self._send_error(None, RpcError(INVALID_REQUEST, "expected an object with a method"))
             return
         method, params = message["method"], message.get("params") or {}
         if "id" not in message:
@@ -69,19 +68,19 @@ class Server:
             if not isinstance(params, dict):
                 raise RpcError(INVALID_PARAMS, "expected params: an object")  # noqa: TRY301
             if method == "tools/call":
-                self._call(message["id"], params)
+                self._start_tool(message["id"], params)
             else:
-                self._say(message["id"], {"result": self._answer(method, params)})
+                self._send(message["id"], {"result": self._handle_method(method, params)})
         except RpcError as e:
-            self._fail(message["id"], e)
+            self._send_error(message["id"], e)
 
-    def _answer(self, method: str, params: Json) -> Json:
+    def _handle_method(self, method: str, params: Json) -> Json:
         if method == "initialize":
             client = params.get("clientInfo")
-            self.agent.introduce(str(client.get("name")) if isinstance(client, dict) else "agent")
-            asked = params.get("protocolVersion")
+            self.agent.set_name(str(client.get("name")) if isinstance(client, dict) else "agent")
+            version = params.get("protocolVersion")
             return {
-                "protocolVersion": asked if asked in VERSIONS else VERSIONS[0],
+                "protocolVersion": version if version in VERSIONS else VERSIONS[0],
                 "capabilities": {"tools": {}},
                 "serverInfo": {"name": "splitbrain", "version": str(FORMAT)},
                 "instructions": INSTRUCTIONS,
@@ -92,19 +91,19 @@ class Server:
             return {}
         raise RpcError(NO_METHOD, f"no method {method!r}: this server has tools only")
 
-    def _call(self, number: Any, params: Json) -> None:
+    def _start_tool(self, request_id: Any, params: Json) -> None:
         name, arguments = params.get("name"), params.get("arguments") or {}
         tool = TOOLS.get(name) if isinstance(name, str) else None
         if tool is None:
             raise RpcError(INVALID_PARAMS, f"unknown tool {name!r}; there are {', '.join(TOOLS)}")
         if not isinstance(arguments, dict):
             raise RpcError(INVALID_PARAMS, "expected arguments: an object")
-        threading.Thread(target=self._work, args=(number, name, tool, arguments), daemon=True).start()
+        threading.Thread(target=self._run_tool, args=(request_id, name, tool, arguments), daemon=True).start()
 
-    def _work(self, number: Any, name: str, tool: Tool, arguments: Json) -> None:
+    def _run_tool(self, request_id: Any, name: str, tool: Tool, arguments: Json) -> None:
         failed = True
         try:
-            check(name, tool, arguments)
+            check_arguments(name, tool, arguments)
             known = {argument: value for argument, value in arguments.items() if argument in tool.arguments}
             result = tool.call(self.agent, **known)
             if len(known) < len(arguments):
@@ -115,21 +114,23 @@ class Server:
             result.update((field, e.body[field]) for field in ("holder", "revision") if field in e.body)
         except Unknown as e:
             result = {"success": False, "error": str(e), "unknown": True}
-        except Exception as e:  # noqa: BLE001  the client waits for an answer
-            self._fail(number, RpcError(INTERNAL_ERROR, f"{type(e).__name__}: {e}"))
+        except Exception as e:  # noqa: BLE001  every request must get a response
+            self._send_error(request_id, RpcError(INTERNAL_ERROR, f"{type(e).__name__}: {e}"))
             return
-        if str(number) in self._cancelled:
+        if str(request_id) in self._cancelled:
             if "token" in result:  # the call was cancelled, so release the lock that it got
                 self.agent.unlock(result["name"])
             return
         text = json.dumps(result, ensure_ascii=False)
-        self._say(number, {"result": {"content": [{"type": "text", "text": text}], "isError": failed}})
+        self._send(request_id, {"result": {"content": [{"type": "text", "text": text}], "isError": failed}})
 
-    def _fail(self, number: Any, error: RpcError) -> None:
-        self._say(number, {"error": {"code": error.code, "message": str(error)}})
+    def _send_error(self, request_id: Any, error: RpcError) -> None:
+        self._send(request_id, {"error": {"code": error.code, "message": str(error)}})
 
-    def _say(self, number: Any, answer: Json) -> None:
-        data = json.dumps({"jsonrpc": "2.0", "id": number, **answer}, separators=(",", ":")).encode() + b"\n"
+    def _send(self, request_id: Any, answer: Json) -> None:
+        data = (
+            json.dumps({"jsonrpc": "2.0", "id": request_id, **answer}, separators=(",", ":")).encode() + b"\n"
+        )
         with self._lock:
             self._output.write(data)
             self._output.flush()
@@ -143,15 +144,15 @@ def describe(name: str, tool: Tool) -> Json:
 
 
 def main() -> None:
-    """Serve standard input until it ends, or the process is told to stop."""
+    """Handle messages from standard input until EOF, SIGINT or SIGTERM."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
     server = Server(sys.stdout.buffer)
     try:
         for line in sys.stdin.buffer:
             if line.strip():
-                server.take(line)
+                server.handle(line)
     except KeyboardInterrupt:
         pass
     finally:
-        server.agent.leave()
-        os._exit(0)  # at once: do not wait for pending calls, as nobody reads their answers
+        server.agent.close()
+        os._exit(0)  # do not wait for pending tool calls: the client is gone

@@ -1,7 +1,7 @@
-"""A member of the board's cluster: Raft over the board, and requests that wait.
+"""A Raft node that replicates the board and supports blocking requests (long polling).
 
-A claim may wait for a task or a lock, and ``since`` for a change. The leader keeps such a request out of the log
-until it can be served, or until its time is over. If it leads no more, the client gets an error and asks again.
+A ``claim`` can wait for a task or lock, and ``since`` for a change. The leader keeps such a request out of the log
+until it can succeed or times out. If the leader steps down, the client gets an error and retries.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ class Waiting(msgspec.Struct):
     body: dict[str, Any]
     origin: str | None
     until_ns: int
-    under_way: bool = False
-    """whether the request is in the log already"""
+    in_log: bool = False
+    """Whether the request has already been appended to the Raft log."""
 
 
 class Member(Raft):
@@ -36,12 +36,12 @@ class Member(Raft):
         self.waiting: dict[tuple[str, int], Waiting] = {}
 
     def retire(self, now: Now) -> list[Effect]:
-        """Answer requests that could wait for long, so that this member's process can stop."""
+        """Begin a graceful shutdown, failing all blocked requests so that they do not delay it."""
         out: list[Effect] = []
         self._out = out
         self._fail_waiting()
-        late = [request for request, (body, _) in self.forwarded.items() if body.get("wait_ms")]
-        for client, msg_id in late:
+        blocking = [request for request, (body, _) in self.forwarded.items() if body.get("wait_ms")]
+        for client, msg_id in blocking:
             del self.forwarded[client, msg_id]
             self._answer(client, msg_id, kernel.error(kernel.TIMEOUT, f"{self.id} stops"), None)
         return out + super().retire(now)
@@ -57,29 +57,29 @@ class Member(Raft):
         else:
             until_ns = self.now_ns + wait_ms * MS
             self.waiting[request] = Waiting(body, origin, until_ns)
-            self._wake()
+            self._serve_waiting()
 
-    def _wake(self) -> None:
+    def _serve_waiting(self) -> None:
         """Serve the waiting requests that can be served now or have waited long enough, in the order of arrival."""
         if self.role is not LEADER or self.heir:
             return
-        ahead = self._claims_ahead()
+        ahead = self._uncommitted_claims()
         for (client, msg_id), waiting in list(self.waiting.items()):
-            over = self.now_ns >= waiting.until_ns
-            if waiting.under_way or not (over or self.machine.can_serve(waiting.body, ahead)):
+            timed_out = self.now_ns >= waiting.until_ns
+            if waiting.in_log or not (timed_out or self.machine.can_serve(waiting.body, ahead)):
                 continue
-            body = {**waiting.body, "wait_ms": 0} if over else waiting.body
+            body = {**waiting.body, "wait_ms": 0} if timed_out else waiting.body
             super()._serve(client, msg_id, body, waiting.origin)
-            waiting.under_way = (client, msg_id) in self.pending
-            if waiting.under_way:
+            waiting.in_log = (client, msg_id) in self.pending
+            if waiting.in_log:
                 ahead.append(body.get("name"))
             else:  # answered already: it was a read, or was refused
                 del self.waiting[client, msg_id]
 
-    def _claims_ahead(self) -> list[str | None]:
+    def _uncommitted_claims(self) -> list[str | None]:
         """Return the names that uncommitted claims in the log will take; None stands for any task."""
-        undecided = (entry.body for entry in self.log.slice(self.commit + 1))
-        return [body.get("name") for body in undecided if body is not None and body["type"] == "claim"]
+        uncommitted = (entry.body for entry in self.log.slice(self.commit + 1))
+        return [body.get("name") for body in uncommitted if body is not None and body["type"] == "claim"]
 
     def _apply(self, client: str, msg_id: int, body: dict[str, Any]) -> None:
         super()._apply(client, msg_id, body)
@@ -88,12 +88,12 @@ class Member(Raft):
     def _commit_to(self, index: int) -> None:
         super()._commit_to(index)
         if self.waiting:
-            self._wake()
+            self._serve_waiting()
 
     def _tick(self) -> None:
         super()._tick()
         if self.waiting:
-            self._wake()
+            self._serve_waiting()
 
     def _fail_clients(self) -> None:
         super()._fail_clients()
@@ -104,5 +104,5 @@ class Member(Raft):
         waiting, self.waiting = self.waiting, {}
         refusal = kernel.error(kernel.TEMPORARILY_UNAVAILABLE, f"{self.id} leads no more")
         for (client, msg_id), request in waiting.items():
-            if not request.under_way:
+            if not request.in_log:
                 self._answer(client, msg_id, refusal, request.origin)

@@ -1,8 +1,7 @@
-"""Notes without a leader: both sides of a split network accept writes, and members agree again after it (gossip).
+"""Eventually consistent notes, replicated by gossip: both sides of a network partition accept writes.
 
-A member answers the board's requests about notes. It refuses claims and tasks, as the two sides of a split network
-could give the same task to two agents. A note's revision is the time of its last write in µs. If two members
-take a write to the same note before they hear of one another's, the later write stays.
+Locks and tasks are rejected, because both sides could grant the same one. Concurrent writes to a note are resolved
+by last-writer-wins, and a note's revision is the timestamp of its last write in microseconds.
 """
 
 from __future__ import annotations
@@ -22,11 +21,11 @@ from nodes.gossip.messages import GossipMessage, GossipRecord
 
 Body = dict[str, Any]
 REGISTER = "lww-register"
-ALONE = "members of a fleet without a leader each decide alone"
+NO_CONSENSUS = "members of a fleet without a leader each decide alone"
 
 
 class Notes(Gossip):
-    """One member of a fleet without a leader."""
+    """A gossip node that serves the board's ``put``, ``get`` and ``list`` requests."""
 
     def _answer(self, body: Body) -> Body:
         if body.get("type") not in TYPES:
@@ -40,9 +39,12 @@ class Notes(Gossip):
                 case List() as listed:
                     return self._read(None, lambda: self._list(listed))
                 case Put():
-                    why = f"if_revision: {ALONE}, so nobody knows the last revision"
+                    why = f"if_revision: {NO_CONSENSUS}, so nobody knows the last revision"
                 case _:
-                    why = f"{body['type']}: {ALONE}, so both sides of a split would give the same task or lock away"
+                    why = (
+                        f"{body['type']}: {NO_CONSENSUS}, "
+                        "so both sides of a split would give the same task or lock away"
+                    )
         except msgspec.ValidationError as e:
             return kernel.error(kernel.MALFORMED_REQUEST, f"{body['type']}: {e}")
         return kernel.error(kernel.NOT_SUPPORTED, why)
@@ -51,14 +53,14 @@ class Notes(Gossip):
     def counts(self) -> dict[str, int]:
         return {"notes": len(self._keys())}
 
-    def _put(self, asked: Put) -> Body:
-        reply = super()._answer({"type": "write", "key": asked.key, "value": asked.value})
+    def _put(self, request: Put) -> Body:
+        reply = super()._answer({"type": "write", "key": request.key, "value": request.value})
         if reply["type"] == "error":
             return reply
-        return {"type": "put_ok", "revision": self._note(asked.key)["revision"]}
+        return {"type": "put_ok", "revision": self._note(request.key)["revision"]}
 
     def _read(self, key: str | None, answer: Callable[[], Body]) -> Body:
-        """Answer, unless this member began without data and cannot serve reads yet."""
+        """Return ``answer()``, or an error reply if this node started empty and has not yet caught up."""
         reply = super()._answer({"type": "read", "key": key, "crdt": REGISTER})
         return reply if reply.get("code") == kernel.TEMPORARILY_UNAVAILABLE else answer()
 
@@ -68,9 +70,9 @@ class Notes(Gossip):
             return {"value": None, "revision": 0 if last is None else last.stamp // 1000}
         return {"value": last.value, "revision": last.stamp // 1000}
 
-    def _list(self, asked: List) -> Body:
-        keys = [key for key in self._keys() if key.startswith(asked.prefix)]
-        rest = [key for key in keys if key > asked.after][: asked.limit]
+    def _list(self, request: List) -> Body:
+        keys = [key for key in self._keys() if key.startswith(request.prefix)]
+        rest = [key for key in keys if key > request.after][: request.limit]
         return {
             "type": "list_ok",
             "keys": [[key, self._note(key)["revision"]] for key in rest],

@@ -1,4 +1,4 @@
-"""What a fleet is doing: who works on what since when, what is ready, what came late, and how its members are."""
+"""Collects the data for ``splitbrain fleet status``: tasks, locks, rejected results and the health of members."""
 
 from __future__ import annotations
 
@@ -15,16 +15,16 @@ from fleet.errors import UNREACHABLE, Refused, Unknown
 from fleet.local import Addresses, members
 from nodes.tcp.settings import address
 
-PAGE_S = 1.0
+HEALTH_TIMEOUT_S = 1.0
 REFRESH_S = 1.0
 LISTED_MAX = 1000
-"""at most this many tasks are listed of each state"""
-LOOKED_BACK = 1000
-"""how many of the board's latest changes are searched for late results (``Late``)"""
+"""Maximum number of tasks that are fetched per state."""
+RECENT_CHANGES = 1000
+"""Number of recent changes that are searched for results rejected as late."""
 
 
 class Work(msgspec.Struct, frozen=True):
-    """A task that somebody has. ``seconds``: for how long, by the cluster's time."""
+    """A task in progress, which ``holder`` claimed ``seconds`` ago."""
 
     name: str
     holder: str
@@ -41,7 +41,7 @@ class Late(msgspec.Struct, frozen=True):
     revision: int
 
 
-class Seen(msgspec.Struct, frozen=True):
+class MemberStatus(msgspec.Struct, frozen=True):
     """A member of the fleet. ``lag``: how many changes it has yet to apply; None if it does not answer."""
 
     name: str
@@ -58,31 +58,31 @@ class Overview(msgspec.Struct, frozen=True):
     ready: list[str]
     failed: list[str]
     late: list[Late]
-    """late results among the board's last ``LOOKED_BACK`` changes, oldest first"""
-    members: list[Seen]
+    """Results that were recently rejected because their lease had expired, oldest first."""
+    members: list[MemberStatus]
     trouble: str = ""
-    """why the fleet does not serve: then only ``members`` is filled; empty if it serves"""
+    """The error message if the fleet is unavailable, in which case only ``members`` is filled in."""
 
 
-def look(fleet: Fleet, known: Mapping[str, str]) -> Overview:
-    """Ask the fleet for its tasks, and each member for its health.
+def fetch_overview(fleet: Fleet, known: Mapping[str, str]) -> Overview:
+    """Query the fleet for its tasks and locks, and each member for its health.
 
-    ``known``: name -> address of the members that the caller knows. If the fleet does not serve, the overview has
-    only the health of these. Raises Refused or Unknown if ``known`` is empty as well.
+    ``known`` maps the names of members to their peer addresses. If the fleet is unavailable, only their health is
+    reported; if ``known`` is empty too, Refused or Unknown is raised.
     """
     try:
-        return _served(fleet, known)
+        return _query_board(fleet, known)
     except (Refused, Unknown) as e:
         if not known or (isinstance(e, Refused) and e.code != UNREACHABLE):
             raise
-        return Overview(0, {}, [], [], [], [], _members(known), str(e))
+        return Overview(0, {}, [], [], [], [], _member_statuses(known), str(e))
 
 
-def looks(fleet: Fleet, known: Mapping[str, str], for_s: float) -> Iterator[Overview]:
+def poll_overviews(fleet: Fleet, known: Mapping[str, str], for_s: float) -> Iterator[Overview]:
     """Yield a new overview every REFRESH_S seconds, for ``for_s`` seconds."""
     end = time.monotonic() + for_s
     while True:
-        yield look(fleet, known)
+        yield fetch_overview(fleet, known)
         if time.monotonic() + REFRESH_S > end:
             return
         time.sleep(REFRESH_S)
@@ -97,13 +97,13 @@ def follow(fleet: Fleet, for_s: float) -> Iterator[dict[str, Any]]:
         yield from changes
 
 
-def _served(fleet: Fleet, known: Mapping[str, str]) -> Overview:
+def _query_board(fleet: Fleet, known: Mapping[str, str]) -> Overview:
     present = members(fleet)
-    if not present:  # a fleet without a leader has notes alone
-        return Overview(0, {}, [], [], [], [], _members(known))
+    if not present:  # a gossip fleet has no tasks or locks
+        return Overview(0, {}, [], [], [], [], _member_statuses(known))
     claimed = fleet.request("tasks", state="claimed", limit=LISTED_MAX)
     revision = claimed["revision"]
-    changes = fleet.since(max(0, revision - LOOKED_BACK), limit=LOOKED_BACK).changes
+    changes = fleet.since(max(0, revision - RECENT_CHANGES), limit=RECENT_CHANGES).changes
     return Overview(
         revision=revision,
         tasks=claimed["counts"],
@@ -117,23 +117,23 @@ def _served(fleet: Fleet, known: Mapping[str, str]) -> Overview:
             )
             for task in claimed["tasks"]
         ],
-        ready=_names(fleet, "ready"),
-        failed=_names(fleet, "failed"),
+        ready=_task_names(fleet, "ready"),
+        failed=_task_names(fleet, "failed"),
         late=[Late(c["name"], c["holder"], c["revision"]) for c in changes if c["kind"] == "late"],
-        members=_members(present),
+        members=_member_statuses(present),
     )
 
 
-def _names(fleet: Fleet, state: str) -> list[str]:
+def _task_names(fleet: Fleet, state: str) -> list[str]:
     return [task["name"] for task in fleet.request("tasks", state=state, limit=LISTED_MAX)["tasks"]]
 
 
-def _members(known: Mapping[str, str]) -> list[Seen]:
+def _member_statuses(known: Mapping[str, str]) -> list[MemberStatus]:
     with ThreadPoolExecutor(len(known)) as pool:
         pages = dict(zip(known, pool.map(_health, known.values()), strict=True))
     last = max((page.get("commit_index", 0) for page in pages.values() if page), default=0)
     return [
-        Seen(
+        MemberStatus(
             name,
             Addresses.of(known[name]).client,
             page["role"] if page else "away",
@@ -146,7 +146,7 @@ def _members(known: Mapping[str, str]) -> list[Seen]:
 def _health(peer: str) -> dict[str, Any] | None:
     """Fetch the health page of the member at ``peer``; None if the member does not answer."""
     host, port = address(Addresses.of(peer).metrics)
-    page = http.client.HTTPConnection(host, port, timeout=PAGE_S)
+    page = http.client.HTTPConnection(host, port, timeout=HEALTH_TIMEOUT_S)
     try:
         page.request("GET", "/healthz")
         return msgspec.json.decode(page.getresponse().read(), type=dict[str, Any])

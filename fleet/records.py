@@ -1,4 +1,4 @@
-"""What the board stores: notes, claims and tasks by name. All are values that are replaced, never changed."""
+"""The immutable records that the board stores: notes, claims and tasks."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ class Note(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Claim(msgspec.Struct, frozen=True, array_like=True):
-    """A lock or task that somebody holds, from ``since`` on until the lease ends, by the cluster's time in ms."""
+    """A lease on a lock or task. ``since`` and ``until`` are timestamps of the Raft log, in milliseconds."""
 
     holder: str
     token: int
@@ -26,7 +26,10 @@ class Claim(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Task(msgspec.Struct, frozen=True, array_like=True):
-    """A task. ``added`` and ``revision``: the numbers of its first and its last change."""
+    """A unit of work, described by ``what``, that depends on the tasks named in ``after``.
+
+    ``added`` and ``revision`` are the board's revisions when the task was created and last changed.
+    """
 
     what: str
     after: tuple[str, ...]

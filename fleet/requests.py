@@ -1,4 +1,4 @@
-"""The board's requests, and what their fields may be."""
+"""The request types that the board accepts, with the constraints on their fields."""
 
 from __future__ import annotations
 
@@ -23,16 +23,16 @@ STATES: tuple[State, ...] = get_args(State)
 
 
 class Request(msgspec.Struct, frozen=True, tag=str.lower, forbid_unknown_fields=True, gc=False):
-    """The base of requests. Their ``type`` is the name of the class in small letters."""
+    """Base class of requests. The ``type`` field on the wire is the class name in lower case."""
 
 
 class Put(Request, frozen=True):
-    """Writes a note, or removes it if ``value`` is None."""
+    """A request to write a note, or to delete it if ``value`` is None."""
 
     key: Name
     value: Any
     if_revision: Number | None = None
-    """the revision that the note must have; 0: it must not exist"""
+    """Write only if the note has this revision; 0 means that it must not exist yet."""
 
 
 class Get(Request, frozen=True):
@@ -46,7 +46,7 @@ class List(Request, frozen=True):
 
 
 class Claim(Request, frozen=True):
-    """Takes a lock or a task; without ``name`` the ready task that was added first."""
+    """A request to acquire the lock or task ``name``, or the oldest ready task if ``name`` is None."""
 
     holder: Name
     lease_ms: Lease
@@ -55,7 +55,7 @@ class Claim(Request, frozen=True):
 
 
 class Renew(Request, frozen=True):
-    """Prolongs a lease. It never becomes shorter."""
+    """A request to extend a lease to at least ``lease_ms`` from now."""
 
     name: Name
     token: Number
@@ -68,9 +68,9 @@ class Release(Request, frozen=True):
 
 
 class Add(Request, frozen=True):
-    """Adds a task, which is ready once all tasks in ``after`` are done.
+    """A request to add a task, which becomes ready once all tasks in ``after`` are done.
 
-    A failed task that is added again becomes ready, with a new ``what`` if there is one.
+    Adding a failed task again retries it; a non-empty ``what`` then replaces its description.
     """
 
     name: Name
@@ -85,7 +85,7 @@ class Done(Request, frozen=True):
 
 
 class Fail(Request, frozen=True):
-    """Reports that a task failed. With ``again`` the task becomes ready again, else it stays failed."""
+    """A report that a task failed. The task is retried if ``again`` is true, otherwise marked as failed."""
 
     name: Name
     token: Number
@@ -94,7 +94,7 @@ class Fail(Request, frozen=True):
 
 
 class Tasks(Request, frozen=True):
-    """Lists tasks in the order in which they were added. ``after``: begin behind the task of this name."""
+    """A request for a page of tasks in creation order. ``after`` names the last task of the previous page."""
 
     state: State | None = None
     after: Name | None = None
@@ -102,18 +102,18 @@ class Tasks(Request, frozen=True):
 
 
 class Since(Request, frozen=True):
-    """Asks for the changes after a revision."""
+    """A request for the changes made after ``revision``, which waits up to ``wait_ms`` if there are none."""
 
     revision: Number
     wait_ms: Wait = 0
     limit: Limit = 100
 
 
-Asked: TypeAlias = Put | Get | List | Claim | Renew | Release | Add | Done | Fail | Tasks | Since
+AnyRequest: TypeAlias = Put | Get | List | Claim | Renew | Release | Add | Done | Fail | Tasks | Since
 READS = frozenset(kind.__name__.lower() for kind in (Get, List, Tasks, Since))
-TYPES: dict[str, type[Asked]] = {kind.__name__.lower(): kind for kind in get_args(Asked)}
+TYPES: dict[str, type[AnyRequest]] = {kind.__name__.lower(): kind for kind in get_args(AnyRequest)}
 
 
-def parse(body: dict[str, Any]) -> Asked:
+def parse(body: dict[str, Any]) -> AnyRequest:
     """Decode the body of a request, whose type must be in ``TYPES``. Raises ValidationError for a wrong field."""
     return msgspec.convert(body, TYPES[body["type"]])

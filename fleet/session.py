@@ -1,8 +1,7 @@
-"""Sends requests to a fleet, and repeats them until their outcome is certain, wherever that is possible.
+"""Client sessions, which retry a request until they get a definite reply or time out.
 
-A session sends one request at a time, and numbers its requests. It repeats a request, to any member, until there is
-an answer. That is safe, as members execute each number of a session once. Any member will do, as members forward
-requests to the leader.
+A session numbers its requests and sends one at a time. Retrying is safe because the cluster deduplicates requests by
+session and number. A retry can go to any member, because members forward requests to the leader.
 """
 
 from __future__ import annotations
@@ -20,10 +19,10 @@ from fleet.wire import Transport, Wire
 
 REQUEST_MAX = 8 << 20
 """the longest request that a member reads, in bytes"""
-ANSWER_S = 2.0
-"""how long to wait for a member's answer before the next one is asked. The time doubles with each attempt"""
-PAUSE_S = 0.01
-PAUSE_MAX_S = 0.5
+REPLY_TIMEOUT_S = 2.0
+"""Time to wait for a reply before trying the next member. It doubles with each attempt."""
+BACKOFF_S = 0.01
+BACKOFF_MAX_S = 0.5
 UNCERTAIN = (0, 13)
 """errors after which a request may still be carried out (Maelstrom's timeout and crash)"""
 
@@ -31,7 +30,7 @@ Body = dict[str, Any]
 
 
 class Session:
-    """A connection to one member at a time, under a client name of its own. It has one request at a time."""
+    """A client identity with at most one request in flight, which fails over between cluster members."""
 
     def __init__(self, cluster: Cluster, transport: Transport, first: int) -> None:
         self._cluster = cluster
@@ -39,18 +38,22 @@ class Session:
         self._wire = Wire(transport, cluster.secret)
         self._name = f"f-{os.urandom(8).hex()}"
         self._msg_id = 0
-        self._connected = self._withdrawn = False
+        self._connected = self._cancelled = False
         self._received = b""
         self.member = first
         """index of the member that the session asks, in the list of addresses (modulo its length)"""
 
     async def ask(self, body: Body, wait_s: float, patience_s: float) -> Body:
-        """Return the answer. ``wait_s``: how long the member may wait by itself. Raises Refused or Unknown."""
-        self._withdrawn = False
+        """Send a request and return the reply, or raise Refused or Unknown.
+
+        ``wait_s`` is how long the request may block on the server; ``patience_s`` is the additional time for
+        retries.
+        """
+        self._cancelled = False
         self._msg_id += 1
         data = self._encode(body)
         deadline = time.monotonic() + wait_s + patience_s
-        pause, answer_s = PAUSE_S, ANSWER_S
+        backoff_s, reply_timeout_s = BACKOFF_S, REPLY_TIMEOUT_S
         may_have_happened = False
         while True:
             sent = False
@@ -59,49 +62,56 @@ class Session:
                     await self._connect()
                 sent = True
                 await self._wire.write(data)
-                reply = await self._reply(min(wait_s + answer_s, max(deadline - time.monotonic(), 0.1)))
+                reply = await self._read_reply(
+                    min(wait_s + reply_timeout_s, max(deadline - time.monotonic(), 0.1))
+                )
             except OSError as e:
                 self.close()
                 may_have_happened |= sent
-                trouble = e.strerror or str(e) or type(e).__name__
+                last_error = e.strerror or str(e) or type(e).__name__
             except Refused:
                 self.close()
                 if not may_have_happened:
                     raise
-                trouble = "a member refused the key"
+                last_error = "a member refused the key"
             except BaseException:
-                self.withdraw()
+                self.cancel()
                 raise
             else:
                 code = reply.get("code") if reply["type"] == "error" else None
                 if code is None:
                     return reply
-                trouble = str(reply.get("text", ""))
+                last_error = str(reply.get("text", ""))
                 if code in UNCERTAIN:
                     may_have_happened = True
                 elif code != UNREACHABLE:
-                    raise Refused(code, trouble, reply)
+                    raise Refused(code, last_error, reply)
                 self.close()
-            if self._withdrawn:
+            if self._cancelled:
                 raise Unknown("the request was withdrawn")
-            if time.monotonic() + pause > deadline:
+            if time.monotonic() + backoff_s > deadline:
                 break
             self.member += 1
-            await self._transport.sleep(pause)
-            pause = min(2 * pause, PAUSE_MAX_S)
-            answer_s *= 2
+            await self._transport.sleep(backoff_s)
+            backoff_s = min(2 * backoff_s, BACKOFF_MAX_S)
+            reply_timeout_s *= 2
         if may_have_happened:
-            raise Unknown(f"no answer in {wait_s + patience_s:g} s, it may have been carried out: {trouble}")
-        text = f"no member of the fleet serves at {self._where()}: {trouble}; `splitbrain fleet up` starts those here"
+            raise Unknown(
+                f"no answer in {wait_s + patience_s:g} s, it may have been carried out: {last_error}"
+            )
+        text = (
+            f"no member of the fleet serves at {self._format_addresses()}: {last_error}; "
+            "`splitbrain fleet up` starts those here"
+        )
         raise Refused(UNREACHABLE, text)
 
-    def withdraw(self) -> None:
-        """Give up the request under way, which may wait at a member, and hang up.
+    def cancel(self) -> None:
+        """Cancel the request in flight and close the connection.
 
-        A claim that waits at a member could still be granted, though nobody uses it any more. Members execute no
-        request of a session after a later one, so send a later one that does nothing.
+        A claim that is blocked on the server could otherwise still be granted. The server never executes a request
+        after a later one of the same session, so sending a no-op request invalidates it.
         """
-        self._withdrawn = True
+        self._cancelled = True
         if self._connected:
             self._msg_id += 1
             writing = self._wire.write(self._encode({"type": "release", "name": "-", "token": 0}))
@@ -130,14 +140,14 @@ class Session:
         await self._wire.open(self._name, *addresses[self.member % len(addresses)])
         self._connected = True
 
-    async def _reply(self, timeout_s: float) -> Body:
+    async def _read_reply(self, timeout_s: float) -> Body:
         """Read the answer to the last request. Raises OSError."""
         deadline = time.monotonic() + timeout_s
         while True:
             line, newline, rest = self._received.partition(b"\n")
             if newline:
                 self._received = rest
-                body = _body(line)
+                body = _decode_reply(line)
                 if body.get("in_reply_to") in (self._msg_id, None):
                     return body
                 continue
@@ -149,11 +159,11 @@ class Session:
                 parts.append(await self._wire.read(max(deadline - time.monotonic(), 0.001)))
             self._received = b"".join(parts)
 
-    def _where(self) -> str:
+    def _format_addresses(self) -> str:
         return ", ".join(f"{host}:{port}" for host, port in self._cluster.addresses())
 
 
-def _body(line: bytes) -> Body:
+def _decode_reply(line: bytes) -> Body:
     """Decode a member's answer, and return its body. Raises OSError if the line is no answer."""
     try:
         message = json.loads(line)
@@ -166,7 +176,7 @@ def _body(line: bytes) -> Body:
 
 
 class Sessions:
-    """A pool of sessions: requests that are under way at the same time have a session each."""
+    """A pool that gives each concurrent request its own session."""
 
     def __init__(self, cluster: Cluster, connect: Callable[[], Transport], patience_s: float) -> None:
         self._cluster = cluster
@@ -194,8 +204,8 @@ class Sessions:
             self._idle.append(session)
 
     def close(self) -> None:
-        """Hang up. Requests under way are withdrawn."""
+        """Close all connections and cancel the requests in flight."""
         for session in list(self._busy):
-            session.withdraw()
+            session.cancel()
         while self._idle:
             self._idle.pop().close()

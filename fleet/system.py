@@ -1,4 +1,4 @@
-"""Describes the board to the harness and to ``python -m nodes fleet``. Fields not set here are taken from Raft's."""
+"""Registers the board as the system ``fleet``, which the harness can test and ``python -m nodes`` can run."""
 
 from __future__ import annotations
 

@@ -1,10 +1,10 @@
-"""Connections to a member's port for clients, with the standard library alone.
+"""TCP connections from a client to a cluster member, using only the standard library.
 
-If the cluster has a key, both ends prove that they hold it, and each direction then carries sealed frames, as between
-members (nodes/tcp/seal.py). In a cluster without a key the port takes plain lines.
+If the cluster has a key, both ends authenticate in a handshake, and every frame then carries a sequence number and a
+MAC (see nodes/tcp/seal.py). Without a key, data is sent unframed.
 
-All functions that wait are coroutines. With the transport ``Blocking`` they never suspend, so code that is not async
-can run them, too.
+All I/O methods are coroutines. With the ``Blocking`` transport they never suspend, so synchronous code can run them
+without an event loop.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ class Transport(Protocol):
     async def connect(self, host: str, port: int) -> None: ...
     async def write(self, data: bytes) -> None: ...
     async def read(self, timeout_s: float) -> bytes:
-        """Return what has come, waiting for the first byte; b"" at the end."""
+        """Wait for data and return the available bytes, or empty bytes at the end of the stream."""
         ...
 
     async def sleep(self, seconds: float) -> None: ...
@@ -41,14 +41,14 @@ class Transport(Protocol):
 
 
 class _Socket:
-    """What both transports do alike."""
+    """Base class of the blocking and non-blocking transports, which owns the socket."""
 
     def __init__(self) -> None:
         self._socket = socket.socket()
         self._reading = False
 
     def close(self) -> None:
-        """Hang up. If a thread is reading from the socket, it wakes up and closes the socket."""
+        """Shut the connection down. If a read is in progress, wake it up and let its caller close the socket."""
         with suppress(OSError):
             self._socket.shutdown(socket.SHUT_RDWR)
         if not self._reading:
@@ -75,14 +75,14 @@ class Blocking(_Socket):
             self._reading = False
 
     async def sleep(self, seconds: float) -> None:
-        time.sleep(seconds)  # noqa: ASYNC251  nobody else runs here
+        time.sleep(seconds)  # noqa: ASYNC251  this transport runs without an event loop
 
 
-class Suspending(_Socket):
-    """A connection of asyncio, which may be used in one event loop after another."""
+class NonBlocking(_Socket):
+    """A connection for asyncio. It is not bound to one event loop, so successive loops can use it."""
 
     def __init__(self) -> None:
-        import asyncio  # noqa: PLC0415  it takes longer than all else, and few clients need it
+        import asyncio  # noqa: PLC0415  slow to import, and blocking clients do not need it
 
         super().__init__()
         self._asyncio = asyncio
@@ -90,7 +90,7 @@ class Suspending(_Socket):
     async def connect(self, host: str, port: int) -> None:
         loop = self._asyncio.get_running_loop()
         async with self._asyncio.timeout(CONNECT_S):
-            for family, kind, protocol, _, place in await loop.getaddrinfo(
+            for family, kind, protocol, _, sockaddr in await loop.getaddrinfo(
                 host, port, type=socket.SOCK_STREAM
             ):
                 self._socket.close()
@@ -98,7 +98,7 @@ class Suspending(_Socket):
                 self._socket.setblocking(False)
                 self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 try:
-                    return await loop.sock_connect(self._socket, place)
+                    return await loop.sock_connect(self._socket, sockaddr)
                 except OSError as e:
                     refused = e
         raise refused
@@ -119,50 +119,50 @@ class Suspending(_Socket):
 
 
 class Wire:
-    """A connection to one member: bytes out, bytes in, sealed if there is a secret."""
+    """A byte stream to one cluster member, authenticated with ``secret`` unless that is empty."""
 
     def __init__(self, transport: Transport, secret: bytes) -> None:
         self._transport = transport
         self._secret = secret
-        self._rest = b""
+        self._buffer = b""
         self._sent = self._received = 0
 
     async def open(self, name: str, host: str, port: int) -> None:
-        """Connect, and prove the key. Raises OSError, or Refused if the two ends do not hold the same key."""
+        """Connect and authenticate as the client ``name``. Raises OSError, or Refused if the keys differ."""
         await self._transport.connect(host, port)
-        self._rest = b""
+        self._buffer = b""
         self._sent = self._received = 0
         if self._secret:
-            await self._shake(name, f"{host}:{port}")
+            await self._handshake(name, f"{host}:{port}")
 
     async def write(self, data: bytes) -> None:
         if self._secret:
             self._sent += 1
             numbered = self._sent.to_bytes(8, "big") + data
-            data = _frame(numbered + self._tag(self._out, numbered))
+            data = _frame(numbered + self._tag(self._send_mac, numbered))
         await self._transport.write(data)
 
     async def read(self, timeout_s: float) -> bytes:
-        """Return what has come; it may be nothing yet. Raises OSError, also at the end of the stream."""
+        """Return the received payload, which is empty until a frame is complete. Raises OSError on EOF."""
         data = await self._transport.read(timeout_s)
         if not data:
             raise ConnectionError("the connection was closed")
-        return self._unseal(data) if self._secret else data
+        return self._verify_frames(data) if self._secret else data
 
     def close(self) -> None:
         self._transport.close()
 
-    async def _shake(self, name: str, where: str) -> None:
-        """Prove the key, and have the member prove it, by the messages of nodes/tcp/seal.py in msgpack."""
+    async def _handshake(self, name: str, where: str) -> None:
+        """Run the mutual challenge-response handshake of nodes/tcp/seal.py and derive the session's MAC keys."""
         key = blake2b(self._secret, person=b"splitbrain-link").digest()
         hello = (
             b"\x96"
-            + _text("hello")
+            + _pack_str("hello")
             + b"\x01"
-            + _text(CLUSTER)
-            + _text(name)
-            + _text("")
-            + _bin(os.urandom(16))
+            + _pack_str(CLUSTER)
+            + _pack_str(name)
+            + _pack_str("")
+            + _pack_bytes(os.urandom(16))
         )
         await self._transport.write(_frame(hello))
         answer = b""
@@ -178,17 +178,20 @@ class Wire:
         nonce, tag = answer[-34:-18], answer[-TAG_BYTES:]
 
         def derived(role: str, size: int = TAG_BYTES) -> bytes:
-            return blake2b(b"\x93" + _text(role) + hello + _bin(nonce), key=key, digest_size=size).digest()
+            return blake2b(
+                b"\x93" + _pack_str(role) + hello + _pack_bytes(nonce), key=key, digest_size=size
+            ).digest()
 
         if not compare_digest(tag, derived("acceptor")):
             raise Refused(NOT_ALLOWED, f"wrong key: the member at {where} holds another one")
-        await self._transport.write(_frame(b"\x92" + _text("proof") + _bin(derived("dialler"))))
-        self._out = blake2b(key=derived("session", 32), digest_size=TAG_BYTES)
-        self._in = blake2b(key=derived("answers", 32), digest_size=TAG_BYTES)
+        await self._transport.write(_frame(b"\x92" + _pack_str("proof") + _pack_bytes(derived("dialler"))))
+        self._send_mac = blake2b(key=derived("session", 32), digest_size=TAG_BYTES)
+        self._receive_mac = blake2b(key=derived("answers", 32), digest_size=TAG_BYTES)
 
-    def _unseal(self, data: bytes) -> bytes:
-        data = self._rest + data
-        at, opened = 0, []
+    def _verify_frames(self, data: bytes) -> bytes:
+        """Buffer ``data`` and return the payloads of all complete frames, checking their order and MACs."""
+        data = self._buffer + data
+        at, payloads = 0, []
         while len(data) - at >= 4:
             length = int.from_bytes(data[at : at + 4], "big")
             if length > FRAME_MAX:
@@ -202,11 +205,11 @@ class Wire:
             at += 4 + length
             self._received += 1
             in_order = numbered[:8] == self._received.to_bytes(8, "big")
-            if not (in_order and compare_digest(tag, self._tag(self._in, numbered))):
+            if not (in_order and compare_digest(tag, self._tag(self._receive_mac, numbered))):
                 raise ConnectionError("an answer was altered on its way")
-            opened.append(numbered[8:])
-        self._rest = data[at:]
-        return b"".join(opened)
+            payloads.append(numbered[8:])
+        self._buffer = data[at:]
+        return b"".join(payloads)
 
     @staticmethod
     def _tag(keyed: blake2b, data: bytes) -> bytes:
@@ -219,11 +222,11 @@ def _frame(body: bytes) -> bytes:
     return len(body).to_bytes(4, "big") + body
 
 
-def _text(text: str) -> bytes:
+def _pack_str(text: str) -> bytes:
     data = text.encode()
     assert len(data) < 32, "longer texts have another form in msgpack"
     return bytes([0xA0 | len(data)]) + data
 
 
-def _bin(data: bytes) -> bytes:
+def _pack_bytes(data: bytes) -> bytes:
     return b"\xc4" + bytes([len(data)]) + data

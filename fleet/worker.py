@@ -5,8 +5,8 @@ The command learns its task from its environment. What it prints is the result; 
 | variable | what |
 |---|---|
 | `FLEET_TASK`, `FLEET_WHAT` | the task's name, and what is to be done |
-| `FLEET_TOKEN` | a number that is greater than that of anybody who had the task before |
-| `FLEET_TRY` | 1, and one more after each failure of the command |
+| `FLEET_TOKEN` | the fencing token: greater than that of any earlier claim of the task |
+| `FLEET_TRY` | the number of the attempt, starting at 1 |
 """
 
 from __future__ import annotations
@@ -26,21 +26,21 @@ from fleet.errors import PRECONDITION_FAILED, Refused, Unknown
 WAIT_S = 20.0
 """how long one ``claim`` request of a worker waits for a ready task"""
 PATIENCE_S = 600.0
-"""how long the fleet may be away before a worker gives up"""
-TELL_S = 2.0
-"""how long a worker that is to stop tries to give its task back"""
-END_S = 5.0
+"""How long a worker retries while the fleet is unreachable, before it exits."""
+RELEASE_TIMEOUT_S = 2.0
+"""How long a worker that is shutting down tries to release its task."""
+KILL_AFTER_S = 5.0
 """how long a command may take to end after SIGTERM; then it is killed"""
 RESULT_MAX = 4000
-"""a result has the last characters that the command printed: at most this many"""
+"""Number of characters at the end of the command's output that are stored as the task's result."""
 SHOWN_MAX = 80
-"""when a task is done, the worker prints the last line of the result: at most this many characters of it"""
+"""Maximum length of the excerpt of a result in the worker's log."""
 
 
 class Worker:
-    """Runs a command for one task after the other. After ``tries`` failures a task is not tried again.
+    """A loop that claims tasks and runs a command for each. A task is abandoned after ``tries`` failures.
 
-    ``connect(patience_s)`` makes a client that tries each request for that many seconds.
+    ``connect(seconds)`` must return a client that retries each request for that long.
     """
 
     def __init__(
@@ -48,7 +48,7 @@ class Worker:
         connect: Callable[[float], Fleet],
         command: Sequence[str],
         environment: Mapping[str, str],
-        say: Callable[[str], None],
+        log: Callable[[str], None],
         *,
         name: str,
         lease_s: float = LEASE_S,
@@ -59,7 +59,7 @@ class Worker:
         self._fleet = connect(PATIENCE_S)
         self._command = command
         self._environment = environment
-        self._say = say
+        self._log = log
         self._lease_s = lease_s
         self._tries = tries
 
@@ -81,9 +81,12 @@ class Worker:
 
     def work(self, task: Claim) -> None:
         """Run the command for a task, and report the outcome."""
-        self._say(f"{task.name}: begun, try {task.tries}")
-        told = {"TASK": task.name, "WHAT": task.what or "", "TOKEN": task.token, "TRY": task.tries}
-        environment = {**self._environment, **{f"FLEET_{key}": str(value) for key, value in told.items()}}
+        self._log(f"{task.name}: begun, try {task.tries}")
+        variables = {"TASK": task.name, "WHAT": task.what or "", "TOKEN": task.token, "TRY": task.tries}
+        environment = {
+            **self._environment,
+            **{f"FLEET_{key}": str(value) for key, value in variables.items()},
+        }
         with tempfile.TemporaryFile() as output:
             try:
                 process = subprocess.Popen(
@@ -95,21 +98,21 @@ class Worker:
                 )
             except (OSError, ValueError) as e:
                 if isinstance(e, OSError) and e.errno != errno.E2BIG:
-                    self._give_back(task)
+                    self._release(task)
                     raise
                 self._fleet.fail(task, f"it cannot be told to a command: {e}", again=False)
-                self._say(f"{task.name}: failed, it cannot be told to a command: {e}")
+                self._log(f"{task.name}: failed, it cannot be told to a command: {e}")
                 return
             try:
-                status = self._attend(process, task)
+                status = self._wait_and_renew(process, task)
             except BaseException:
-                end(process)
-                self._give_back(task)
+                terminate(process)
+                self._release(task)
                 raise
             if status is not None:
                 self._report(task, status, tail(output))
 
-    def _attend(self, process: subprocess.Popen[bytes], task: Claim) -> int | None:
+    def _wait_and_renew(self, process: subprocess.Popen[bytes], task: Claim) -> int | None:
         """Renew the claim of the task until the command ends, and return the command's exit status.
 
         If the claim has been lost meanwhile, end the command and return None.
@@ -124,8 +127,8 @@ class Worker:
             except Refused as e:
                 if e.code != PRECONDITION_FAILED:
                     raise
-                self._say(f"{task.name}: stopped, {e.text}")
-                end(process)
+                self._log(f"{task.name}: stopped, {e.text}")
+                terminate(process)
                 return None
 
     def _report(self, task: Claim, status: int, result: str) -> None:
@@ -133,24 +136,24 @@ class Worker:
             if status == 0:
                 self._fleet.done(task, result)
                 last = result.rpartition("\n")[2][:SHOWN_MAX]
-                self._say(f"{task.name}: done{', ' if last else ''}{last}")
+                self._log(f"{task.name}: done{', ' if last else ''}{last}")
             else:
                 again = task.tries < self._tries
                 self._fleet.fail(task, f"exit status {status}\n{result}", again=again)
-                self._say(f"{task.name}: exit status {status}, {'to be tried again' if again else 'failed'}")
+                self._log(f"{task.name}: exit status {status}, {'to be tried again' if again else 'failed'}")
         except Refused as e:
             if e.code != PRECONDITION_FAILED:
                 raise
-            self._say(f"{task.name}: result refused, {e.text}")
+            self._log(f"{task.name}: result refused, {e.text}")
 
-    def _give_back(self, task: Claim) -> None:
-        with suppress(Refused, Unknown), self._connect(TELL_S) as fleet:
+    def _release(self, task: Claim) -> None:
+        with suppress(Refused, Unknown), self._connect(RELEASE_TIMEOUT_S) as fleet:
             fleet.release(task)
 
 
-def end(process: subprocess.Popen[bytes]) -> None:
+def terminate(process: subprocess.Popen[bytes]) -> None:
     """End a command and the processes that it started in its process group."""
-    for number, patience_s in ((signal.SIGTERM, END_S), (signal.SIGKILL, None)):
+    for number, patience_s in ((signal.SIGTERM, KILL_AFTER_S), (signal.SIGKILL, None)):
         with suppress(ProcessLookupError):
             os.killpg(process.pid, number)
         with suppress(subprocess.TimeoutExpired):

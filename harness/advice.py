@@ -1,5 +1,4 @@
-"""Says which protocol a fleet of agents needs and with how many members, shows the arithmetic, and writes a campaign
-that tests such a cluster.
+"""Recommends a protocol and cluster size for a fleet of agents, and builds a campaign that tests that cluster.
 
 | asked for | strategy | members |
 |---|---|---|
@@ -20,26 +19,22 @@ from harness.errors import UsageError
 Strategy = Literal["raft", "gossip", "tendermint"]
 
 CHANGE_EVERY_S = 10
-"""The advice assumes that each agent changes something (a note, a task) once in this many seconds. An agent also
-renews the leases on its tasks this often."""
+"""Assumed interval in which each agent makes one change and renews one lease."""
 CHANGES_MAX = 1000
-"""Changes a second that the advice expects of one leader at most. Any leader with an ordinary disk, to which it syncs
-each change, can decide as many."""
+"""Conservative estimate of the changes per second that one leader can commit to an ordinary disk."""
 SEEDS = 20
 """how many simulated runs test an advised configuration"""
 INTERVAL_S = 2
-"""seconds between two faults of a family (a kind of fault, such as crashes): short enough that each family occurs in
-every run"""
+"""Seconds between faults of the same kind; short enough for every kind to occur in every run."""
 UNKNOWN_MAX = 2
-"""how many of the runs may end without a verdict: by chance, a run may lack a kind of request that its checker
-needs"""
+"""Number of runs that may be inconclusive: by chance, a run can lack the operations that its checker needs."""
 
 
-class Wish(msgspec.Struct, frozen=True):
-    """The needs of a fleet.
+class Requirements(msgspec.Struct, frozen=True):
+    """The user's requirements for a cluster.
 
-    ``machines`` is how many machines there are; None if the advice may choose. ``survive`` is how many of them may be
-    lost; None means one, or none if there are too few machines for that.
+    ``machines`` is the number available, or None for no limit. ``survive`` is the number of machine failures to
+    tolerate, or None for the strategy's default. ``liars`` is the number of Byzantine members to tolerate.
     """
 
     agents: int = 10
@@ -51,7 +46,7 @@ class Wish(msgspec.Struct, frozen=True):
 
 
 class Advice(msgspec.Struct, frozen=True):
-    """The answer to a wish."""
+    """A recommended protocol and cluster size, with the reasons for it."""
 
     strategy: Strategy
     members: int
@@ -72,39 +67,40 @@ class Advice(msgspec.Struct, frozen=True):
         return f"{members} of {protocol}, for {self.serves}"
 
 
-def advise(wish: Wish) -> Advice:
-    """Choose the smallest cluster that grants a wish. Raises UsageError with the reason if none does."""
-    if wish.machines is not None and (wish.survive or 0) >= wish.machines:
+def advise(needs: Requirements) -> Advice:
+    """Return the smallest cluster that meets the requirements. Raises UsageError with the reason if none does."""
+    if needs.machines is not None and (needs.survive or 0) >= needs.machines:
         raise UsageError(
-            f"advise: --survive {wish.survive}: with {_machines(wish.machines)} at least one must be left to serve"
+            f"advise: --survive {needs.survive}: with {_n_machines(needs.machines)} "
+            "at least one must be left to serve"
         )
-    load = 2 * wish.agents / CHANGE_EVERY_S
-    if load > CHANGES_MAX and not wish.cut_off:
+    load = 2 * needs.agents / CHANGE_EVERY_S
+    if load > CHANGES_MAX and not needs.cut_off:
         raise UsageError(
-            f"advise: --agents {wish.agents}: {load:,.0f} changes a second (a change and a renewal of each agent in "
+            f"advise: --agents {needs.agents}: {load:,.0f} changes a second (a change and a renewal of each agent in "
             f"{CHANGE_EVERY_S} s) pass one leader, which decides about {CHANGES_MAX:,}; more members do not add to "
             "that: give each project a fleet of its own"
         )
-    if wish.liars:
-        return _tendermint(wish, load)
-    return _gossip(wish, load) if wish.cut_off else _raft(wish, load)
+    if needs.liars:
+        return _tendermint(needs, load)
+    return _gossip(needs, load) if needs.cut_off else _raft(needs, load)
 
 
-def _raft(wish: Wish, load: float) -> Advice:
-    survive = wish.survive
+def _raft(needs: Requirements, load: float) -> Advice:
+    survive = needs.survive
     if survive is None:
-        survive = 0 if (wish.machines or 1) < 3 else 1
+        survive = 0 if (needs.machines or 1) < 3 else 1
     members = 2 * survive + 1
-    if wish.machines is not None and wish.machines < members:
-        n = wish.machines
+    if needs.machines is not None and needs.machines < members:
+        n = needs.machines
         raise UsageError(
             f"advise: --survive {survive}: takes {members} machines, a member on each; of {n} members {n // 2 + 1} "
-            f"must agree, so {_may((n - 1) // 2)} be lost: floor(({n} - 1) / 2)"
+            f"must agree, so {_only_n_may((n - 1) // 2)} be lost: floor(({n} - 1) / 2)"
         )
     quorum = members // 2 + 1
     if survive:
         reasons = [
-            f"{_machines(survive)} may be lost: floor(({members} - 1) / 2) = {survive}, as {quorum} must agree",
+            f"{_n_machines(survive)} may be lost: floor(({members} - 1) / 2) = {survive}, as {quorum} must agree",
             "a side of a split network that has no majority serves nobody until it is healed",
         ]
     else:
@@ -112,13 +108,13 @@ def _raft(wish: Wish, load: float) -> Advice:
             "one member survives kills and power losses of its machine, not the loss of its disk",
             "two members would be worse: both must agree, so the loss of either stops them",
         ]
-    reasons.append(_load(wish, load))
+    reasons.append(_explain_load(needs, load))
     start = "splitbrain fleet up" + (f" --members {members}" if survive else "")
     return Advice("raft", members, quorum, survive, 0, load, "notes, claims and tasks", reasons, start)
 
 
-def _gossip(wish: Wish, load: float) -> Advice:
-    members = wish.machines if wish.machines is not None else (wish.survive or 1) + 1
+def _gossip(needs: Requirements, load: float) -> Advice:
+    members = needs.machines if needs.machines is not None else (needs.survive or 1) + 1
     if members < 2:
         raise UsageError("advise: --cut-off: takes 2 machines; a single one is never cut off from itself")
     reasons = [
@@ -132,49 +128,49 @@ def _gossip(wish: Wish, load: float) -> Advice:
     return Advice("gossip", members, 1, members - 1, 0, load, "notes", reasons, start)
 
 
-def _tendermint(wish: Wish, load: float) -> Advice:
-    if wish.cut_off:
+def _tendermint(needs: Requirements, load: float) -> Advice:
+    if needs.cut_off:
         raise UsageError(
             "advise: --cut-off: not with --liars; members that lie must be outvoted, and who is cut off writes alone"
         )
-    survive = wish.survive or 0
-    faulty = wish.liars + survive
+    survive = needs.survive or 0
+    faulty = needs.liars + survive
     members = 3 * faulty + 1
-    if wish.machines is not None and wish.machines < members:
+    if needs.machines is not None and needs.machines < members:
         raise UsageError(
-            f"advise: --liars {wish.liars}: takes {members} machines, a member on each; of {wish.machines} members "
-            f"{_may((wish.machines - 1) // 3)} lie or be lost: floor(({wish.machines} - 1) / 3)"
+            f"advise: --liars {needs.liars}: takes {members} machines, a member on each; of {needs.machines} members "
+            f"{_only_n_may((needs.machines - 1) // 3)} lie or be lost: floor(({needs.machines} - 1) / 3)"
         )
     reasons = [
         f"{faulty} of {members} members may lie or be lost: floor(({members} - 1) / 3) = {faulty}",
         f"{2 * members // 3 + 1} must agree, and a client believes what {faulty + 1} say",
         "claims and tasks are refused: blocks carry no time, so no lease would ever end",
         "no protocol notices an agent that is wrong: members that lie are machines of somebody else",
-        _load(wish, load),
+        _explain_load(needs, load),
     ]
     start = f"splitbrain cluster up --system bft --nodes {members} --env process"
     return Advice(
-        "tendermint", members, 2 * members // 3 + 1, survive, wish.liars, load, "registers", reasons, start
+        "tendermint", members, 2 * members // 3 + 1, survive, needs.liars, load, "registers", reasons, start
     )
 
 
-def _machines(count: int) -> str:
+def _n_machines(count: int) -> str:
     return f"{count} machine{'s' if count > 1 else ''}"
 
 
-def _may(count: int) -> str:
+def _only_n_may(count: int) -> str:
     return f"only {count} may" if count else "none may"
 
 
-def _load(wish: Wish, load: float) -> str:
+def _explain_load(needs: Requirements, load: float) -> str:
     return (
-        f"{wish.agents} agents make about {load:g} changes a second (a change and a renewal of each in "
+        f"{needs.agents} agents make about {load:g} changes a second (a change and a renewal of each in "
         f"{CHANGE_EVERY_S} s); one leader decides {CHANGES_MAX:,}"
     )
 
 
 def campaign(advice: Advice) -> dict[str, Any]:
-    """Return a campaign that tests a cluster of the advised kind and size, with the fields of a campaign file."""
+    """Return the contents of a campaign file that tests the recommended cluster under faults."""
     defaults: dict[str, Any] = {"nodes": advice.members, "interval": INTERVAL_S}
     if advice.strategy == "gossip":
         defaults |= {"system": "notes"}

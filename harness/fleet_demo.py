@@ -22,7 +22,7 @@ from pathlib import Path
 from fleet.client import Fleet
 from fleet.folder import FLEET_VARIABLE
 from fleet.local import Local
-from fleet.overview import Overview, look, looks
+from fleet.overview import Overview, fetch_overview, poll_overviews
 from harness.cli import main as splitbrain
 from harness.cli.common import DEFAULT_STORE, STYLES, say
 from harness.cli.fleet_status import show
@@ -31,7 +31,7 @@ from nodes.daemon import Daemon, end, start
 
 MEMORY = "@modelcontextprotocol/server-memory@2026.8.31"
 PAGE = Path(__file__).parents[1] / "docs" / "mcp.md"
-"""the page of the documentation whose client files test MCP servers"""
+"""The manual page from which the demo extracts its adapters for MCP servers."""
 FOLDER = Path(DEFAULT_STORE) / "fleet-demo"
 """where the demo keeps the client files, so that their runs can be repeated"""
 RUN = "--env process --nodes 1 --concurrency 4 --rate 40 --time-limit 40 --op-timeout 14 --option init_timeout_s=60"
@@ -39,27 +39,30 @@ RUN = "--env process --nodes 1 --concurrency 4 --rate 40 --time-limit 40 --op-ti
 TASKS = 40
 WORKERS = 6
 LEASE_S = 3
-PATIENCE_S = 120.0
+TIMEOUT_S = 120.0
 CHANGES_MAX = 10_000
 
 
-class Play:
-    """The third act: a board of tasks, its workers, and the faults that hit them one after the other."""
+class Scenario:
+    """Worker processes on a running fleet, and a sequence of faults to inject while they work.
+
+    Each fault is a method that returns whether it could be injected; if not, it is tried again.
+    """
 
     def __init__(self, folder: Path) -> None:
         self.local = Local(folder)
         self.fleet = self.local.client()
-        self.workers = {name: self._start(name) for name in (f"w{i + 1}" for i in range(WORKERS))}
+        self.workers = {name: self._start_worker(name) for name in (f"w{i + 1}" for i in range(WORKERS))}
         self.frozen = ""
         """the task of the frozen worker"""
-        self._next: list[Callable[[Overview], bool]] = [
+        self._pending_faults: list[Callable[[Overview], bool]] = [
             self._kill_worker,
             self._freeze,
             self._kill_leader,
             self._thaw,
         ]
 
-    def _start(self, name: str) -> Daemon:
+    def _start_worker(self, name: str) -> Daemon:
         command = [
             *(sys.executable, "-P", "-m", "harness.cli", "fleet", "work"),
             *(
@@ -84,26 +87,26 @@ class Play:
             self.fleet.add(f"t{i}", f"task {i} of {TASKS}", after=after)
 
     def run(self) -> Overview:
-        """Let things happen until the workers are through. Returns the last look at the fleet."""
-        for seen in looks(self.fleet, self.local.described, PATIENCE_S):
-            if self._next and not seen.trouble and self._next[0](seen):
-                del self._next[0]
+        """Inject the faults in order, wait for the workers to exit, and return the fleet's final state."""
+        for overview in poll_overviews(self.fleet, self.local.saved_members, TIMEOUT_S):
+            if self._pending_faults and not overview.trouble and self._pending_faults[0](overview):
+                del self._pending_faults[0]
             if not any(worker.up for worker in self.workers.values()):
                 break
-        return look(self.fleet, self.local.described)
+        return fetch_overview(self.fleet, self.local.saved_members)
 
-    def _holds(self, seen: Overview, name: str) -> str:
-        return next((work.name for work in seen.work if work.holder == name), "")
+    def _task_of(self, overview: Overview, name: str) -> str:
+        return next((work.name for work in overview.work if work.holder == name), "")
 
-    def _kill_worker(self, seen: Overview) -> bool:
-        if task := self._holds(seen, "w1"):
+    def _kill_worker(self, overview: Overview) -> bool:
+        if task := self._task_of(overview, "w1"):
             os.kill(self.workers["w1"].pid, signal.SIGKILL)
             say(f"   w1 is killed while it works on {task}")
         return bool(task)
 
     def _freeze(self, _: Overview) -> bool:
         os.kill(self.workers["w2"].pid, signal.SIGSTOP)
-        self.frozen = self._holds(look(self.fleet, {}), "w2")
+        self.frozen = self._task_of(fetch_overview(self.fleet, {}), "w2")
         # w2 had no task when it was stopped: let it go on, and try again later
         if self.frozen:
             say(f"   w2 is frozen while it works on {self.frozen}")
@@ -111,15 +114,15 @@ class Play:
             os.kill(self.workers["w2"].pid, signal.SIGCONT)
         return bool(self.frozen)
 
-    def _kill_leader(self, seen: Overview) -> bool:
-        leader = next((member.name for member in seen.members if member.role == "leader"), "")
+    def _kill_leader(self, overview: Overview) -> bool:
+        leader = next((member.name for member in overview.members if member.role == "leader"), "")
         if leader:
             os.kill(self.local.processes[leader].pid, signal.SIGKILL)
             say(f"   {leader}, which leads the members, is killed")
         return bool(leader)
 
-    def _thaw(self, seen: Overview) -> bool:
-        if seen.tasks["done"] < TASKS:
+    def _thaw(self, overview: Overview) -> bool:
+        if overview.tasks["done"] < TASKS:
             return False
         os.kill(self.workers["w2"].pid, signal.SIGCONT)
         say(f"   w2 goes on when all are through, and reports {self.frozen}")
@@ -138,24 +141,24 @@ def finished(fleet: Fleet) -> Counter[str]:
 
 
 def work() -> bool:
-    """Play the third act in a folder of its own. Returns whether all went as expected."""
+    """Run the scenario with workers and faults in a temporary directory, and return whether it passed."""
     folder = Path(tempfile.mkdtemp(prefix="fleet-demo-"))
     try:
         with chdir(folder):
             if splitbrain(["fleet", "up", "--members", "3"]):
                 return False
-        play = Play(folder)
+        scenario = Scenario(folder)
         try:
-            play.add_tasks()
-            seen = play.run()
-            once = sum(times == 1 for times in finished(play.fleet).values())
+            scenario.add_tasks()
+            overview = scenario.run()
+            once = sum(times == 1 for times in finished(scenario.fleet).values())
         finally:
-            play.close()
+            scenario.close()
     finally:
         shutil.rmtree(folder)
-    show(seen)
-    late = [f"{one.name} by {one.holder}" for one in seen.late]
-    passed = once == TASKS and late == [f"{play.frozen} by w2"]
+    show(overview)
+    late = [f"{one.name} by {one.holder}" for one in overview.late]
+    passed = once == TASKS and late == [f"{scenario.frozen} by w2"]
     say(
         f"{once} of {TASKS} tasks were finished once; refused, as they came late: {', '.join(late) or 'none'}",
         STYLES["valid" if passed else "invalid"],
@@ -163,10 +166,8 @@ def work() -> bool:
     return passed
 
 
-def judge(name: str, workload: str) -> int:
-    """Have four agents write notes to an MCP server, by the client file ``name`` of docs/mcp.md. Returns the exit
-    code of the run.
-    """
+def check_server(name: str, workload: str) -> int:
+    """Test an MCP server for lost notes with the adapter ``name`` from docs/mcp.md, and return the exit code."""
     files = dict(re.findall(r"```python\n# (\w+\.py)\n(.*?)```", PAGE.read_text(), re.DOTALL))
     (FOLDER / name).write_text(files[name])
     return splitbrain(["test", "--system", str(FOLDER / name), "--workload", workload, *RUN.split()])
@@ -182,16 +183,16 @@ def install() -> bool:
 
 
 def main() -> int:
-    """Play all acts and return the exit code."""
+    """Run the three parts of the demo and return the exit code."""
     os.environ["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
     FOLDER.mkdir(parents=True, exist_ok=True)
     say(f"1. Four agents write notes to {MEMORY}: are they there afterwards?", "bold")
     if install():
-        judge("memory.py", "g-set")
+        check_server("memory.py", "g-set")
     else:
         say("   npm cannot install it here; on with the board")
     say("\n2. The same with splitbrain-mcp", "bold")
-    kept = judge("board.py", "register") == OK
+    kept = check_server("board.py", "register") == OK
     say("\n3. Six workers, 40 tasks, three members: one worker dies, one is frozen, the leader dies", "bold")
     return OK if work() and kept else INVALID
 

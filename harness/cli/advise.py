@@ -8,7 +8,7 @@ from typing import Annotated
 import msgspec
 import typer
 
-from harness.advice import Wish, campaign
+from harness.advice import Requirements, campaign
 from harness.advice import advise as advised
 from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say
 from harness.errors import UsageError
@@ -37,12 +37,10 @@ def advise(
     ] = False,
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
-    """Print the advised cluster, and the arithmetic behind the advice. With ``--prove`` return the exit code of the
-    campaign that tests it.
-    """
+    """Print the recommended cluster and the reasons. With ``--prove``, test it and return that exit code."""
     if json and prove:
         raise UsageError("advise: --json and --prove exclude each other")
-    answer = advised(Wish(agents, machines, survive, liars, cut_off))
+    answer = advised(Requirements(agents, machines, survive, liars, cut_off))
     if json:
         say(msgspec.json.encode(answer).decode())
         return 0

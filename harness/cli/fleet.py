@@ -1,4 +1,4 @@
-"""``splitbrain fleet``: the board of a fleet of agents, from its first start to the replacement of a dead machine."""
+"""``splitbrain fleet``: the commands that manage a fleet's members, tasks, notes and workers."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ import typer
 
 from fleet.agent import AGENT_VARIABLE
 from fleet.client import Fleet
-from fleet.folder import FLEET_VARIABLE, KEY_VARIABLE, above
-from fleet.local import HERE, Local, free_name, members
-from fleet.overview import look
+from fleet.folder import FLEET_VARIABLE, KEY_VARIABLE, find_project_dir
+from fleet.local import LOOPBACK, Local, free_name, members
+from fleet.overview import fetch_overview
 from fleet.worker import Worker
 from harness.cli.common import say
-from harness.cli.fleet_status import show, status, told
+from harness.cli.fleet_status import show, status, usage_errors
 from harness.cli.fleet_up import up
 from harness.errors import INVALID, OK, UsageError, nearest
 from nodes.tcp.settings import address
@@ -37,8 +37,8 @@ def register(app: typer.Typer) -> None:
 
 
 def down() -> int:
-    with told("down"):
-        stopped = Local(Path(above())).stop()
+    with usage_errors("down"):
+        stopped = Local(Path(find_project_dir())).stop()
     say(
         f"ended: {', '.join(stopped)}; splitbrain fleet up starts them again"
         if stopped
@@ -52,7 +52,7 @@ def add(
     what: Annotated[str, typer.Argument(help="What is to be done.", metavar="[WHAT]")] = "",
     after: Annotated[str, typer.Option(help="Tasks that must be done before.", metavar="NAME,...")] = "",
 ) -> int:
-    with told("add"), Fleet() as fleet:
+    with usage_errors("add"), Fleet() as fleet:
         fleet.add(name, what, after=[each.strip() for each in after.split(",") if each.strip()])
     return OK
 
@@ -68,31 +68,30 @@ def work(
     tries: Annotated[int, typer.Option(help="How often a task may fail.", min=1, metavar="N")] = 3,
     until_done: Annotated[bool, typer.Option("--until-done", help="End when no task is left.")] = False,
 ) -> int:
-    """Take tasks until a signal ends the worker, which then gives its present task back.
+    """Run a worker until it receives a signal, then release its current task.
 
-    With ``--until-done`` end when no task is left, and return the exit code 1 if tasks failed.
+    With ``--until-done``, exit when no task is left; the exit code is 1 if any task failed.
     """
     if shutil.which(command[0]) is None:
         raise UsageError(f"fleet work: {command[0]}: no such program")
-    called = name or f"{socket.gethostname()}-{os.getpid()}"
+    worker_name = name or f"{socket.gethostname()}-{os.getpid()}"
 
-    def tell(line: str) -> None:
-        sys.stderr.write(f"{called}: {line}\n")
+    def log(line: str) -> None:
+        sys.stderr.write(f"{worker_name}: {line}\n")
 
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, _stop)
-    with told("work"):
+    with usage_errors("work"):
         with Fleet() as fleet:
-            # Raises an error if no fleet answers. Later, while it works, the worker waits for a fleet that does not
-            # answer.
+            # Fail early if the fleet is unreachable; once running, the worker retries for minutes.
             fleet.tasks("claimed")
-        environment = {**os.environ, **_same_fleet(), AGENT_VARIABLE: called}
+        environment = {**os.environ, **_fleet_environment(), AGENT_VARIABLE: worker_name}
         worker = Worker(
             lambda patience_s: Fleet(patience_s=patience_s),
             command,
             environment,
-            tell,
-            name=called,
+            log,
+            name=worker_name,
             lease_s=lease,
             tries=tries,
         )
@@ -104,9 +103,9 @@ def work(
     return INVALID if counts["failed"] or counts["waiting"] else OK
 
 
-def _same_fleet() -> dict[str, str]:
-    """Return the variables by which a command finds the worker's fleet from any folder."""
-    found = {FLEET_VARIABLE: os.environ.get(FLEET_VARIABLE) or above()}
+def _fleet_environment() -> dict[str, str]:
+    """Return the environment variables that let a child process find this fleet from any directory."""
+    found = {FLEET_VARIABLE: os.environ.get(FLEET_VARIABLE) or find_project_dir()}
     if key_file := os.environ.get(KEY_VARIABLE):
         found[KEY_VARIABLE] = key_file
     return {
@@ -130,20 +129,20 @@ def replace(
         str, typer.Option(help="The new one's address; as its neighbours here.", metavar="HOST")
     ] = "",
 ) -> int:
-    with told("replace"):
-        local = Local(Path(above()))
+    with usage_errors("replace"):
+        local = Local(Path(find_project_dir()))
         with local.client() as fleet:
             present = members(fleet)
             if node not in present:
                 raise UsageError(f"fleet replace: {node} is no member{nearest(node, present)}")
             if by in present:
                 fleet.request("remove_member", member=node)
-                local.describe(members(fleet))
+                local.save_members(members(fleet))
         if by not in present:
             here = [process.address for process in local.processes.values()]
-            where = host or (address(here[0])[0] if here else HERE)
+            where = host or (address(here[0])[0] if here else LOOPBACK)
             local.join(by or free_name((*present, *local.processes)), where, instead_of=node)
         local.remove(node)
         with local.client() as fleet:
-            show(look(fleet, {}))
+            show(fetch_overview(fleet, {}))
     return OK

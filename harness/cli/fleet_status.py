@@ -1,4 +1,4 @@
-"""``splitbrain fleet status``: the fleet on one screen."""
+"""``splitbrain fleet status``: prints a fleet's tasks, locks and members."""
 
 from __future__ import annotations
 
@@ -15,17 +15,17 @@ import typer
 
 from fleet.client import Fleet
 from fleet.errors import Refused, Unknown
-from fleet.folder import FLEET_VARIABLE, above
+from fleet.folder import FLEET_VARIABLE, find_project_dir
 from fleet.local import Local
-from fleet.overview import Overview, follow, look, looks
+from fleet.overview import Overview, fetch_overview, follow, poll_overviews
 from harness.cli.common import console, say
 from harness.errors import OK, UsageError, nearest, one_line
 
 ROWS_MAX = 20
 LISTED_MAX = 8
-"""how many names of members or tasks a line lists at most; it only counts the others"""
+"""Maximum number of names on one line; the rest appear as "and N more"."""
 WHAT_MAX = 60
-LOOK_S = 2.0
+TIMEOUT_S = 2.0
 
 
 def status(
@@ -38,21 +38,21 @@ def status(
         float, typer.Option(help="With --watch: stop after so long.", min=0, metavar="S", show_default=False)
     ] = inf,
 ) -> int:
-    with told("status"), Fleet(patience_s=LOOK_S) as fleet:
+    with usage_errors("status"), Fleet(patience_s=TIMEOUT_S) as fleet:
         if task:
             _show_task(fleet, task, json=json)
             return OK
-        known = _known()
+        known = _saved_members()
         if not watch:
-            found = look(fleet, known)
-            say(msgspec.json.encode(found).decode()) if json else show(found)
+            overview = fetch_overview(fleet, known)
+            say(msgspec.json.encode(overview).decode()) if json else show(overview)
         elif json:
             for change in follow(fleet, seconds):
                 say(msgspec.json.encode(change).decode())
                 sys.stdout.flush()
         elif not sys.stdout.isatty():
-            for found in looks(fleet, known, seconds):
-                show(found)
+            for overview in poll_overviews(fleet, known, seconds):
+                show(overview)
                 say()
         else:
             _watch(fleet, known, seconds)
@@ -78,17 +78,17 @@ def _show_task(fleet: Fleet, name: str, *, json: bool) -> None:
             say(f"{field}: {value if isinstance(value, str) else msgspec.json.encode(value).decode()}")
 
 
-def _known() -> dict[str, str]:
-    """Return the members that this folder's fleet had when it last answered. Used when no member answers now."""
+def _saved_members() -> dict[str, str]:
+    """Return the members listed in ``.fleet/fleet.json``, a fallback for when the fleet is unavailable."""
     with suppress(Refused):
-        local = Local(Path(above()))
+        local = Local(Path(find_project_dir()))
         if local.exists and FLEET_VARIABLE not in os.environ:
-            return local.described
+            return local.saved_members
     return {}
 
 
 @contextmanager
-def told(command: str) -> Iterator[None]:
+def usage_errors(command: str) -> Iterator[None]:
     """Turn errors of the fleet, such as a refused request, into a UsageError that names the command."""
     try:
         yield
@@ -103,60 +103,60 @@ def _watch(fleet: Fleet, known: dict[str, str], seconds: float) -> None:
     from rich.text import Text  # noqa: PLC0415
 
     with suppress(KeyboardInterrupt), Live(console=console(), auto_refresh=False, screen=True) as live:
-        for found in looks(fleet, known, seconds):
-            live.update(Text("\n".join(lines(found)), no_wrap=True, overflow="ellipsis"), refresh=True)
+        for overview in poll_overviews(fleet, known, seconds):
+            live.update(Text("\n".join(lines(overview)), no_wrap=True, overflow="ellipsis"), refresh=True)
 
 
-def show(found: Overview) -> None:
-    for line in lines(found):
+def show(overview: Overview) -> None:
+    for line in lines(overview):
         say(line)
 
 
-def lines(found: Overview) -> list[str]:
-    """Draw the fleet on one screen."""
-    drawn = [f"NOT SERVING: {found.trouble}"] if found.trouble else _tasks(found)
-    rows = [(m.name, m.role, "-" if m.lag is None else str(m.lag), m.client) for m in found.members]
-    return [*drawn, "", *_columns(("member", "role", "behind", "clients"), rows)]
+def lines(overview: Overview) -> list[str]:
+    """Format an overview as lines of text."""
+    output = [f"NOT SERVING: {overview.trouble}"] if overview.trouble else _board_lines(overview)
+    rows = [(m.name, m.role, "-" if m.lag is None else str(m.lag), m.client) for m in overview.members]
+    return [*output, "", *_columns(("member", "role", "behind", "clients"), rows)]
 
 
-def _tasks(found: Overview) -> list[str]:
-    if not found.tasks:
+def _board_lines(overview: Overview) -> list[str]:
+    if not overview.tasks:
         return ["notes alone: without a leader there are no tasks"]
-    counts = ", ".join(f"{count} {state}" for state, count in found.tasks.items() if count) or "none yet"
-    drawn = [f"tasks: {counts}"]
-    if found.work:
+    counts = ", ".join(f"{count} {state}" for state, count in overview.tasks.items() if count) or "none yet"
+    output = [f"tasks: {counts}"]
+    if overview.work:
         rows = [
-            (work.name, work.holder, f"{work.seconds:.0f} s", str(work.tries), _short(work.what))
-            for work in found.work[:ROWS_MAX]
+            (work.name, work.holder, f"{work.seconds:.0f} s", str(work.tries), _summary(work.what))
+            for work in overview.work[:ROWS_MAX]
         ]
-        drawn += ["", *_columns(("task", "worked on by", "for", "try", "what"), rows)]
-        if len(found.work) > ROWS_MAX:
-            drawn.append(f"and {len(found.work) - ROWS_MAX} more")
-    if found.ready:
-        drawn += ["", f"ready: {_listing(found.ready)}"]
-    if found.failed:
+        output += ["", *_columns(("task", "worked on by", "for", "try", "what"), rows)]
+        if len(overview.work) > ROWS_MAX:
+            output.append(f"and {len(overview.work) - ROWS_MAX} more")
+    if overview.ready:
+        output += ["", f"ready: {_join_names(overview.ready)}"]
+    if overview.failed:
         again = "splitbrain fleet add NAME has one tried again"
-        drawn += ["", f"failed: {_listing(found.failed)}; {again}"]
-    if found.late:
-        late = [f"{one.name} by {one.holder or 'a stranger'}" for one in reversed(found.late)]
-        drawn += ["", f"came late and was refused: {_listing(late)}"]
-    return drawn
+        output += ["", f"failed: {_join_names(overview.failed)}; {again}"]
+    if overview.late:
+        late = [f"{one.name} by {one.holder or 'a stranger'}" for one in reversed(overview.late)]
+        output += ["", f"came late and was refused: {_join_names(late)}"]
+    return output
 
 
-def _columns(heads: tuple[str, ...], rows: Sequence[tuple[str, ...]]) -> list[str]:
-    widths = [max(map(len, column)) for column in zip(heads, *rows, strict=True)]
+def _columns(headers: tuple[str, ...], rows: Sequence[tuple[str, ...]]) -> list[str]:
+    widths = [max(map(len, column)) for column in zip(headers, *rows, strict=True)]
     return [
         "  ".join(word.ljust(width) for word, width in zip(row, widths, strict=True)).rstrip()
-        for row in (heads, *rows)
+        for row in (headers, *rows)
     ]
 
 
-def _listing(names: list[str]) -> str:
+def _join_names(names: list[str]) -> str:
     more = f" and {len(names) - LISTED_MAX} more" if len(names) > LISTED_MAX else ""
     return ", ".join(names[:LISTED_MAX]) + more
 
 
-def _short(what: str) -> str:
-    """Return the first line of a task's text, or its beginning."""
+def _summary(what: str) -> str:
+    """Return the first line of a task's description, truncated to ``WHAT_MAX`` characters."""
     first = one_line(what.strip().partition("\n")[0])
     return first if len(first) <= WHAT_MAX else first[: WHAT_MAX - 3] + "..."

@@ -13,20 +13,20 @@ import typer
 
 from fleet.client import Fleet
 from fleet.errors import Refused
-from fleet.folder import above
-from fleet.local import HERE, PORT, Addresses, Local, free_name, free_port, host_port, is_free, members
-from fleet.overview import look
+from fleet.folder import find_project_dir
+from fleet.local import LOOPBACK, PORT, Addresses, Local, free_name, free_port, host_port, is_free, members
+from fleet.overview import fetch_overview
 from harness.cli.common import say
-from harness.cli.fleet_status import show, told
+from harness.cli.fleet_status import show, usage_errors
 from harness.errors import OK, UsageError, refused_file
 from nodes.tcp.settings import address
 
-REFUSED = {
+UNSUPPORTED = {
     "hybrid": "notes by gossip beside claims and tasks by Raft do not exist yet",
     "tendermint": "its blocks carry no time, so no lease would ever end; registers alone: "
     "splitbrain cluster up --system bft --nodes 4 --env process",
 }
-"""strategy that no fleet can use -> the reason"""
+"""The values of ``--strategy`` that are known but rejected, each with the reason."""
 
 
 def up(
@@ -44,32 +44,32 @@ def up(
     ] = "raft",
     hosts: Annotated[str, typer.Option(help="Of gossip: all machines.", metavar="HOST,...")] = "",
 ) -> int:
-    """Start what is down in this folder's fleet, and make one if there is none. Returns when it serves."""
-    _check(strategy, size, join, hosts)
+    """Create a fleet in the current directory, or restart its stopped members, and wait until it is available."""
+    _check_options(strategy, size, join, hosts)
     local = Local(Path.cwd())
-    with told("up"):
+    with usage_errors("up"):
         if join:
-            _join(local, join, _secret(key_file), host, port)
+            _join(local, join, _read_key(key_file), host, port)
         elif local.exists:
             local.restart()
             local.await_ready()
             _grow(local, size or 1)
         elif hosts:
-            _stand_alone(local, hosts.split(","), port or PORT, _secret(key_file) if key_file else "")
+            _create_gossip(local, hosts.split(","), port or PORT, _read_key(key_file) if key_file else "")
         else:
-            _create(local, size or 1, host or HERE, port)
+            _create(local, size or 1, host or LOOPBACK, port)
         with local.client() as fleet:
             if present := members(fleet):
-                local.describe(present)
-            show(look(fleet, local.described))
-    _say_next(local, hosts, port or PORT)
+                local.save_members(present)
+            show(fetch_overview(fleet, local.saved_members))
+    _print_next_steps(local, hosts, port or PORT)
     return OK
 
 
-def _check(strategy: str, size: int | None, join: str, hosts: str) -> None:
-    """Raise UsageError if the command's options contradict each other, or no fleet can have them."""
-    if strategy in REFUSED:
-        raise UsageError(f"fleet up: --strategy {strategy}: {REFUSED[strategy]}")
+def _check_options(strategy: str, size: int | None, join: str, hosts: str) -> None:
+    """Raise UsageError if the options are unsupported or contradict each other."""
+    if strategy in UNSUPPORTED:
+        raise UsageError(f"fleet up: --strategy {strategy}: {UNSUPPORTED[strategy]}")
     if strategy not in ("raft", "gossip"):
         raise UsageError(f"fleet up: --strategy: expected raft or gossip, got {strategy!r}")
     if (strategy == "gossip") != bool(hosts) or (hosts and (size or join)):
@@ -83,14 +83,14 @@ def _check(strategy: str, size: int | None, join: str, hosts: str) -> None:
         )
 
 
-def _say_next(local: Local, hosts: str, port: int) -> None:
-    """Print what can be done with the fleet, and the line for other machines if they can reach this one."""
+def _print_next_steps(local: Local, hosts: str, port: int) -> None:
+    """Print the commands to try next, including the one with which other machines can join."""
     say()
     say(f"data and key: {local.root}; what now: splitbrain fleet add, splitbrain fleet work, splitbrain-mcp")
-    first = next(iter(local.described.values()))
+    first = next(iter(local.saved_members.values()))
     if hosts:
         line = f"--strategy gossip --hosts {hosts} --port {port}"
-    elif address(first)[0] != HERE:
+    elif address(first)[0] != LOOPBACK:
         line = f"--join {Addresses.of(first).client}"
     else:
         return
@@ -101,27 +101,25 @@ def _say_next(local: Local, hosts: str, port: int) -> None:
 def _create(local: Local, size: int, host: str, port: int) -> None:
     """Make a fleet of ``size`` members on this machine."""
     first = {f"n{i + 1}": host_port(host, port + 3 * i if port else free_port(host)) for i in range(size)}
-    with _made(local):
+    with _creating(local):
         local.create()
-        local.describe(first)
+        local.save_members(first)
         for name, where in first.items():
             local.start(name, where, first)
         local.await_ready()
 
 
-def _stand_alone(local: Local, hosts: list[str], port: int, secret: str) -> None:
-    """Start this machine's member of a fleet that has no leader. The member is the first one in ``hosts`` whose
-    address belongs to this machine and is free.
-    """
+def _create_gossip(local: Local, hosts: list[str], port: int, secret: str) -> None:
+    """Start this machine's member of a gossip fleet, on the first of ``hosts`` that can be bound here."""
     first = {f"n{i + 1}": host_port(host.strip(), port) for i, host in enumerate(hosts)}
     own = next((name for name, where in first.items() if is_free(*address(where))), None)
     if own is None:
         raise UsageError(
             f"fleet up: --hosts {','.join(hosts)}: cannot listen at any of them at port {port} here"
         )
-    with _made(local):
+    with _creating(local):
         local.create(secret)
-        local.describe(first)
+        local.save_members(first)
         local.start(own, first[own], first, "notes")
         local.await_ready()
 
@@ -129,21 +127,21 @@ def _stand_alone(local: Local, hosts: list[str], port: int, secret: str) -> None
 def _grow(local: Local, size: int) -> None:
     """Start members on this machine until the fleet has ``size`` of them."""
     host = address(next(iter(local.processes.values())).address)[0]
-    for _ in range(size - len(local.described)):
-        local.join(free_name((*local.described, *local.processes)), host)
+    for _ in range(size - len(local.saved_members)):
+        local.join(free_name((*local.saved_members, *local.processes)), host)
 
 
 def _join(local: Local, member: str, secret: str, host: str, port: int) -> None:
     """Add a member on this machine to a fleet elsewhere."""
-    with _made(local):
+    with _creating(local):
         local.create(secret)
         with Fleet(member, str(local.root / "key")) as fleet:
             present = members(fleet)
-        local.describe(present)
+        local.save_members(present)
         local.join(free_name(present), host or own_address(member), port=port)
 
 
-def _secret(key_file: Path | None) -> str:
+def _read_key(key_file: Path | None) -> str:
     if key_file is None:
         raise UsageError(
             "fleet up: --join: expected --key-file too, a copy of the first machine's .fleet/key"
@@ -155,16 +153,15 @@ def _secret(key_file: Path | None) -> str:
 
 
 @contextmanager
-def _made(local: Local) -> Iterator[None]:
-    """Run the block that makes a new fleet, and remove the fleet's folder if the block certainly failed. Raises
-    UsageError if there is a fleet already.
+def _creating(local: Local) -> Iterator[None]:
+    """Guard the creation of a fleet: reject an existing one, and remove ``.fleet`` if creation fails.
 
-    A member that may have joined must stay: the others would wait for its vote.
+    Nothing is removed if the outcome is unknown: the member may have joined, and the others would need its vote.
     """
     if local.exists:
         raise UsageError(f"fleet up: {local.root} belongs to a fleet already; without --join it starts again")
     with suppress(Refused):
-        if (other := Path(above())) != local.root.parent:
+        if (other := Path(find_project_dir())) != local.root.parent:
             raise UsageError(
                 f"fleet up: {other} has a fleet, and this folder is in it; another one: mkdir .fleet"
             )
@@ -178,6 +175,6 @@ def _made(local: Local) -> Iterator[None]:
 
 def own_address(member: str) -> str:
     """Return the address from which this machine reaches a member."""
-    with socket.socket(socket.AF_INET6 if "[" in member else socket.AF_INET, socket.SOCK_DGRAM) as way:
-        way.connect(address(member))  # sends nothing
-        return str(way.getsockname()[0])
+    with socket.socket(socket.AF_INET6 if "[" in member else socket.AF_INET, socket.SOCK_DGRAM) as probe:
+        probe.connect(address(member))  # sends nothing
+        return str(probe.getsockname()[0])

@@ -4,8 +4,8 @@
 
     def invoke(op, call): ...
 
-Such a file becomes a client file (harness/systems/user_file.py). The member is a program that starts a server for
-each client (mcp_host.py), so all servers of a member share its folder, as those of the agents on one machine do.
+This module converts such a file to the form that harness/systems/user_file.py loads. Each node runs mcp_host.py,
+which starts one server per client. These servers share the node's directory, as those of agents on one machine do.
 """
 
 from __future__ import annotations
@@ -18,20 +18,19 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
-from harness.systems.mcp_host import HELLO
+from harness.systems.mcp_host import INITIALIZE
 from harness.systems.port import UNAVAILABLE, Place, RefusedError
 
 PORT = 9000
 CONNECT_S = 2.0
 START_S = 0.5
-"""How long a request waits for a server that is starting. Then the request is refused, and the client's next one goes
-to the same server."""
-MISTAKES = ("-32601", "-32602")
-"""codes of a tool that does not exist, and of wrong arguments"""
+"""How long a request waits for the server to finish starting, before it fails as unavailable."""
+USAGE_ERROR_CODES = ("-32601", "-32602")
+"""The JSON-RPC error codes for an unknown method and for invalid parameters."""
 
 
 class Agent:
-    """A client with an MCP server of its own. Subclasses have ``serve``, the ``invoke`` of the user's file."""
+    """An MCP client with its own server process. Subclasses set ``serve`` to the user's ``invoke`` function."""
 
     alone = True
     serve: Callable[[dict[str, Any], Callable[..., Any]], Any]
@@ -39,36 +38,36 @@ class Agent:
     def open(self, host: str, port: int) -> None:
         self._connection = socket.create_connection((host, port), timeout=CONNECT_S)
         self._connection.settimeout(None)
-        self._lines = self._connection.makefile("rwb")
-        self._greeted = False
-        self._number = 0
-        self._lines.write(HELLO)
-        self._lines.flush()
+        self._stream = self._connection.makefile("rwb")
+        self._initialized = False
+        self._request_id = 0
+        self._stream.write(INITIALIZE)
+        self._stream.flush()
 
     def invoke(self, op: dict[str, Any]) -> Any:
-        if not self._greeted:
+        if not self._initialized:
             if not select.select([self._connection], [], [], START_S)[0]:
                 raise RefusedError(UNAVAILABLE, "its MCP server is still starting")
-            self._answer(0)
+            self._read_response(0)
             self._send({"method": "notifications/initialized"})
-            self._greeted = True
+            self._initialized = True
         return self.serve(op, self.call)
 
     def call(self, tool: str, /, **arguments: Any) -> Any:
-        """Call a tool. Returns its structured result, or its text, read as JSON if it is that.
+        """Call a tool and return its structured result, or else its text, parsed as JSON if possible.
 
-        Raises ValueError if the tool reports an error, and LookupError if it does not exist or takes other arguments.
+        Raises LookupError for an unknown tool or invalid arguments, and ValueError for other errors of the tool.
         """
-        self._number += 1
+        self._request_id += 1
         params = {"name": tool, "arguments": arguments}
-        self._send({"id": self._number, "method": "tools/call", "params": params})
-        answer = self._answer(self._number)
+        self._send({"id": self._request_id, "method": "tools/call", "params": params})
+        answer = self._read_response(self._request_id)
         result = answer.get("result", {})
         text = "".join(part.get("text", "") for part in result.get("content", ()))
         if "error" in answer or result.get("isError"):
             error = json.dumps(answer["error"]) if "error" in answer else text
-            mistaken = any(code in error for code in MISTAKES)
-            raise (LookupError if mistaken else ValueError)(f"{tool}: {error}")
+            is_usage_error = any(code in error for code in USAGE_ERROR_CODES)
+            raise (LookupError if is_usage_error else ValueError)(f"{tool}: {error}")
         if "structuredContent" in result:
             return result["structuredContent"]
         try:
@@ -77,28 +76,29 @@ class Agent:
             return text
 
     def _send(self, message: dict[str, Any]) -> None:
-        self._lines.write(json.dumps({"jsonrpc": "2.0", **message}).encode() + b"\n")
-        self._lines.flush()
+        self._stream.write(json.dumps({"jsonrpc": "2.0", **message}).encode() + b"\n")
+        self._stream.flush()
 
-    def _answer(self, number: int) -> dict[str, Any]:
-        """Read up to the answer to this request. Servers also send notifications."""
-        while line := self._lines.readline():
+    def _read_response(self, request_id: int) -> dict[str, Any]:
+        """Return the response with the given id, skipping notifications and other messages."""
+        while line := self._stream.readline():
             message: dict[str, Any] = json.loads(line)
-            if message.get("id") == number and "method" not in message:
+            if message.get("id") == request_id and "method" not in message:
                 return message
         raise EOFError("the MCP server has ended")
 
     def close(self) -> None:
         self._connection.shutdown(socket.SHUT_RDWR)
-        self._lines.close()
+        self._stream.close()
         self._connection.close()
 
 
-def client_file(held: Mapping[str, Any]) -> dict[str, Any]:
-    """Complete a client file that has only ``server`` and ``invoke`` by adding the other names that a client file
-    needs. Raises ValueError, one line.
+def client_file(namespace: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the globals of a user's MCP adapter file with ``port``, ``command`` and ``Client`` added.
+
+    Raises ValueError if ``server`` is not a string or ``invoke`` is not callable.
     """
-    server, invoke = held["server"], held.get("invoke")
+    server, invoke = namespace["server"], namespace.get("invoke")
     if not isinstance(server, str):
         raise ValueError(f"server: expected the command of an MCP server as text, got {server!r}")  # noqa: TRY004
     if not callable(invoke):
@@ -109,7 +109,7 @@ def client_file(held: Mapping[str, Any]) -> dict[str, Any]:
         return [sys.executable, "-I", str(program), place.address, str(PORT), server]
 
     return {
-        **held,
+        **namespace,
         "port": PORT,
         "command": command,
         "Client": type("Client", (Agent,), {"serve": staticmethod(invoke)}),

@@ -1,7 +1,7 @@
-"""The program of a member that offers an MCP server: it starts one for each connection, as each agent has its own.
+"""A TCP listener that starts an MCP server for each connection, like inetd.
 
-``python mcp_host.py ADDRESS PORT COMMAND``: COMMAND is a line for the shell, and runs in the member's folder. The
-connection is its standard input and output. It imports nothing of the project.
+Usage: ``python mcp_host.py ADDRESS PORT COMMAND``. The shell runs COMMAND in ``$SPLITBRAIN_DATA``, with the
+connection as its standard input and output. This script imports nothing from the project.
 """
 
 import os
@@ -9,24 +9,24 @@ import socketserver
 import subprocess
 import sys
 
-HELLO = (
+INITIALIZE = (
     b'{"jsonrpc": "2.0", "id": 0, "method": "initialize", "params": {"protocolVersion": "2025-06-18", '
     b'"capabilities": {}, "clientInfo": {"name": "splitbrain", "version": "1"}}}\n'
 )
-END_S = 5
+EXIT_TIMEOUT_S = 5
 
 
-def check(command: list[str], folder: str) -> None:
-    """Start a server once as a test. If it does not start, exit with what it wrote: this ends the run at once."""
+def check_server_starts(command: list[str], folder: str) -> None:
+    """Start the server once, and exit this process with an error unless it answers ``initialize``."""
     with subprocess.Popen(command, cwd=folder, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server:
         assert server.stdin is not None
         assert server.stdout is not None
-        server.stdin.write(HELLO)
+        server.stdin.write(INITIALIZE)
         server.stdin.flush()
         answer = server.stdout.readline()
         server.stdin.close()
         try:
-            server.wait(END_S)
+            server.wait(EXIT_TIMEOUT_S)
         except subprocess.TimeoutExpired:
             server.kill()
     if not answer:
@@ -44,7 +44,7 @@ def main() -> None:
         def handle(self) -> None:
             subprocess.run(command, cwd=folder, stdin=self.request, stdout=self.request, check=False)
 
-    check(command, folder)
+    check_server_starts(command, folder)
     socketserver.ThreadingTCPServer.allow_reuse_address = True
     socketserver.ThreadingTCPServer.request_queue_size = 128
     with socketserver.ThreadingTCPServer((address, int(port)), Handler) as host:

@@ -7,7 +7,7 @@ import json
 import msgspec
 import pytest
 
-from harness.advice import Wish, advise, campaign
+from harness.advice import Requirements, advise, campaign
 from harness.campaigns.campaign import Campaign, Overrides, plan
 from harness.cli.run import check_plan
 from tests.cli.conftest import Call, refused
@@ -58,9 +58,16 @@ def test_the_answer_gives_its_reason_and_the_command(call: Call) -> None:
 
 
 @pytest.mark.parametrize(
-    "wish", [Wish(), Wish(survive=1), Wish(machines=3, cut_off=True), Wish(liars=1), Wish(liars=1, survive=1)]
+    "wish",
+    [
+        Requirements(),
+        Requirements(survive=1),
+        Requirements(machines=3, cut_off=True),
+        Requirements(liars=1),
+        Requirements(liars=1, survive=1),
+    ],
 )
-def test_every_answer_has_a_campaign_that_can_run(wish: Wish) -> None:
+def test_every_answer_has_a_campaign_that_can_run(wish: Requirements) -> None:
     answer = advise(wish)
     planned = plan(msgspec.convert(campaign(answer), Campaign), Overrides(), "advice")
     check_plan(planned, "advice")

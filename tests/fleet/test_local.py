@@ -19,7 +19,7 @@ def local(tmp_path):
     local = Local(tmp_path)
     local.create()
     first = {"n1": f"{HERE}:{free_port(HERE)}"}
-    local.describe(first)
+    local.save_members(first)
     local.start("n1", first["n1"], first)
     try:
         local.await_ready()
