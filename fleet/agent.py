@@ -17,7 +17,7 @@ PATIENCE_S = 5.0
 WAIT_S = 20
 WAIT_MAX_S = 50
 """Longest time that ``task_claim`` may block. Many MCP clients time a call out after a minute."""
-LISTED_MAX = 100
+LIST_LIMIT = 100
 AGENT_VARIABLE = "SPLITBRAIN_AGENT"
 
 Json = dict[str, Any]
@@ -79,10 +79,12 @@ class Agent:
         found = {"found": note.revision > 0, "value": note.value, "revision": note.revision}
         return {"key": key, "namespace": namespace, **found}
 
-    def list(self, namespace: str = "default", prefix: str = "") -> Json:
+    def list(self, namespace: str = "default", prefix: str = "", limit: int = LIST_LIMIT) -> Json:
+        if limit < 0:
+            raise Refused(MALFORMED, f"memory_list: 'limit' must not be negative, got {limit}")
         keys = sorted(self.fleet.keys(_full_key(namespace, prefix)))
         skip = len(_full_key(namespace, ""))
-        return {"entries": [{"key": key[skip:]} for key in keys[:LISTED_MAX]], "total": len(keys)}
+        return {"entries": [{"key": key[skip:]} for key in keys[:limit]], "total": len(keys)}
 
     def create(self, name: str, what: str = "", after: tuple[str, ...] = ()) -> Json:
         self.fleet.add(name, what, after=after)
@@ -93,8 +95,16 @@ class Agent:
         if task is None:
             counts = self.fleet.tasks("claimed").counts
             return {"success": False, "error": "no task is ready", "tasks": counts}
+        # Read before renewals begin: if this fails, the agent never learns of the task, and its lease must expire.
+        results = self.fleet.dependency_results(task.name)
         self._keeper.keep(task)
-        return {"success": True, "name": task.name, "what": task.what, "token": task.token}
+        return {
+            "success": True,
+            "name": task.name,
+            "what": task.what,
+            "token": task.token,
+            "results": results,
+        }
 
     def complete(self, name: str, result: Any = None, token: int | None = None) -> Json:
         task = self._find_claim(name, token)
@@ -125,7 +135,14 @@ class Agent:
         for task in claimed.tasks:
             agents.setdefault(task["holder"], []).append(task["name"])
         held = {"you": self.name, "yours": [claim.name for claim in self._keeper.held]}
-        return {"tasks": claimed.counts, "agents": agents, **held, "members": self.fleet.members()}
+        locks = {lock["name"]: lock["holder"] for lock in self.fleet.locks()}
+        return {
+            "tasks": claimed.counts,
+            "agents": agents,
+            "locks": locks,
+            **held,
+            "members": self.fleet.members(),
+        }
 
     def _find_claim(self, name: str, token: int | None = None) -> Claim:
         claim = self._keeper.get(name) if self.fleet else None
@@ -152,8 +169,8 @@ TOOLS = {
         "Read a shared note.", {"key": TEXT, "namespace": TEXT}, ("key",), Agent.retrieve
     ),
     "memory_list": Tool(
-        f"List the keys of shared notes, {LISTED_MAX} at most.",
-        {"namespace": TEXT, "prefix": TEXT},
+        f"List the keys of shared notes, at most limit ({LIST_LIMIT}).",
+        {"namespace": TEXT, "prefix": TEXT, "limit": INTEGER},
         (),
         Agent.list,
     ),
@@ -165,7 +182,8 @@ TOOLS = {
         Agent.create,
     ),
     "task_claim": Tool(
-        f"Take the next ready task, waiting for one up to wait_s seconds ({WAIT_S}; at most {WAIT_MAX_S}).",
+        f"Take the next ready task, waiting for one up to wait_s seconds ({WAIT_S}; at most {WAIT_MAX_S}). "
+        "Includes the results of the tasks that it depends on.",
         {"wait_s": NUMBER},
         (),
         Agent.claim,
@@ -185,7 +203,9 @@ TOOLS = {
     "unlock": Tool(
         "Give back a lock, or a task that you will not finish.", {"name": TEXT}, ("name",), Agent.unlock
     ),
-    "status": Tool("Show tasks by state, who works on what, what you hold, members.", {}, (), Agent.status),
+    "status": Tool(
+        "Show tasks by state, who works on what, locks, what you hold, members.", {}, (), Agent.status
+    ),
 }
 
 TYPES: dict[str, tuple[type, ...]] = {
@@ -204,9 +224,8 @@ def check_arguments(name: str, tool: Tool, arguments: Json) -> None:
                 raise Refused(MALFORMED, f"{name} needs {argument!r}; nothing was done")
         elif "type" in schema and not _matches_schema(arguments[argument], schema):
             got = json.dumps(arguments[argument])[:80]
-            raise Refused(
-                MALFORMED, f"{name}: {argument!r} must be {schema['type']}, got {got}; nothing was done"
-            )
+            expected = f"array of {schema['items']['type']}" if "items" in schema else schema["type"]
+            raise Refused(MALFORMED, f"{name}: {argument!r} must be {expected}, got {got}; nothing was done")
 
 
 def _matches_schema(value: object, schema: Json) -> bool:

@@ -57,6 +57,8 @@ class Board(Machine):
             "done": self._done,
             "fail": self._fail,
             "tasks": self._list_tasks,
+            "task": self._get_task,
+            "locks": self._list_locks,
             "since": self._since,
         }
         self.loaded(0)
@@ -218,6 +220,19 @@ class Board(Machine):
         self._end_claim(request.name, "released")
         return {}
 
+    def _list_locks(self, _: requests.Locks) -> Body:
+        locks = [
+            {
+                "name": name,
+                "holder": claim.holder,
+                "token": claim.token,
+                "seconds": (self.now - claim.since) / 1000,
+            }
+            for name, claim in sorted(self._claims.items(), key=lambda item: item[1].token)
+            if name not in self._tasks
+        ]
+        return {"locks": locks}
+
     def _is_holder(self, claim: Claim, token: int) -> bool:
         """Return whether this token still holds the claim. The holder's name is not compared."""
         return claim.token == token
@@ -315,6 +330,11 @@ class Board(Machine):
     def _index_dependencies(self, name: str, task: Task) -> None:
         for earlier in dict.fromkeys(task.after):
             self._dependents.setdefault(earlier, []).append(name)
+
+    def _get_task(self, request: requests.Task) -> Body:
+        if request.name not in self._tasks:
+            return kernel.error(kernel.KEY_DOES_NOT_EXIST, f"{request.name!r} is no task")
+        return {"task": self._task_as_dict(request.name)}
 
     def _list_tasks(self, request: requests.Tasks) -> Body:
         names = [name for name, task in self._tasks.items() if request.state in (None, task.state)]

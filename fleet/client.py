@@ -169,6 +169,18 @@ class AsyncFleet:
                 return Tasks(found, reply["counts"])
             after = reply["tasks"][-1]["name"]
 
+    async def task(self, name: str) -> dict[str, Any]:
+        """Return one task, with the same fields as in ``tasks``. Raises Refused if it does not exist."""
+        return dict((await self._send("task", name=name))["task"])
+
+    async def dependency_results(self, name: str) -> dict[str, Any]:
+        """Return the result of each task that the task ``name`` directly depends on, by name."""
+        return {other: (await self.task(other))["result"] for other in (await self.task(name))["after"]}
+
+    async def locks(self) -> list[dict[str, Any]]:
+        """List the held locks, oldest first, each with ``name``, ``holder``, ``token`` and its age in ``seconds``."""
+        return list((await self._send("locks"))["locks"])
+
     async def since(self, revision: int, *, wait_s: float = 0.0, limit: int | None = None) -> Changes:
         """Return what changed after this revision, in order; waits up to ``wait_s`` for a change."""
         poll_s = min(wait_s, WAIT_MAX_S)
@@ -240,6 +252,9 @@ class Fleet:
     done = _blocking_method(AsyncFleet.done)
     fail = _blocking_method(AsyncFleet.fail)
     tasks = _blocking_method(AsyncFleet.tasks)
+    task = _blocking_method(AsyncFleet.task)
+    dependency_results = _blocking_method(AsyncFleet.dependency_results)
+    locks = _blocking_method(AsyncFleet.locks)
     since = _blocking_method(AsyncFleet.since)
     members = _blocking_method(AsyncFleet.members)
     request = _blocking_method(AsyncFleet.request)

@@ -5,6 +5,7 @@
 | `fleet.json` | all members with their addresses; clients read it |
 | `key` | the shared secret with which members and clients authenticate |
 | `n1/` | a member of this machine: its log, what it printed, and `process.json` |
+| `workers/` | one file for each running `fleet work`, so that `fleet down --all` can stop it |
 
 A member listens on three consecutive ports: for its peers, for clients and for metrics. Its peer address therefore
 determines the other two.
@@ -18,8 +19,8 @@ import shutil
 import socket
 import sys
 import time
-from collections.abc import Iterable, Mapping
-from contextlib import suppress
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TypeVar
 
@@ -28,7 +29,7 @@ import msgspec
 from fleet.client import Fleet
 from fleet.errors import MALFORMED, UNREACHABLE, Refused, Unknown
 from fleet.folder import FOLDER, FORMAT
-from nodes.daemon import Daemon, end, start
+from nodes.daemon import Daemon, end, start, start_time
 from nodes.tcp.settings import address
 
 LOOPBACK = "127.0.0.1"
@@ -89,6 +90,26 @@ class Local:
         """The members that were started on this machine, by name, whether or not they run."""
         found = sorted(self.root.glob("*/process.json"))
         return {path.parent.name: _read(path, Process) for path in found}
+
+    @property
+    def workers(self) -> list[Daemon]:
+        """The registered worker processes that are still running."""
+        names = (path.name.partition("-") for path in self.root.glob("workers/*"))
+        registered = (Daemon(int(pid), started) for pid, _, started in names if pid.isdecimal())
+        return [worker for worker in registered if worker.up]
+
+    @contextmanager
+    def register_worker(self) -> Iterator[None]:
+        """List the current process in ``workers`` for the duration of the block, if ``.fleet`` is writable."""
+        path = self.root / "workers" / f"{os.getpid()}-{start_time(os.getpid())}"
+        with suppress(OSError):
+            path.parent.mkdir(exist_ok=True)
+            path.touch()
+        try:
+            yield
+        finally:
+            with suppress(OSError):
+                path.unlink()
 
     def client(self, patience_s: float = READY_TIMEOUT_S) -> Fleet:
         return Fleet(str(self.root), patience_s=patience_s)

@@ -95,7 +95,7 @@ class Server:
         name, arguments = params.get("name"), params.get("arguments") or {}
         tool = TOOLS.get(name) if isinstance(name, str) else None
         if tool is None:
-            raise RpcError(INVALID_PARAMS, f"unknown tool {name!r}; there are {', '.join(TOOLS)}")
+            raise RpcError(INVALID_PARAMS, f"unknown tool {name!r:.80}; there are {', '.join(TOOLS)}")
         if not isinstance(arguments, dict):
             raise RpcError(INVALID_PARAMS, "expected arguments: an object")
         threading.Thread(target=self._run_tool, args=(request_id, name, tool, arguments), daemon=True).start()

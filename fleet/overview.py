@@ -33,6 +33,15 @@ class Work(msgspec.Struct, frozen=True):
     what: str
 
 
+class Lock(msgspec.Struct, frozen=True):
+    """A lock that ``holder`` acquired ``seconds`` ago."""
+
+    name: str
+    holder: str
+    token: int
+    seconds: float
+
+
 class Late(msgspec.Struct, frozen=True):
     """A task's result that was refused, because its sender ``holder`` did not hold the task any more."""
 
@@ -62,6 +71,7 @@ class Overview(msgspec.Struct, frozen=True):
     members: list[MemberStatus]
     trouble: str = ""
     """The error message if the fleet is unavailable, in which case only ``members`` is filled in."""
+    locks: list[Lock] = []
 
 
 def fetch_overview(fleet: Fleet, known: Mapping[str, str]) -> Overview:
@@ -88,10 +98,9 @@ def poll_overviews(fleet: Fleet, known: Mapping[str, str], for_s: float) -> Iter
         time.sleep(REFRESH_S)
 
 
-def follow(fleet: Fleet, for_s: float) -> Iterator[dict[str, Any]]:
-    """Yield each change of the board from now on, for ``for_s`` seconds."""
+def follow(fleet: Fleet, revision: int, for_s: float) -> Iterator[dict[str, Any]]:
+    """Yield each change of the board after ``revision``, for ``for_s`` seconds."""
     end = time.monotonic() + for_s
-    revision = fleet.request("tasks", limit=1)["revision"]
     while time.monotonic() < end:
         revision, changes = fleet.since(revision, wait_s=min(REFRESH_S, for_s))
         yield from changes
@@ -121,6 +130,7 @@ def _query_board(fleet: Fleet, known: Mapping[str, str]) -> Overview:
         failed=_task_names(fleet, "failed"),
         late=[Late(c["name"], c["holder"], c["revision"]) for c in changes if c["kind"] == "late"],
         members=_member_statuses(present),
+        locks=msgspec.convert(fleet.locks(), list[Lock]),
     )
 
 

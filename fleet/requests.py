@@ -101,6 +101,16 @@ class Tasks(Request, frozen=True):
     limit: Limit = 100
 
 
+class Task(Request, frozen=True):
+    """A request for one task, including its result."""
+
+    name: Name
+
+
+class Locks(Request, frozen=True):
+    """A request for the locks that are currently held, oldest first."""
+
+
 class Since(Request, frozen=True):
     """A request for the changes made after ``revision``, which waits up to ``wait_ms`` if there are none."""
 
@@ -109,8 +119,10 @@ class Since(Request, frozen=True):
     limit: Limit = 100
 
 
-AnyRequest: TypeAlias = Put | Get | List | Claim | Renew | Release | Add | Done | Fail | Tasks | Since
-READS = frozenset(kind.__name__.lower() for kind in (Get, List, Tasks, Since))
+AnyRequest: TypeAlias = (
+    Put | Get | List | Claim | Renew | Release | Add | Done | Fail | Tasks | Task | Locks | Since
+)
+READS = frozenset(kind.__name__.lower() for kind in (Get, List, Tasks, Task, Locks, Since))
 TYPES: dict[str, type[AnyRequest]] = {kind.__name__.lower(): kind for kind in get_args(AnyRequest)}
 
 

@@ -7,17 +7,20 @@ The command learns its task from its environment. What it prints is the result; 
 | `FLEET_TASK`, `FLEET_WHAT` | the task's name, and what is to be done |
 | `FLEET_TOKEN` | the fencing token: greater than that of any earlier claim of the task |
 | `FLEET_TRY` | the number of the attempt, starting at 1 |
+| `FLEET_RESULTS` | the path of a JSON file with the result of each task that this one depends on, by name |
 """
 
 from __future__ import annotations
 
 import errno
+import json
 import os
 import signal
 import subprocess
 import tempfile
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from pathlib import Path
 from typing import IO
 
 from fleet.client import LEASE_S, Claim, Fleet
@@ -29,8 +32,8 @@ PATIENCE_S = 600.0
 """How long a worker retries while the fleet is unreachable, before it exits."""
 RELEASE_TIMEOUT_S = 2.0
 """How long a worker that is shutting down tries to release its task."""
-KILL_AFTER_S = 5.0
-"""how long a command may take to end after SIGTERM; then it is killed"""
+KILL_AFTER_S = 3.0
+"""Time between SIGTERM and SIGKILL for a command. It is shorter than the 5 s that ``fleet down`` gives a worker."""
 RESULT_MAX = 4000
 """Number of characters at the end of the command's output that are stored as the task's result."""
 SHOWN_MAX = 80
@@ -73,7 +76,11 @@ class Worker:
                 holder=self.name, wait_s=WAIT_S if not until_done else 1.0, lease_s=self._lease_s
             )
             if task is not None:
-                self.work(task)
+                try:
+                    self.work(task)
+                except BaseException:
+                    self._release(task)
+                    raise
                 continue
             counts = self._fleet.tasks("claimed").counts
             if until_done and not counts["ready"] + counts["claimed"]:
@@ -87,7 +94,8 @@ class Worker:
             **self._environment,
             **{f"FLEET_{key}": str(value) for key, value in variables.items()},
         }
-        with tempfile.TemporaryFile() as output:
+        with tempfile.TemporaryFile() as output, self._results_file(task) as results:
+            environment["FLEET_RESULTS"] = results
             try:
                 process = subprocess.Popen(
                     self._command,
@@ -98,7 +106,6 @@ class Worker:
                 )
             except (OSError, ValueError) as e:
                 if isinstance(e, OSError) and e.errno != errno.E2BIG:
-                    self._release(task)
                     raise
                 self._fleet.fail(task, f"it cannot be told to a command: {e}", again=False)
                 self._log(f"{task.name}: failed, it cannot be told to a command: {e}")
@@ -107,10 +114,18 @@ class Worker:
                 status = self._wait_and_renew(process, task)
             except BaseException:
                 terminate(process)
-                self._release(task)
                 raise
             if status is not None:
                 self._report(task, status, tail(output))
+
+    @contextmanager
+    def _results_file(self, task: Claim) -> Iterator[str]:
+        """Yield the path of a temporary JSON file with the results of the task's dependencies."""
+        with tempfile.TemporaryDirectory(prefix="fleet-") as folder:
+            path = Path(folder, "results.json")
+            results = self._fleet.dependency_results(task.name)
+            path.write_text(json.dumps(results, ensure_ascii=False) + "\n", encoding="utf-8")
+            yield str(path)
 
     def _wait_and_renew(self, process: subprocess.Popen[bytes], task: Claim) -> int | None:
         """Renew the claim of the task until the command ends, and return the command's exit status.

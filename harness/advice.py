@@ -109,7 +109,12 @@ def _raft(needs: Requirements, load: float) -> Advice:
             "two members would be worse: both must agree, so the loss of either stops them",
         ]
     reasons.append(_explain_load(needs, load))
-    start = "splitbrain fleet up" + (f" --members {members}" if survive else "")
+    start = "splitbrain fleet up"
+    if survive:
+        start += " --host HOST1"
+        reasons.append(
+            f"each member needs its own machine: the first prints the command for the other {members - 1}"
+        )
     return Advice("raft", members, quorum, survive, 0, load, "notes, claims and tasks", reasons, start)
 
 

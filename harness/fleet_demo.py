@@ -166,11 +166,11 @@ def work() -> bool:
     return passed
 
 
-def check_server(name: str, workload: str) -> int:
+def check_server(name: str) -> int:
     """Test an MCP server for lost notes with the adapter ``name`` from docs/mcp.md, and return the exit code."""
     files = dict(re.findall(r"```python\n# (\w+\.py)\n(.*?)```", PAGE.read_text(), re.DOTALL))
     (FOLDER / name).write_text(files[name])
-    return splitbrain(["test", "--system", str(FOLDER / name), "--workload", workload, *RUN.split()])
+    return splitbrain(["test", "--system", str(FOLDER / name), "--workload", "g-set", *RUN.split()])
 
 
 def install() -> bool:
@@ -188,11 +188,11 @@ def main() -> int:
     FOLDER.mkdir(parents=True, exist_ok=True)
     say(f"1. Four agents write notes to {MEMORY}: are they there afterwards?", "bold")
     if install():
-        check_server("memory.py", "g-set")
+        check_server("memory.py")
     else:
         say("   npm cannot install it here; on with the board")
     say("\n2. The same with splitbrain-mcp", "bold")
-    kept = check_server("board.py", "register") == OK
+    kept = check_server("board.py") == OK
     say("\n3. Six workers, 40 tasks, three members: one worker dies, one is frozen, the leader dies", "bold")
     return OK if work() and kept else INVALID
 

@@ -14,37 +14,94 @@ import typer
 
 from fleet.agent import AGENT_VARIABLE
 from fleet.client import Fleet
-from fleet.folder import FLEET_VARIABLE, KEY_VARIABLE, find_project_dir
+from fleet.folder import FLEET_VARIABLE, FOLDER, KEY_VARIABLE, find_project_dir
 from fleet.local import LOOPBACK, Local, free_name, members
 from fleet.overview import fetch_overview
 from fleet.worker import Worker
 from harness.cli.common import say
-from harness.cli.fleet_status import show, status, usage_errors
+from harness.cli.fleet_status import as_text, show, status, usage_errors
 from harness.cli.fleet_up import up
 from harness.errors import INVALID, OK, UsageError, nearest
+from nodes.daemon import end
 from nodes.tcp.settings import address
 
 
 def register(app: typer.Typer) -> None:
     group = typer.Typer(help="A board for a fleet of agents: notes, locks and tasks.", rich_markup_mode=None)
     group.command("up", help="Start the members of this folder, or one more machine's.")(up)
-    group.command("down", help="End the members of this folder; their data stay.")(down)
+    group.command("down", help="End this folder's members, with --all its workers too. Data stay.")(down)
     group.command("add", help="Add a task, or have a failed one tried again.")(add)
+    group.command("note", help="List the shared notes, or read, write or remove one.")(note)
     group.command("work", help="Take tasks, and run a command for each.")(work)
-    group.command("status", help="Who does what, what is ready, what came late, and the members.")(status)
+    group.command("status", help="Show tasks, locks, refused results and members.")(status)
     group.command("replace", help="Have a new member, on this machine, take the place of another.")(replace)
     app.add_typer(group, name="fleet")
 
 
-def down() -> int:
+def down(
+    everything: Annotated[
+        bool, typer.Option("--all", help="First stop this folder's workers and their commands.")
+    ] = False,
+) -> int:
     with usage_errors("down"):
-        stopped = Local(Path(find_project_dir())).stop()
+        local = Local(Path(find_project_dir()))
+        workers = local.workers
+        if everything:
+            end(workers)  # before the members, so that the workers can still release their tasks
+        stopped = local.stop()
     say(
         f"ended: {', '.join(stopped)}; splitbrain fleet up starts them again"
         if stopped
         else "no member was up"
     )
+    if workers and everything:
+        say(f"workers ended: {len(workers)}")
+    elif workers:
+        say(f"workers still running: {len(workers)}; splitbrain fleet down --all ends them")
     return OK
+
+
+def note(
+    key: Annotated[str | None, typer.Argument(help="Omit it to list all keys.", metavar="[KEY]")] = None,
+    value: Annotated[
+        str | None, typer.Argument(help="Omit it to read the note; - is standard input.", metavar="[VALUE]")
+    ] = None,
+    remove: Annotated[bool, typer.Option("--remove", help="Remove the note.")] = False,
+    if_revision: Annotated[
+        int | None,
+        typer.Option(help="Change it only if it has this revision; 0: is new.", min=0, metavar="N"),
+    ] = None,
+    json: Annotated[bool, typer.Option("--json", help="Print JSON, with revisions.")] = False,
+) -> int:
+    writes = remove or value is not None
+    if remove and (key is None or value is not None):
+        raise UsageError("fleet note: --remove: expected a KEY and no VALUE")
+    if if_revision is not None and not writes:
+        raise UsageError("fleet note: --if-revision: expected a VALUE or --remove too")
+    with usage_errors("note"), Fleet() as fleet:
+        result: object
+        if key is None:
+            result = keys = fleet.keys()
+            lines = list(keys)
+        elif writes:
+            revision = fleet.put(key, _read_stdin() if value == "-" else value, if_revision=if_revision)
+            result, lines = {"key": key, "revision": revision}, []
+        else:
+            found = fleet.get(key)
+            if found.value is None and not json:
+                raise UsageError(f"fleet note: no note is called {key!r}{nearest(key, fleet.keys())}")
+            result, lines = found._asdict(), [as_text(found.value)]
+    for line in [as_text(result)] if json else lines:
+        sys.stdout.write(f"{line}\n")
+    return OK
+
+
+def _read_stdin() -> str:
+    """Return the text on standard input without its final newline."""
+    try:
+        return sys.stdin.buffer.read().decode().removesuffix("\n")
+    except UnicodeDecodeError as e:
+        raise UsageError(f"fleet note: standard input: expected text in UTF-8: {e.reason}") from e
 
 
 def add(
@@ -61,7 +118,7 @@ def work(
     command: Annotated[
         list[str], typer.Argument(help="Run for each task; see docs/fleet.md.", metavar="-- CMD...")
     ],
-    name: Annotated[str, typer.Option(help="Of this worker; host and process id.", metavar="NAME")] = "",
+    name: Annotated[str, typer.Option(help="The worker's name. Default: HOST-PID.", metavar="NAME")] = "",
     lease: Annotated[
         float, typer.Option(help="Seconds after which a dead worker's task is free.", min=0.3, metavar="S")
     ] = 30.0,
@@ -95,11 +152,13 @@ def work(
             lease_s=lease,
             tries=tries,
         )
+        folder = Path(environment[FLEET_VARIABLE])
         try:
-            counts = worker.run(until_done=until_done)
+            with Local(folder.parent if folder.name == FOLDER else folder).register_worker():
+                counts = worker.run(until_done=until_done)
         except KeyboardInterrupt:
             return OK
-    say(", ".join(f"{count} {state}" for state, count in counts.items() if count))
+    say(", ".join(f"{count} {state}" for state, count in counts.items() if count) or "no tasks")
     return INVALID if counts["failed"] or counts["waiting"] else OK
 
 
@@ -121,12 +180,15 @@ def _stop(*_: object) -> NoReturn:
 
 
 def replace(
-    node: Annotated[str, typer.Argument(help="Who goes; it may be dead.", metavar="MEMBER")],
+    node: Annotated[str, typer.Argument(help="The member to remove; it may be dead.", metavar="MEMBER")],
     by: Annotated[
-        str, typer.Option(help="Who comes: a member already, or a new one here.", metavar="MEMBER")
+        str,
+        typer.Option(
+            help="Its successor: an existing member, or a name for a new one here.", metavar="MEMBER"
+        ),
     ] = "",
     host: Annotated[
-        str, typer.Option(help="The new one's address; as its neighbours here.", metavar="HOST")
+        str, typer.Option(help="The new member's address. Default: that of the others here.", metavar="HOST")
     ] = "",
 ) -> int:
     with usage_errors("replace"):

@@ -18,6 +18,7 @@ from fleet.errors import Refused, Unknown
 from fleet.folder import FLEET_VARIABLE, find_project_dir
 from fleet.local import Local
 from fleet.overview import Overview, fetch_overview, follow, poll_overviews
+from fleet.worker import PATIENCE_S
 from harness.cli.common import console, say
 from harness.errors import OK, UsageError, nearest, one_line
 
@@ -47,13 +48,16 @@ def status(
             overview = fetch_overview(fleet, known)
             say(msgspec.json.encode(overview).decode()) if json else show(overview)
         elif json:
-            for change in follow(fleet, seconds):
-                say(msgspec.json.encode(change).decode())
-                sys.stdout.flush()
+            revision = fleet.request("tasks", limit=1)["revision"]
+            with Fleet(patience_s=min(PATIENCE_S, seconds + TIMEOUT_S)) as retrying:  # outlasts a failover
+                for change in follow(retrying, revision, seconds):
+                    say(msgspec.json.encode(change).decode())
+                    sys.stdout.flush()
         elif not sys.stdout.isatty():
             for overview in poll_overviews(fleet, known, seconds):
                 show(overview)
                 say()
+                sys.stdout.flush()
         else:
             _watch(fleet, known, seconds)
     return OK
@@ -75,7 +79,12 @@ def _show_task(fleet: Fleet, name: str, *, json: bool) -> None:
         ("result", task["result"]),
     ):
         if value not in (None, ""):
-            say(f"{field}: {value if isinstance(value, str) else msgspec.json.encode(value).decode()}")
+            say(f"{field}: {as_text(value)}")
+
+
+def as_text(value: object) -> str:
+    """Return a string unchanged, and any other value as JSON."""
+    return value if isinstance(value, str) else msgspec.json.encode(value).decode()
 
 
 def _saved_members() -> dict[str, str]:
@@ -94,6 +103,8 @@ def usage_errors(command: str) -> Iterator[None]:
         yield
     except (Refused, Unknown) as e:
         raise UsageError(one_line(f"fleet {command}: {e}")) from e
+    except BrokenPipeError:
+        raise  # the reader of our output has exited, which is not an error of the fleet
     except OSError as e:
         raise UsageError(one_line(f"fleet {command}: {e.filename}: {e.strerror or e}")) from e
 
@@ -132,18 +143,24 @@ def _board_lines(overview: Overview) -> list[str]:
         output += ["", *_columns(("task", "worked on by", "for", "try", "what"), rows)]
         if len(overview.work) > ROWS_MAX:
             output.append(f"and {len(overview.work) - ROWS_MAX} more")
+    if overview.locks:
+        locks = [(lock.name, lock.holder, f"{lock.seconds:.0f} s") for lock in overview.locks[:ROWS_MAX]]
+        output += ["", *_columns(("lock", "held by", "for"), locks)]
+        if len(overview.locks) > ROWS_MAX:
+            output.append(f"and {len(overview.locks) - ROWS_MAX} more")
     if overview.ready:
-        output += ["", f"ready: {_join_names(overview.ready)}"]
+        output += ["", f"ready: {_join_names(overview.ready, overview.tasks['ready'])}"]
     if overview.failed:
         again = "splitbrain fleet add NAME has one tried again"
-        output += ["", f"failed: {_join_names(overview.failed)}; {again}"]
+        output += ["", f"failed: {_join_names(overview.failed, overview.tasks['failed'])}; {again}"]
     if overview.late:
         late = [f"{one.name} by {one.holder or 'a stranger'}" for one in reversed(overview.late)]
-        output += ["", f"came late and was refused: {_join_names(late)}"]
+        output += ["", f"came late and was refused: {_join_names(late, len(late))}"]
     return output
 
 
 def _columns(headers: tuple[str, ...], rows: Sequence[tuple[str, ...]]) -> list[str]:
+    rows = [tuple(map(one_line, row)) for row in rows]
     widths = [max(map(len, column)) for column in zip(headers, *rows, strict=True)]
     return [
         "  ".join(word.ljust(width) for word, width in zip(row, widths, strict=True)).rstrip()
@@ -151,9 +168,9 @@ def _columns(headers: tuple[str, ...], rows: Sequence[tuple[str, ...]]) -> list[
     ]
 
 
-def _join_names(names: list[str]) -> str:
-    more = f" and {len(names) - LISTED_MAX} more" if len(names) > LISTED_MAX else ""
-    return ", ".join(names[:LISTED_MAX]) + more
+def _join_names(names: list[str], total: int) -> str:
+    more = f" and {total - LISTED_MAX} more" if total > LISTED_MAX else ""
+    return ", ".join(map(one_line, names[:LISTED_MAX])) + more
 
 
 def _summary(what: str) -> str:

@@ -42,7 +42,9 @@ def up(
     strategy: Annotated[
         str, typer.Option(help="raft; or gossip: notes alone, also while cut off.", metavar="NAME")
     ] = "raft",
-    hosts: Annotated[str, typer.Option(help="Of gossip: all machines.", metavar="HOST,...")] = "",
+    hosts: Annotated[
+        str, typer.Option(help="With gossip: the addresses of all machines.", metavar="HOST,...")
+    ] = "",
 ) -> int:
     """Create a fleet in the current directory, or restart its stopped members, and wait until it is available."""
     _check_options(strategy, size, join, hosts)
@@ -51,6 +53,7 @@ def up(
         if join:
             _join(local, join, _read_key(key_file), host, port)
         elif local.exists:
+            _check_existing(local, host, port, hosts)
             local.restart()
             local.await_ready()
             _grow(local, size or 1)
@@ -81,6 +84,24 @@ def _check_options(strategy: str, size: int | None, join: str, hosts: str) -> No
         raise UsageError(
             f"fleet up: --members {size}: may lose {(size - 1) // 2}, as {size - 1} may; expected an odd number"
         )
+
+
+def _check_existing(local: Local, host: str, port: int, hosts: str) -> None:
+    """Raise UsageError if the existing fleet has no member here, or the options ask for different settings."""
+    processes = local.processes
+    if not processes:
+        raise UsageError(f"fleet up: {local.root} has no member any more; remove it, then use --join")
+    name, process = next(iter(processes.items()))
+    if hosts and process.system != "notes":
+        raise UsageError(f"fleet up: --strategy gossip: the fleet in {local.root} uses raft")
+    addresses = [address(each.address) for each in processes.values()]
+    if host and all(host != used for used, _ in addresses):
+        raise UsageError(
+            f"fleet up: --host {host}: {name} is at {process.address} already; "
+            f"while it is up, `splitbrain fleet replace {name} --host {host}` moves it"
+        )
+    if port and all(port != used for _, used in addresses):
+        raise UsageError(f"fleet up: --port {port}: {name} is at {process.address} already")
 
 
 def _print_next_steps(local: Local, hosts: str, port: int) -> None:

@@ -54,7 +54,8 @@ def test_the_answer_gives_its_reason_and_the_command(call: Call) -> None:
     called = call("advise", "--agents", "40", "--survive", "1")
     assert "floor((3 - 1) / 2) = 1" in called.out
     assert "40 agents make about 8 changes a second" in called.out
-    assert called.out.splitlines()[-1] == "start it: splitbrain fleet up --members 3"
+    assert called.out.splitlines()[-1] == "start it: splitbrain fleet up --host HOST1"
+    assert "each member needs its own machine" in called.out
 
 
 @pytest.mark.parametrize(

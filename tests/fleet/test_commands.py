@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import json
 import os
 import select
@@ -92,13 +93,46 @@ def test_tasks_are_done_in_their_order(fleet):
         ]
 
 
-def test_a_command_finds_the_fleet_from_any_folder(fleet):
-    fleet("add", "t")
+def test_notes_and_locks_from_the_shell(fleet, call, monkeypatch):
+    revision = json.loads(fleet("note", "plan", "one", "--json"))["revision"]
+    refused(call("fleet", "note", "plan", "two", "--if-revision", "0"), f"has revision {revision}")
+    monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(b"two\nlines\n")))
+    fleet("note", "plan", "-", "--if-revision", str(revision))
+    assert (fleet("note"), fleet("note", "plan")) == ("plan\n", "two\nlines\n")
+    fleet("note", "plan", "--remove")
+    refused(call("fleet", "note", "plan"), "no note is called 'plan'")
+    with Fleet() as board:
+        board.add("task")
+        board.claim(holder="w1")
+        lock = board.claim("main\nbranch", holder="w2", lease_s=3600)
+        assert "\nmain branch  w2 " in fleet("status")
+        board.release(lock)
+    assert json.loads(fleet("status", "--json"))["locks"] == []
+
+
+def test_down_all_stops_workers_and_their_commands(fleet, tmp_path):
+    fleet("add", "long")
+    with worker("--lease", "3600", "--", "sh", "-c", "echo $$ > new; mv new pid; exec sleep 1000") as one:
+        until((tmp_path / "pid").exists)
+        assert "workers ended: 1" in fleet("down", "--all")
+        assert one.wait(WAIT_S) == 0
+    assert not start_time(int((tmp_path / "pid").read_text()))
+    assert "tasks: 1 ready" in fleet("up")
+
+
+def test_a_command_gets_the_results_of_dependencies_and_finds_the_fleet_from_any_folder(fleet):
+    results = {"api": {"routes": 3}, "db": "ü" * 200_000}
+    with Fleet() as board:
+        for name, result in {**results, "unrelated": 1}.items():
+            board.add(name)
+            board.done(board.claim(holder="me"), result)
+    fleet("add", "t", "--after", "api,db")
     lock = "from fleet.client import Fleet; import os; print(Fleet().keys(), os.environ['SPLITBRAIN_AGENT'])"
-    script = f'cd / && {sys.executable} -c "{lock}"'
+    script = f'mv $FLEET_RESULTS . && cd / && {sys.executable} -c "{lock}"'
     with worker("--until-done", "--name", "w1", "--", "sh", "-c", script) as one:
         one.communicate(timeout=WAIT_S)
     assert fleet("status", "t").splitlines()[-1] == "result: {} w1"
+    assert json.loads(Path("results.json").read_bytes()) == results
 
 
 def test_a_command_that_fails_is_tried_again(fleet):
@@ -165,7 +199,9 @@ def test_changes_as_lines(fleet):
         following.kill()
 
 
-def test_a_fleet_outlives_its_shell_and_grows(fleet):
+def test_a_fleet_outlives_its_shell_and_grows(fleet, call):
+    refused(call("fleet", "up", "--host", "127.0.0.2"), "fleet replace n1 --host 127.0.0.2")
+    refused(call("fleet", "up", "--strategy", "gossip", "--hosts", "127.0.0.2"), "uses raft")
     fleet("add", "x")
     assert fleet("down").startswith("ended: n1;")
     assert "away" in fleet("status")
@@ -238,6 +274,8 @@ def test_machines_that_are_cut_off_go_on_with_notes(call, tmp_path, monkeypatch)
         ("up --join 127.0.0.1:1", ("--key-file",)),
         ("up --join 127.0.0.1:1 --key-file missing", ("missing: no such file",)),
         ("status", ("splitbrain fleet up",)),
+        ("note --remove", ("expected a KEY",)),
+        ("note k --if-revision 1", ("expected a VALUE",)),
         ("work -- no-such-program", ("no such program",)),
         ("work -- true", ("splitbrain fleet up",)),
         ("down", ("splitbrain fleet up",)),

@@ -106,6 +106,7 @@ def test_notes_are_shared_and_a_namespace_is_a_folder(agents, fleet):
     }
     assert fleet.get("team/plan").revision == revision
     assert other.tool("memory_list", namespace="team") == {"entries": [{"key": "plan"}], "total": 1}
+    assert other.tool("memory_list", namespace="team", limit=0) == {"entries": [], "total": 1}
     late = other.tool("memory_store", key="plan", value=2, namespace="team", if_revision=revision - 1)
     assert (late["success"], late["revision"]) == (False, revision)
     assert not one.tool("memory_retrieve", key="plan")["found"]
@@ -122,7 +123,8 @@ def test_a_task_waits_for_those_before_it_and_its_result_is_taken_once(agents, f
     assert other.tool("task_complete", name="api", token=api["token"] - 1)["holder"] == "one"
     assert one.tool("task_complete", name="api", result="done")["success"]
     assert not one.tool("task_complete", name="api", result="again", token=api["token"])["success"]
-    assert other.tool("task_claim")["name"] == "tests"
+    tests = other.tool("task_claim")
+    assert (tests["name"], tests["results"]) == ("tests", {"api": "done"})
     assert other.tool("task_complete", name="tests")["success"]
     assert [task["result"] for task in fleet.tasks("done").tasks if task["name"] == "api"] == ["done"]
 
@@ -145,6 +147,7 @@ def test_an_agent_that_goes_gives_back_what_it_has(agents, end):
     token = agent.tool("lock", name="main")["token"]
     held = other.tool("lock", name="main")
     assert held["holder"].startswith("a1@")
+    assert other.tool("status")["locks"] == {"main": held["holder"]}
     if end is not None:
         agent.process.send_signal(end)
         agent.process.wait(PATIENCE_S)
@@ -169,7 +172,7 @@ def test_an_agent_that_goes_gives_back_what_it_has(agents, end):
         ("memory_store", {"key": "k", "value": "v" * (9 << 20)}, "members take 8,388,608"),
         ("memory_store", {"key": "k", "value": 1 << 70}, "64 bits"),
         ("task_create", {"name": "t", "after": ["nobody"]}, "'nobody' is no task"),
-        ("task_create", {"name": "t", "after": [1]}, "'after' must be array, got [1]"),
+        ("task_create", {"name": "t", "after": [1]}, "'after' must be array of string, got [1]"),
         ("task_complete", {"name": "nobody's"}, "does not hold"),
         ("unlock", {"name": "nobody's"}, "does not hold"),
     ],
@@ -266,6 +269,7 @@ def test_a_call_that_waits_holds_up_no_other_and_gives_back_what_comes_after_its
     assert agent.call("ping")["result"] == {}
     other.tool("task_create", name="late")
     assert other.tool("task_claim", wait_s=20)["name"] == "late"
+    assert other.tool("task_complete", name="late")["success"]
 
 
 def test_the_official_client_takes_it(folder):
@@ -278,3 +282,8 @@ def test_the_official_client_takes_it(folder):
     assert seen["tools"] == list(TOOLS)
     assert (seen["found"], seen["task"]) == ({"n": [1, None, "ü"]}, "official")
     assert "unknown tool 'swarm_init'" in seen["unknown"]
+    assert "needs 'key'" in seen["missing"]
+    assert "must be string" in seen["mistyped"]
+    assert "members take 8,388,608" in seen["huge"]
+    assert "wrong key" in seen["wrong_key"]
+    assert seen["changes_by_errors"] == 0
