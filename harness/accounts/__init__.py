@@ -1,7 +1,7 @@
-"""The harness's own accounts, which must agree before it gives a verdict.
+"""Self-checks of the harness, which must pass before it reports a verdict.
 
 | module | what |
 |---|---|
-| `ledger` | a second account of what was recorded |
-| `audit` | compares the history, the requests, the trace and the checkers' coverage with it |
+| `ledger` | independent checksums of the recorded operations |
+| `audit` | cross-checks the history, the requests, the trace and the checkers' coverage |
 """

@@ -1,7 +1,7 @@
-"""Checks of the harness's own accounts, at the end of a run.
+"""Self-checks that the harness performs on every run.
 
-An error of the harness could accuse a sound system or acquit a broken one. So the harness counts everything in two
-different places. If two counts disagree, the run ends with a `HarnessError` instead of a verdict.
+A harness bug could fail a correct system or pass a broken one, so key facts are tracked in two independent places.
+If they disagree, the run ends with a ``HarnessError`` instead of a verdict.
 
 | account | is compared with | by |
 |---|---|---|
@@ -92,7 +92,7 @@ class Attempts:
         return reply
 
     def begin(self, client: str) -> None:
-        """Take note that the client begins an operation, for which it has made no request yet."""
+        """Reset the client's state at the start of a new operation."""
         self._open.discard(client)
 
     def undecided(self, client: str) -> bool:
@@ -103,10 +103,10 @@ class Attempts:
 
 
 class Outcomes:
-    """Passes ops on to the ledger, and refuses a completion with the type ``ok`` or ``fail`` if the outcome of the
-    client's requests is unknown.
+    """An op sink that raises HarnessError if an op is completed as ``ok`` or ``fail`` although its outcome is
+    unknown.
 
-    ``reads``: operations that change nothing, so one without an answer may count as failed.
+    The operations named in ``reads`` are exempt: they have no side effects, so a timeout may count as ``fail``.
     """
 
     def __init__(self, sink: Sink, attempts: Attempts, reads: frozenset[str]) -> None:
@@ -127,7 +127,7 @@ class Outcomes:
 
 
 class Tally:
-    """Counts all trace events, and separately each kind of event that monitors must see."""
+    """A trace observer that counts events, in total and by kind, to verify later that the checkers saw them all."""
 
     def __init__(self) -> None:
         self.events = 0
@@ -147,10 +147,9 @@ def unhealed(
     before: Mapping[Link, LinkCount],
     after: Mapping[Link, LinkCount],
 ) -> str:
-    """Return one line about a fault that is still in force after the last heal, or an empty string.
+    """Return an error message if any fault is still active after the last heal, else "".
 
-    ``before`` and ``after``: each link's counts of refused and altered messages at the beginning and the end of the
-    final phase.
+    ``before`` and ``after`` are the per-link message counters at the start and the end of the final phase.
     """
     for link in sorted(after):
         was = before.get(link, LinkCount())
@@ -183,7 +182,7 @@ def unhealed(
         asked = [f.detail for f in applied if CLOCK in f.takes and node in f.targets]
         if asked and abs(state.clock_rate_ppm) > RATE_PPM_MAX:
             return f"{node}'s clock still runs {state.clock_rate_ppm} ppm fast after the last heal"
-        # a clock that ran at a wrong rate stays off after the heal, so its offset does not show that the heal failed
+        # Clock drift leaves an offset even after it is healed, so check the offset only if there was no drift.
         drifted = any(detail.get("rate_ppm") for detail in asked)
         if asked and not drifted and abs(state.clock_offset_ns) > OFFSET_NS_MAX:
             return f"{node}'s clock is still {state.clock_offset_ns} ns off after the last heal"
@@ -191,9 +190,7 @@ def unhealed(
 
 
 def _crashed(applied: Sequence[Fault], node: str) -> int:
-    """Return the highest incarnation of the node that the records of faults mention; 0 if they mention none. The node
-    may have a higher one by now, as the last heal may have restarted it.
-    """
+    """Return the node's highest start count (incarnation) in the faults' recorded evidence, or 0 if there is none."""
     seen = [
         state.get("incarnation_after", 0)
         for fault in applied
@@ -204,11 +201,11 @@ def _crashed(applied: Sequence[Fault], node: str) -> int:
 
 
 def uncovered(results: Sequence[Result], ops: Sequence[Op]) -> str:
-    """Return one line about a checker whose coverage differs from the history, or an empty string."""
+    """Return an error message if a checker's count of examined operations does not match the history, else ""."""
     found = operations(ops)
     for result in results:
         if result.checker not in EXPECTED or (result.verdict == "unknown" and not result.coverage):
-            continue  # nobody knows what this checker must look at, or it could not judge
+            continue  # no expected counts for this checker, or it did not run
         expected = EXPECTED[result.checker](found, result)
         for name, count in expected.items():
             if result.coverage.get(name) != count:
@@ -217,7 +214,7 @@ def uncovered(results: Sequence[Result], ops: Sequence[Op]) -> str:
 
 
 def _linearizability(found: Sequence[Operation], result: Result) -> dict[str, int]:
-    """Count what linearizability must look at: everything except reads without an answer."""
+    """Return the counts that the linearizability checker should report: all operations except unanswered reads."""
     model = MODELS.get(str(result.coverage.get("model")))
     reads = model.reads if model is not None else frozenset()
     seen = [o for o in found if o.type != "info" or o.invoke.f not in reads]
@@ -250,7 +247,7 @@ EXPECTED = {
 
 
 def vacuous(result: Result) -> Result:
-    """Return the result, but ``unknown`` in place of a ``valid`` for which nothing was checked."""
+    """Downgrade a ``valid`` result to ``unknown`` if the checker examined no operations or events."""
     counts = [result.coverage[name] for name in ("operations", "events", "ops") if name in result.coverage]
     if result.verdict != "valid" or not counts or any(counts):
         return result
@@ -258,10 +255,9 @@ def vacuous(result: Result) -> Result:
 
 
 def unseen(tally: Tally, trace: Path, results: Sequence[Result], counted: Mapping[str, Sequence[str]]) -> str:
-    """Return one line if the observers of the run, or a monitor (a checker that reads the trace), saw another number
-    of events than the trace has, or an empty string.
+    """Return an error message if an observer or trace checker missed events of the trace file, else "".
 
-    ``counted``: monitor -> kinds of events that it must have looked at.
+    ``counted`` maps each trace checker to the event kinds that it should have seen.
     """
     with trace.open("rb") as file:
         lines = sum(1 for _ in file)
@@ -278,8 +274,6 @@ def unseen(tally: Tally, trace: Path, results: Sequence[Result], counted: Mappin
 
 
 def trust(discrepancy: str) -> None:
-    """Raise HarnessError if two records of the harness disagree, because the run then allows no verdict.
-    ``discrepancy``: what differs, in a line; empty if nothing does.
-    """
+    """Raise HarnessError if ``discrepancy``, the message returned by a self-check, is not empty."""
     if discrepancy:
         raise HarnessError(discrepancy)

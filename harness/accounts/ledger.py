@@ -1,8 +1,7 @@
-"""The ledger: a second account of the ops that were handed to the recorder.
+"""Keeps a checksum of every operation passed to the recorder, to verify the history afterwards.
 
-It stands between the producers of ops (interpreter, nemesis driver) and the recorder, and keeps a checksum of each
-op's line. At the end it compares the record with its checksums. So it notices when the recorder loses, swaps, doubles
-or alters ops, and when somebody changes an op after it was recorded.
+This detects operations that the recorder lost, reordered, duplicated or altered, and those mutated after
+recording.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ class Sink(Protocol):
     """A receiver of ops, in the order in which they happen."""
 
     def record(self, op: Op) -> Op:
-        """Number the op and return it."""
+        """Assign the op its index in the history and return it."""
         ...
 
 
@@ -50,7 +49,7 @@ class Ledger:
         return op
 
     def discrepancy(self, ops: Sequence[Op], path: Path) -> str:
-        """Return one line if the file or ``ops`` differ from what was handed over, or an empty string."""
+        """Return an error message if ``ops`` or the history file at ``path`` do not match the checksums, else ""."""
         with path.open("rb") as file:
             in_file = _differs(self._sums, array("L", map(crc32, file)), f"{path.name}, line {{}}")
         return in_file or _differs(

@@ -1,9 +1,9 @@
-"""Two campaigns, or two cells of one, side by side: is the second worse, by how much, and how sure is that?
+"""Statistical comparison of two campaigns, or of two configurations within one, to detect regressions.
 
 | module | what |
 |---|---|
-| `sides` | the runs of each side, with their figures |
-| `comparison` | the figures that are compared, and the answer for each |
+| `sides` | loads the two sets of runs and their metrics |
+| `comparison` | the compared metrics, and the result for each |
 | `blocks` | the statistical test, which assumes no distribution |
 | `sentences` | the comparison in words |
 """

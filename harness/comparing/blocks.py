@@ -1,4 +1,4 @@
-"""Tells whether the second of two groups of runs has greater values, however the values are distributed.
+"""A non-parametric test of whether the second of two groups of runs has greater values.
 
 This is a permutation test on aligned ranks (Hodges and Lehmann, 1962). Values are compared within blocks only: the
 two runs of one seed, or all runs of one kind.
@@ -19,7 +19,7 @@ import msgspec
 import numpy as np
 from numpy.typing import NDArray
 
-DEALS = 20_000
+PERMUTATIONS = 20_000
 """how many random assignments of the runs to the two compared groups are tried at most"""
 BATCH = 500
 ENOUGH = 100
@@ -34,10 +34,11 @@ Floats = NDArray[np.float64]
 
 
 class Sample(msgspec.Struct, frozen=True):
-    """A figure of many runs: each run's value, whether it is of the second group, and its block, from 0.
+    """One metric over many runs, as parallel arrays: its value, whether the run is in the second group, and its
+    block.
 
-    The test sums up the ranks of the values or, if ``ranked`` is false, the values themselves. That is for values of
-    0 and 1, whose sum is a count.
+    Runs are compared only within a block. The test statistic is a sum of ranks or, if ``ranked`` is false, of the
+    values themselves (for 0/1 data).
     """
 
     values: Floats
@@ -46,8 +47,8 @@ class Sample(msgspec.Struct, frozen=True):
     ranked: bool = True
 
     def scores(self, shift: float) -> Floats:
-        """Subtract ``shift`` from the values of the second group, and return the rank of each value (or the
-        value).
+        """Return the aligned ranks after subtracting ``shift`` from the second group; the raw values if not
+        ``ranked``.
         """
         if not self.ranked:
             return self.values
@@ -58,7 +59,7 @@ class Sample(msgspec.Struct, frozen=True):
         _, place, alike = np.unique(aligned.round(9), return_inverse=True, return_counts=True)
         return (np.cumsum(alike) - (alike - 1) / 2)[place]
 
-    def lean(self, shift: float = 0.0) -> float:
+    def z_score(self, shift: float = 0.0) -> float:
         """Return the z-score of the second group's sum: by how many standard deviations the sum exceeds the mean that
         it has if runs are assigned to the groups at random.
         """
@@ -75,7 +76,7 @@ class Sample(msgspec.Struct, frozen=True):
         assignment.
         """
         if self.ranked and len(self.values) > MANY:
-            return math.erfc(self.lean(shift) / math.sqrt(2)) / 2
+            return math.erfc(self.z_score(shift) / math.sqrt(2)) / 2
         scores = self.scores(shift)
         groups = [
             (scores[members], int(self.second[members].sum()))
@@ -88,8 +89,8 @@ class Sample(msgspec.Struct, frozen=True):
         fixed = sum(float(s.sum() * n / len(s)) for s, n in groups)
         excess = float(scores[self.second].sum()) - fixed - 1e-9
         random = np.random.default_rng(len(scores))
-        reached = deals = 0
-        while deals < DEALS and reached < ENOUGH:
+        reached = permutations = 0
+        while permutations < PERMUTATIONS and reached < ENOUGH:
             dealt = (random.integers(0, 2, (BATCH, len(pairs)), np.int8) - 0.5) @ pairs
             for members, n in others:
                 if self.ranked:
@@ -99,22 +100,22 @@ class Sample(msgspec.Struct, frozen=True):
                     ones = int(members.sum())
                     dealt += random.hypergeometric(ones, len(members) - ones, n, BATCH) - n * members.mean()
             reached += int((dealt >= excess).sum())
-            deals += BATCH
-        return (reached + 1) / (deals + 1)
+            permutations += BATCH
+        return (reached + 1) / (permutations + 1)
 
-    def least_chance(self) -> float:
+    def min_p_value(self) -> float:
         """Return the smallest p-value that these runs could give: the p-value if all values of the second group were
         greater than those of the first.
         """
         size, second = np.bincount(self.block), np.bincount(self.block, self.second)
-        deals = sum(
+        permutations = sum(
             math.lgamma(n + 1) - math.lgamma(k + 1) - math.lgamma(n - k + 1)
             for n, k in zip(size.tolist(), second.tolist(), strict=True)
         )
-        return math.exp(-deals)
+        return math.exp(-permutations)
 
-    def shift_at(self, lean: float) -> float:
-        """Return the number to subtract from the second group's values so that its z-score becomes ``lean``; it may
+    def shift_at(self, z_score: float) -> float:
+        """Return the shift to subtract from the second group's values so that its z-score becomes ``z_score``; it may
         be infinite.
 
         The shift for 0 estimates the difference of the groups. Those for 1.96 and -1.96 are the ends of its 95 %
@@ -122,13 +123,13 @@ class Sample(msgspec.Struct, frozen=True):
         """
         most = float(np.ptp(self.values)) + 1e-6
         low, high = -most, most
-        if self.lean(low) <= lean:
+        if self.z_score(low) <= z_score:
             return -math.inf
-        if self.lean(high) >= lean:
+        if self.z_score(high) >= z_score:
             return math.inf
         for _ in range(STEPS):
             middle = (low + high) / 2
-            if self.lean(middle) > lean:
+            if self.z_score(middle) > z_score:
                 low = middle
             else:
                 high = middle

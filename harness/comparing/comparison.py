@@ -1,6 +1,4 @@
-"""Compares two sides figure by figure: is the second worse, by how much, how sure is that, and how many more runs
-would make it sure?
-"""
+"""Compares two sets of runs metric by metric: effect size, significance, and how many more runs would be needed."""
 
 from __future__ import annotations
 
@@ -18,7 +16,7 @@ from harness.comparing.sides import Measured, Side, kinds
 from harness.errors import INVALID, OK, UNKNOWN, UsageError
 
 SURE = 0.01
-"""the probability that a comparison of two equal builds finds one of them worse in any of its figures"""
+"""The significance level: the probability of a false alarm on any metric when two builds are equal."""
 TOLERANCE = 0.05
 """figures that differ by less than this share count as equal"""
 END = 1.96
@@ -34,11 +32,10 @@ Outcome = Literal["worse", "better", "same", "unsure"]
 
 
 class Question(msgspec.Struct, frozen=True):
-    """A figure to compare; greater values are worse. Values below ``least`` do not harm users, and count as
-    ``least``.
+    """A metric to compare; higher is worse. Values below ``least`` are negligible and are clamped to it.
 
-    ``unit`` is ``s`` for times and ``share`` for fractions. Figures that count runs have the unit ``runs``: the value
-    of each run is then 1 if it counts, and 0 if not.
+    ``unit`` is ``s`` for durations, ``share`` for fractions, or ``runs`` for counts, to which each run contributes
+    0 or 1.
     """
 
     name: str
@@ -64,13 +61,11 @@ QUESTIONS = (
 
 
 class Answer(msgspec.Struct, kw_only=True):
-    """The answer to one question.
+    """The comparison result for one metric.
 
-    ``first`` and ``second``: the typical figure of each side, a median over its runs or a number of runs. ``runs``:
-    how many runs of each side were compared. ``change``: how much greater the second figure is, as a share of the
-    first. ``low``, ``high``: the ends of the 95 % interval of ``change``; None where it is not known. ``chance``: the
-    p-value, which is how often a comparison of equal builds shows as great a difference. ``more``: how many more runs
-    each side needs until the question is probably decided.
+    ``first`` and ``second`` are each side's median (or run count), and ``runs`` the sample sizes. ``change`` is
+    the relative increase from first to second, with the 95 % confidence interval ``low`` to ``high`` (None if
+    unknown). ``chance`` is the p-value. ``more`` estimates the additional runs per side needed for a decision.
     """
 
     name: str
@@ -90,10 +85,10 @@ class Answer(msgspec.Struct, kw_only=True):
 
 
 class Comparison(msgspec.Struct, kw_only=True):
-    """Two sides compared.
+    """The result of comparing two sets of runs.
 
-    ``pairs`` counts pairs of runs with the same seed, ``others`` the runs without a partner that were compared by
-    kind, and ``left_out`` those of kinds that only one side has.
+    ``pairs`` counts runs paired by seed, ``others`` the unpaired runs compared on each side, and ``left_out`` the
+    runs whose configuration exists on one side only.
     """
 
     verdict: Literal["worse", "not worse", "unknown"]
@@ -112,8 +107,8 @@ class Comparison(msgspec.Struct, kw_only=True):
 
 
 class _Matched(msgspec.Struct):
-    """The runs that can be compared. The lists have an entry for each run: its side (0 or 1), its block and its
-    kind.
+    """The comparable runs as parallel lists: each run's side (0 or 1), statistical block and configuration
+    (``kind``).
     """
 
     runs: list[Measured] = []
@@ -132,7 +127,7 @@ class _Matched(msgspec.Struct):
 
 
 def compare(first: Side, second: Side, tolerance: float = TOLERANCE) -> Comparison:
-    """Compare the runs of two sides. Raises UsageError if they have no kind of run in common."""
+    """Compare two sets of runs. Raises UsageError if they have no configuration in common."""
     matched = _match(first, second)
     if not matched.runs:
         raise UsageError(
@@ -141,17 +136,16 @@ def compare(first: Side, second: Side, tolerance: float = TOLERANCE) -> Comparis
         )
     answers = [_measure(question, matched, tolerance) for question in QUESTIONS]
     found = [(answer, sample) for answer, sample in answers if sample is not None]
-    told = [answer for answer, _ in found]
-    # The permitted probability of a false alarm is divided: half for the runs that failed, which matter most, and
-    # half for all other questions together.
-    for group in (told[:1], told[1:]):
+    results = [answer for answer, _ in found]
+    # Split the significance level: half for the failure count, which matters most, half for all other metrics.
+    for group in (results[:1], results[1:]):
         for answer, chance in zip(group, adjusted([answer.chance for answer in group]), strict=True):
             answer.chance = min(1.0, 2 * chance)
-    sure = [SURE / 2, *[SURE / 2 / len(told[1:])] * len(told[1:])]
+    sure = [SURE / 2, *[SURE / 2 / len(results[1:])] * len(results[1:])]
     for (answer, sample), least in zip(found, sure, strict=True):
         _judge(answer, sample, tolerance, least)
-    too_few = all(sample.least_chance() > least for (_, sample), least in zip(found, sure, strict=True))
-    worse = any(answer.outcome == "worse" for answer in told)
+    too_few = all(sample.min_p_value() > least for (_, sample), least in zip(found, sure, strict=True))
+    worse = any(answer.outcome == "worse" for answer in results)
     others = [matched.side.count(n) - matched.pairs for n in (0, 1)]
     return Comparison(
         verdict="worse" if worse else "unknown" if too_few else "not worse",
@@ -162,13 +156,13 @@ def compare(first: Side, second: Side, tolerance: float = TOLERANCE) -> Comparis
         others=(others[0], others[1]),
         left_out=len(first.runs) + len(second.runs) - len(matched.runs),
         tolerance=tolerance,
-        answers=told,
+        answers=results,
     )
 
 
 def _match(first: Side, second: Side) -> _Matched:
-    """Put two runs of the same kind and seed, one from each side, into a block of their own. All other runs of a kind
-    share one block.
+    """Group runs into statistical blocks: one per pair with equal configuration and seed, and one per
+    configuration for the unpaired rest.
     """
     by_kind: dict[tuple[str, ...], tuple[list[Measured], list[Measured]]] = defaultdict(lambda: ([], []))
     for number, (side, kinds_) in enumerate(zip((first, second), kinds((first, second)), strict=True)):
@@ -193,7 +187,7 @@ def _match(first: Side, second: Side) -> _Matched:
 
 
 def _measure(question: Question, matched: _Matched, tolerance: float) -> tuple[Answer, Sample | None]:
-    """Compare one figure. The sample is None if one side has no run with this figure."""
+    """Compare one metric. The returned sample is None if there are no comparable runs with this metric."""
     rows = [
         (float(value), side, block)
         for run, side, block in zip(matched.runs, matched.side, matched.block, strict=True)
@@ -225,7 +219,7 @@ def _measure(question: Question, matched: _Matched, tolerance: float) -> tuple[A
         ranked,
     )
     if ranked:
-        ends = [sample.shift_at(lean) for lean in (0.0, END, -END)]
+        ends = [sample.shift_at(z_score) for z_score in (0.0, END, -END)]
         answer.change, answer.low, answer.high = (
             math.expm1(end) if math.isfinite(end) else None for end in ends
         )
@@ -236,9 +230,7 @@ def _measure(question: Question, matched: _Matched, tolerance: float) -> tuple[A
 
 
 def _limit(sample: Sample, tolerance: float) -> float:
-    """Return by how much one side's values must exceed the other's to count as worse. Ranked values are logarithms of
-    the figures, and so is their limit.
-    """
+    """Convert the relative ``tolerance`` to the sample's scale: logarithmic for ranked samples, zero for counts."""
     return math.log1p(tolerance) if sample.ranked else 0.0
 
 
@@ -247,20 +239,20 @@ def _chance(sample: Sample, tolerance: float) -> float:
     if the sides really differ by no more than ``tolerance``.
     """
     limit = _limit(sample, tolerance)
-    if sample.lean(limit) > 0:
+    if sample.z_score(limit) > 0:
         return sample.chance(limit)
     mirrored = msgspec.structs.replace(sample, second=~sample.second)
-    return mirrored.chance(limit) if mirrored.lean(limit) > 0 else 1.0
+    return mirrored.chance(limit) if mirrored.z_score(limit) > 0 else 1.0
 
 
 def _judge(answer: Answer, sample: Sample, tolerance: float, sure: float) -> None:
-    """Decide whether the second side is worse, better or the same in a figure, or estimate how many more runs would
-    decide it.
+    """Set ``answer.outcome`` to worse, better or same or, if inconclusive, estimate the extra runs needed
+    (``answer.more``).
     """
-    limit, lean = _limit(sample, tolerance), sample.lean()
+    limit, z_score = _limit(sample, tolerance), sample.z_score()
     deviations = NormalDist().inv_cdf(1 - sure)
     if answer.chance <= SURE:
-        answer.outcome = "worse" if lean > 0 else "better"
+        answer.outcome = "worse" if z_score > 0 else "better"
         return
     if sample.ranked:
         if answer.low is None or answer.high is None or answer.change is None:
@@ -273,19 +265,17 @@ def _judge(answer: Answer, sample: Sample, tolerance: float, sure: float) -> Non
         deviation, distance = (high - low) / (2 * END), abs(abs(change) - limit)
         needed = (deviations if abs(change) > limit else END) + POWER
         growth = (needed * deviation / distance) ** 2 if distance else math.inf
-    elif lean == 0:
+    elif z_score == 0:
         answer.outcome = "same"
         return
     else:
-        growth = ((deviations + POWER) / lean) ** 2
+        growth = ((deviations + POWER) / z_score) ** 2
     more = max(answer.runs) * (growth - 1)
     answer.more = math.ceil(max(more, 1)) if more < RUNS_MAX else None
 
 
 def _worst(question: Question, matched: _Matched) -> str:
-    """Return the kind of run in which the second side's figure is worst compared with the first side's; empty if
-    there is only one kind.
-    """
+    """Return the configuration in which the metric regressed most, or "" if there is only one."""
     figures: dict[tuple[str, ...], tuple[list[float], list[float]]] = defaultdict(lambda: ([], []))
     for run, side, kind in zip(matched.runs, matched.side, matched.kind, strict=True):
         if (value := question.value(run)) is not None:

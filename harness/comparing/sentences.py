@@ -1,4 +1,4 @@
-"""A comparison in words: what is worse, by how much, how sure that is, and how many runs more would tell."""
+"""Formats the result of a campaign comparison as English text."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def headline(found: Comparison) -> str:
 
 
 def _suspicious(answer: Answer) -> bool:
-    """Return whether the second side looks worse in a figure, but too few runs show it to be certain."""
+    """Return whether a metric looks worse on the second side without being statistically significant."""
     if answer.outcome != "unsure":
         return False
     if answer.unit == "runs":
@@ -38,7 +38,7 @@ def _worse(answer: Answer) -> str:
 
 
 def compared(found: Comparison) -> str:
-    """Tell which runs were compared."""
+    """Describe how many runs were compared, paired or unpaired, and how many were left out."""
     parts = []
     if found.pairs:
         parts.append(f"{count(found.pairs, 'pair')} of runs with equal seeds")
@@ -53,7 +53,7 @@ def compared(found: Comparison) -> str:
 
 
 def figure(answer: Answer, side: int) -> str:
-    """Return the typical figure of a side: ``3 of 40``, ``5.31 ms``, ``0.2 %``."""
+    """Format one side's value of a metric: ``3 of 40``, ``5.31 ms``, ``0.2 %``."""
     value = (answer.first, answer.second)[side]
     if answer.unit == "runs":
         return f"{value:.0f} of {answer.runs[side]}"
@@ -79,7 +79,7 @@ def change(answer: Answer) -> str:
 
 
 def outcome(answer: Answer, tolerance: float) -> str:
-    """Say how sure it is that the two sides differ in a figure, or how many more runs would tell."""
+    """Describe the significance of the difference in one metric, or how many more runs are needed."""
     if answer.outcome in {"worse", "better"}:
         where = f"most in {answer.where}; " if answer.where and answer.outcome == "worse" else ""
         return f"{where}equal builds differ so in 1 of {_rounded(1 / answer.chance)} comparisons"
@@ -93,5 +93,5 @@ def outcome(answer: Answer, tolerance: float) -> str:
 
 
 def _rounded(n: float) -> str:
-    """Return a rough number with two digits."""
+    """Format ``n`` rounded to two significant digits."""
     return f"{float(f'{n:.2g}'):,.0f}"

@@ -1,6 +1,6 @@
-"""The runs of one side of a comparison: those of a campaign, or of some of its cells.
+"""Loads one side of a comparison: the runs of a campaign, optionally filtered by a setting.
 
-The figures of a run come from its line in the campaign's journal and from its ``results.json``. No history is read.
+Metrics come from the campaign's journal and each run's ``results.json``; histories are not read.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ PPM = 1_000_000
 
 
 class Measured(msgspec.Struct, frozen=True):
-    """One run with its figures by name. A figure that the run does not have is left out."""
+    """A run's journal entry and its available metrics, by name."""
 
     entry: Entry
     figures: dict[str, float]
@@ -77,15 +77,14 @@ _RESULTS = msgspec.json.Decoder(_Results)
 
 
 def side(store: Store, text: str) -> Side:
-    """Read the side that a user names: a campaign, or ``campaign:field=value`` for the campaign's cells in which the
-    field has that value.
+    """Load the runs selected by ``text``: ``campaign``, or ``campaign:field=value`` to filter by a setting.
 
     Raises UsageError if there is no such campaign, or if no run fits.
     """
     choice = _CHOICE.fullmatch(text)
     folder = campaign_folder(store, choice["campaign"] if choice else text)
     _, journal = read_journal(folder)
-    # baselines and known failures have numbers below 0
+    # Skip baseline runs and reruns of known failures, which have negative numbers.
     ended = {entry.number: entry for entry in journal if entry.number >= 0}
     entries = [entry for entry in ended.values() if not (entry.failed or entry.refused)]
     state = read_state(folder)
@@ -111,7 +110,7 @@ def campaign_folder(store: Store, text: str) -> Path:
 
 
 def _chosen(folder: Path, entries: list[Entry], field: str, value: str, text: str) -> list[Entry]:
-    """Return the runs of the cells in which a field has this value."""
+    """Return the runs whose setting ``field`` equals ``value``. Raises UsageError if there are none."""
     cells: dict[int, set[str]] = {}
     for entry in entries:
         if entry.cell not in cells:
@@ -126,8 +125,8 @@ def _chosen(folder: Path, entries: list[Entry], field: str, value: str, text: st
 
 
 def _values(folder: Path, entry: Entry, field: str) -> set[str]:
-    """Return a set with the value of a field in this run, as a user writes it; an empty set if there is no such
-    field.
+    """Return the run's setting ``field`` as a string in a one-element set, or an empty set if it has no such
+    setting.
     """
     if field == "group":
         return {entry.group}
@@ -148,7 +147,7 @@ def _text(value: Any) -> str:
 
 
 def _figures(folder: Path, entry: Entry) -> dict[str, float]:
-    """Measure one run. Times are in seconds."""
+    """Load the metrics of one run. Times are in seconds."""
     found: dict[str, float | None] = {"recovery": entry.max_recovery_s}
     with suppress(OSError, msgspec.MsgspecError):
         results = _RESULTS.decode((folder / entry.folder / "results.json").read_bytes()).results
@@ -167,10 +166,10 @@ def _figures(folder: Path, entry: Entry) -> dict[str, float]:
 
 
 def kinds(sides: tuple[Side, Side]) -> tuple[list[tuple[str, ...]], list[tuple[str, ...]]]:
-    """Return the kind of each run, on both sides: only runs of one kind are compared.
+    """Return a configuration key for every run on both sides; only runs with equal keys are compared.
 
-    A kind is what distinguishes the runs of a side from one another, such as their workload. What is the same in all
-    runs of a side is not part of it, as that may be what the sides are compared for.
+    The key consists of the settings that vary within a side, such as the workload. Settings that are constant
+    within each side are excluded, since they may be the very difference under test.
     """
     if any(part.hunt for part in sides):
         return (

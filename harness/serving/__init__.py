@@ -1,12 +1,12 @@
-"""The store in a browser: read only, and for this machine alone.
+"""A read-only web interface to the stored runs, served on localhost.
 
 | module | what |
 |---|---|
-| `catalogue` | follows the store: what ran, in a few fields each |
-| `rows` | one run in these fields, from a campaign's journal or from its own folder |
+| `catalogue` | an incrementally updated index of runs and campaigns |
+| `rows` | the index entry of one run, from a campaign's journal or from its own folder |
 | `search` | finds runs by words, verdict, system, fault and time |
 | `files` | opens files and folders of the store, and nothing outside of it |
-| `server` | answers the browser |
+| `server` | the HTTP server |
 
-harness/report draws the pages.
+harness/report renders the pages.
 """

@@ -1,6 +1,6 @@
-"""Follows the store: which campaigns and runs it holds. Only what is new is read, the newest first.
+"""An index of the campaigns and runs in the store, updated incrementally, newest first.
 
-A large store takes seconds to read at first. Meanwhile the catalogue shows what it knows already.
+The first scan of a large store takes seconds; partial results are available meanwhile.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from harness.serving.rows import Row, of_entry, of_folder
 from harness.store import CAMPAIGN_FILE, RUN_FILE, utc_now
 
 PATIENCE_S = 0.5
-"""how long a reader waits for news; after that the catalogue shows what it had"""
+"""How long a request waits for a rescan before it is served from the previous index."""
 STEP = 500
 """while the store is read, the catalogue shows new results whenever this many more folders have been read"""
 SOON = frozenset({5, 50})
@@ -66,22 +66,20 @@ class Campaign(msgspec.Struct, frozen=True, kw_only=True):
     under_way: tuple[str, ...]
 
     def count(self, verdict: str) -> int:
-        """Count the runs with this verdict as the gate does: those that must be caught do not count."""
+        """Count the runs with this verdict, excluding runs that were expected to fail."""
         return sum(row.verdict == verdict and row.sound for row in self.runs)
 
 
 class View(msgspec.Struct, frozen=True):
-    """What the catalogue knows: runs and campaigns, the newest first. ``unread``: how many folders it has yet to
-    read.
-    """
+    """A snapshot of the index: runs and campaigns, newest first. ``unread`` counts the folders not yet scanned."""
 
     runs: list[Row] = []
     campaigns: list[Campaign] = []
     unread: int = 0
 
 
-class _Followed:
-    """A campaign's folder: its journal is read from where it ended the last time."""
+class _CampaignReader:
+    """An incremental reader of one campaign's folder, which tails its journal."""
 
     def __init__(self, folder: Path, name: str) -> None:
         self._folder = folder
@@ -92,13 +90,13 @@ class _Followed:
         self._state = _State()
         self.shown: Campaign | None = None
 
-    def look(self) -> bool:
-        """Read what is new. Returns whether anything has changed."""
+    def refresh(self) -> bool:
+        """Read any new campaign state and journal entries. Return whether anything changed."""
         if self.shown is not None and self.shown.state not in {"running", "interrupted"}:
             return False
         changed = self._look_at_state()
         started = self._state.started or self._folder.name[:16]
-        for entry in self._news():
+        for entry in self._new_entries():
             changed = True
             if entry.number >= 0:
                 self._entries[entry.number] = of_entry(entry, self._name, started)
@@ -133,8 +131,10 @@ class _Followed:
                 return True
         return False
 
-    def _news(self) -> Iterator[Entry]:
-        """Yield the runs that ended since the last look; all of ``campaign.json`` where the journal is missing."""
+    def _new_entries(self) -> Iterator[Entry]:
+        """Yield the journal entries added since the last call, or all runs in ``campaign.json`` if there is no
+        journal.
+        """
         path = self._folder / JOURNAL_FILE
         if not path.is_file():
             with suppress(OSError, msgspec.MsgspecError):
@@ -144,7 +144,7 @@ class _Followed:
             file.seek(self._read)
             for line in file:
                 if not line.endswith(b"\n"):
-                    break  # it is being written
+                    break  # incomplete line, still being written
                 self._read += len(line)
                 with suppress(msgspec.MsgspecError):  # the first line is a header
                     yield msgspec.json.decode(line, type=Entry)
@@ -171,7 +171,7 @@ class _Followed:
 
 
 class Catalogue:
-    """What a store holds. ``close`` ends the thread that reads it."""
+    """An index of the store's runs and campaigns, refreshed by a background thread. ``close`` stops the thread."""
 
     def __init__(self, root: Path) -> None:
         self.root = root
@@ -179,7 +179,7 @@ class Catalogue:
         self._under_way: Future[None] | None = None
         self._lock = Lock()
         self._closed = Event()
-        self._campaigns: dict[str, _Followed] = {}
+        self._campaigns: dict[str, _CampaignReader] = {}
         self._runs: dict[str, Row] = {}
         self._view = View()
 
@@ -188,7 +188,7 @@ class Catalogue:
         self._reader.shutdown()
 
     def view(self, patience_s: float = PATIENCE_S) -> View:
-        """Look for news, for a moment at most, and return what is known."""
+        """Start a rescan, wait up to ``patience_s`` for it, and return the current snapshot."""
         with self._lock:
             if self._under_way is None or self._under_way.done():
                 self._under_way = self._reader.submit(self._refresh)
@@ -219,9 +219,7 @@ class Catalogue:
             self._show(0)
 
     def _folders(self) -> Iterator[str]:
-        """Yield the folders of the store's second level; symbolic links such as ``latest`` are left out, as they lead
-        to the same folders.
-        """
+        """Yield every run or campaign folder as ``name/timestamp``, skipping symlinks such as ``latest``."""
         for name in _folders(self.root):
             for inner in _folders(self.root / name):
                 yield f"{name}/{inner}"
@@ -229,19 +227,19 @@ class Catalogue:
     def _look(self, name: str) -> bool:
         followed = self._campaigns.get(name)
         if followed is not None:
-            return followed.look()
+            return followed.refresh()
         row = self._runs.get(name)
         if row is not None and row.verdict is not None:
             return False
         folder = self.root / name
         if row is not None and not (folder / "results.json").is_file():
-            return False  # the run goes on, or was killed
+            return False  # still running, or killed before it had a verdict
         if (folder / RUN_FILE).is_file():
             self._runs[name] = of_folder(folder, name, folder.name[:16])
             return self._runs[name] != row
         if (folder / JOURNAL_FILE).is_file() or (folder / CAMPAIGN_FILE).is_file():
-            self._campaigns[name] = _Followed(folder, name)
-            return self._campaigns[name].look()
+            self._campaigns[name] = _CampaignReader(folder, name)
+            return self._campaigns[name].refresh()
         return False
 
     def _show(self, unread: int) -> None:

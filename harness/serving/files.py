@@ -1,6 +1,4 @@
-"""Opens files and folders of the store. No path leads out of the store, even if symbolic links change while a path is
-opened.
-"""
+"""Safe access to files in the store: paths cannot escape it, even through symlink races."""
 
 from __future__ import annotations
 
@@ -18,7 +16,7 @@ PAGE = "report.html"
 
 
 class Sink(Protocol):
-    """What an archive is written to."""
+    """A writable byte stream for a zip archive."""
 
     def write(self, data: bytes, /) -> int: ...
     def flush(self) -> None: ...
@@ -26,7 +24,7 @@ class Sink(Protocol):
 
 
 def inside(root: Path, name: str) -> Path | None:
-    """Return the real path of a file or folder of the store by its relative name; None if there is no such one."""
+    """Resolve ``name`` relative to the store ``root``. Return None if it does not exist or lies outside the store."""
     try:
         path = (root / name.lstrip("/")).resolve(strict=True)
     except (OSError, ValueError, RuntimeError):
@@ -41,7 +39,7 @@ def opened(root: Path, path: Path) -> BinaryIO | None:
         file = os.fdopen(os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK), "rb")
     except OSError:
         return None
-    # the path of the file that was really opened: by now its name may lead to another one
+    # Check the path of the open descriptor, since a symlink may have changed after the name was resolved.
     real = Path(f"/proc/self/fd/{file.fileno()}").readlink()
     if stat.S_ISREG(os.fstat(file.fileno()).st_mode) and real.is_relative_to(root.resolve()):
         return file
@@ -50,8 +48,8 @@ def opened(root: Path, path: Path) -> BinaryIO | None:
 
 
 def is_ours(root: Path, folder: Path) -> bool:
-    """Return whether only Splitbrain writes into this folder. That holds for the folders of runs and campaigns, but
-    not for folders inside them to which members or clients of a system write.
+    """Return whether ``folder`` is a run or campaign folder, rather than one that tested systems or clients can
+    write to.
     """
     if not any((folder / name).is_file() for name in (RUN_FILE, CAMPAIGN_FILE)):
         return False

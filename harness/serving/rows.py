@@ -1,4 +1,4 @@
-"""One run in the few fields by which people look for it. No history is read for them."""
+"""Builds the searchable index entry of a run, without reading its history."""
 
 from __future__ import annotations
 
@@ -21,7 +21,8 @@ _WANTED = ("system", "bin", "bug", "workload", "nemesis", "faults", "env", "seed
 
 
 class Row(msgspec.Struct, frozen=True, kw_only=True):
-    """A run. ``folder`` and ``campaign`` are relative to the store; a run on its own has no campaign.
+    """The index entry of a run. ``folder`` and ``campaign`` are relative to the store; ``campaign`` is empty for a
+    standalone run.
 
     ``when`` is the time when the run started, as ``20261122T174500Z``; for a run of a campaign, when the campaign
     started. ``text`` is what a search looks through. ``verdict`` is None for a run that is not judged yet.
@@ -46,7 +47,7 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def of_entry(entry: Entry, campaign: str, when: str) -> Row:
-    """Make the row of a run in a campaign's journal."""
+    """Build an index row from a campaign journal entry."""
     return _row(
         folder=f"{campaign}/{entry.folder}",
         campaign=campaign,
@@ -74,7 +75,7 @@ _JUDGED = msgspec.json.Decoder(_Judged)
 
 
 def of_folder(folder: Path, name: str, when: str) -> Row:
-    """Make the row of a run on its own from its folder, which may be incomplete."""
+    """Build an index row from the folder of a standalone run, which may be incomplete."""
     spec = _fields(folder / RUN_FILE)
     try:
         judged = _JUDGED.decode((folder / "results.json").read_bytes())
@@ -121,7 +122,7 @@ def day(when: str) -> str:
 
 
 def _fields(path: Path) -> dict[str, Any]:
-    """Read a few fields of ``run.yaml``. To read the whole of it would take ten times as long."""
+    """Parse only the needed top-level keys of ``run.yaml``, which is ten times faster than parsing all of it."""
     try:
         text = path.read_text("utf-8")
         starts = [*_FIELD.finditer(text)]

@@ -1,4 +1,4 @@
-"""Finds runs by words, verdict, system, fault and time, as people ask for them."""
+"""Searches runs by free text, verdict, system, fault and date."""
 
 from __future__ import annotations
 
@@ -18,7 +18,9 @@ _ENDINGS = re.compile(r"(?<=\w{5})(?:ences?|ing|ed|es?|s)$")
 
 
 class Query(msgspec.Struct, frozen=True):
-    """What a reader looks for; empty fields do not matter. ``campaign`` is a folder, or the name of a campaign."""
+    """Search filters; empty fields are ignored. ``find`` is free text, and ``campaign`` a campaign's folder or
+    name.
+    """
 
     find: str = ""
     verdict: str = ""
@@ -31,7 +33,7 @@ class Query(msgspec.Struct, frozen=True):
 
 
 class Found(msgspec.Struct, frozen=True):
-    """The runs that were found. If none has all the words these come closest."""
+    """Search results. ``all_words`` is False if no run matched every word and these are the best partial matches."""
 
     runs: list[Row]
     all_words: bool = True
@@ -40,7 +42,7 @@ class Found(msgspec.Struct, frozen=True):
 
 
 def search(view: View, query: Query) -> Found:
-    """Find the runs that fit a query, the newest first."""
+    """Return the runs that match the query, newest first."""
     text = query.find.casefold()
     now = datetime.strptime(utc_now(), STAMP)  # noqa: DTZ007 (UTC)
     first, last = _named(_TIMES.findall(text), now.date())
@@ -59,8 +61,8 @@ def search(view: View, query: Query) -> Found:
 
 
 def _named(phrases: Sequence[str], today: date) -> tuple[date | None, date]:
-    """Return the first and the last day of the time that a search names, such as the week before this week's Monday.
-    The first is None if it names none.
+    """Convert the first date phrase, such as "last week", to (first day, last day); (None, today) if there is
+    none.
     """
     if not phrases:
         return None, today
@@ -85,7 +87,7 @@ def _fits(row: Row, query: Query) -> bool:
 
 
 def _closest(there: Sequence[Row], rows: Sequence[Row], wanted: Sequence[str]) -> list[Row]:
-    """Return the rows that come closest to having all words.
+    """Return the rows that best match the search words in ``wanted``.
 
     Rare words count more than frequent ones. A word that more than half of the store's runs have does not count.
     """

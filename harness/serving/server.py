@@ -1,4 +1,4 @@
-"""Answers the browser: the list of runs, their files, archives and comparisons. It changes nothing.
+"""The read-only HTTP server for the run list, stored files, zip archives and comparisons.
 
 It listens on the loopback interface alone, and answers only requests whose ``Host`` is a name of that interface. This
 prevents DNS rebinding, by which a page of another site could read the store. Files that systems wrote are sent as
@@ -56,7 +56,7 @@ BINARY = "application/octet-stream"
 
 
 class Server(ThreadingHTTPServer):
-    """A server of one store. ``port`` 0 takes a free one. Raises UsageError if the port is taken."""
+    """The HTTP server for one store. Port 0 picks a free port. Raises UsageError if the port is in use."""
 
     daemon_threads = True
 
@@ -66,7 +66,7 @@ class Server(ThreadingHTTPServer):
             super().__init__((ADDRESS, port), partial(Handler, root, self.catalogue))
         except OSError as e:
             raise UsageError(f"--port: {port}: {(e.strerror or str(e)).lower()}; 0 takes a free one") from e
-        self.catalogue.view(0)  # it begins to read before a browser is open
+        self.catalogue.view(0)  # start indexing before the first request
 
     @property
     def url(self) -> str:
@@ -77,7 +77,7 @@ class Server(ThreadingHTTPServer):
         self.catalogue.close()
 
     def handle_error(self, request: Any, client_address: Any) -> None:
-        """Print errors as usual, but not that a browser went away."""
+        """Report errors as usual, except client disconnects and timeouts."""
         import sys  # noqa: PLC0415
 
         if not isinstance(sys.exception(), ConnectionError | TimeoutError):
@@ -85,7 +85,7 @@ class Server(ThreadingHTTPServer):
 
 
 class _Chunks:
-    """Writes a body of unknown length. If ``close`` is never called, the browser can tell that the end is missing."""
+    """A writer of HTTP chunked encoding. Unless ``close`` is called, the client sees the response as truncated."""
 
     def __init__(self, write: Callable[[bytes], int]) -> None:
         self._write = write
@@ -99,13 +99,11 @@ class _Chunks:
         """Do nothing: every chunk is sent at once."""
 
     def close(self) -> None:
-        """End the body."""
+        """Write the terminating chunk."""
         self._write(b"0\r\n\r\n")
 
 
 class Handler(BaseHTTPRequestHandler):
-    """Answers one connection."""
-
     protocol_version = "HTTP/1.1"
     server_version = "splitbrain"
     sys_version = ""
@@ -117,7 +115,7 @@ class Handler(BaseHTTPRequestHandler):
         super().__init__(*arguments)
 
     def log_message(self, format: str, *args: Any) -> None:  # noqa: A002 (the base class names it so)
-        """Print nothing: requests are no news."""
+        """Suppress access logging."""
 
     def do_HEAD(self) -> None:
         self.do_GET()
@@ -140,7 +138,7 @@ class Handler(BaseHTTPRequestHandler):
         answers.get(place, self._missing)()
 
     def _list(self, values: dict[str, str]) -> None:
-        """Answer with the list of runs, or with the part of it that changes, if the page asks for that."""
+        """Serve the run list, or only its refreshable fragment if the ``part`` parameter is set."""
         try:
             query = msgspec.convert({**values, "days": int(values.get("days") or 0)}, Query)
             first = max(0, int(values.get("from", 0)))
@@ -152,7 +150,7 @@ class Handler(BaseHTTPRequestHandler):
         self._page(text, HTML)
 
     def _open(self, name: str) -> None:
-        """Answer with a file, or with the page of a folder."""
+        """Serve a file or a folder listing from the store."""
         path = files.inside(self._root, name)
         if path is None:
             self._missing()
@@ -190,7 +188,7 @@ class Handler(BaseHTTPRequestHandler):
             self.close_connection |= bool(size)
 
     def _pack(self, name: str) -> None:
-        """Answer with a folder as one zip."""
+        """Serve a folder as a zip archive."""
         folder = files.inside(self._root, name)
         if folder is None or not folder.is_dir() or folder == self._root.resolve():
             self._missing()
@@ -240,7 +238,7 @@ class Handler(BaseHTTPRequestHandler):
         self._page(why, TEXT, status)
 
     def _page(self, text: str, kind: str, status: HTTPStatus = HTTPStatus.OK) -> None:
-        """Send a page. If the browser has the same text already, tell it only that."""
+        """Send ``text``, or 304 Not Modified if the client's ETag matches."""
         data = text.encode("utf-8", "replace")
         mark = f'"{blake2b(data, digest_size=12).hexdigest()}"'
         headers = {"ETag": mark, "Cache-Control": "no-cache"}
@@ -259,7 +257,7 @@ class Handler(BaseHTTPRequestHandler):
 
 
 def _is_text(data: bytes) -> bool:
-    """Return whether a file that begins so is text. Its last character may be cut."""
+    """Return whether ``data``, the start of a file, is UTF-8 text. A truncated last character is allowed."""
     try:
         return "\0" not in getincrementaldecoder("utf-8")().decode(data)
     except UnicodeDecodeError:

@@ -17,14 +17,14 @@ def pairs(differences, spread=10.0):
 
 def test_all_of_ten_pairs_greater_is_a_chance_of_one_in_1024() -> None:
     assert pairs(np.linspace(1, 2, 10)).chance() == pytest.approx(1 / 1024, abs=0.0005)
-    assert pairs(np.linspace(1, 2, 10)).least_chance() == pytest.approx(1 / 1024)
+    assert pairs(np.linspace(1, 2, 10)).min_p_value() == pytest.approx(1 / 1024)
 
 
 def test_all_of_four_greater_than_four_others_is_a_chance_of_one_in_70() -> None:
     values = np.array([1.0, 2, 3, 4, 5, 6, 7, 8])
     sample = Sample(values, values > 4, np.zeros(8, int))
     assert sample.chance() == pytest.approx(1 / 70, abs=0.004)
-    assert sample.least_chance() == pytest.approx(1 / 70)
+    assert sample.min_p_value() == pytest.approx(1 / 70)
 
 
 def test_five_failures_among_a_thousand_runs_are_a_chance_of_one_in_32() -> None:
