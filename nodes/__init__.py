@@ -13,7 +13,7 @@ host performs the effects, in the order given.
 | `__main__`, `replica` | the commands that run a node: one by the name of its protocol; one of several replicas |
 | `raft/`, `gossip/`, `bft/` | the protocols |
 | `description`, `systems` | the description of a protocol; all protocols by name |
-| `bugs` | Raft's planted bugs under the names that plug-ins know |
+| `bugs` | Raft's planted bugs re-exported for plug-ins |
 | `kv` | the replicated state machine |
 | `sessions` | the state machine's record of its clients' last requests |
 | `topics` | the state machine's logs of messages, as in Kafka |
@@ -22,10 +22,10 @@ host performs the effects, in the order given.
 | `power` | simulates a power loss on a node's files |
 | `bad_disk` | simulates a disk that refuses writes or is slow |
 | `clock` | a node's clocks, which may be set wrong |
-| `control` | a harness's requests to a node: set its clock wrong, break its disk, make it lie (send false messages) |
-| `liar` | makes a member lie |
-| `rewriting` | alters the messages of a member that lies |
-| `twin` | runs a second instance of a member that lies |
+| `control` | fault-injection requests from the harness: clock, disk, Byzantine behaviour |
+| `liar` | Byzantine behaviours |
+| `rewriting` | alters the messages of a Byzantine node |
+| `twin` | runs a second instance of a Byzantine node |
 | `channel` | reads and writes lines without blocking |
 | `tracing`, `sampling` | the trace of state transitions; a profile of processor time |
 """

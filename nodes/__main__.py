@@ -33,19 +33,19 @@ from nodes.tcp.settings import TcpConfig, add_arguments, config_of, from_environ
 
 class Parser(argparse.ArgumentParser):
     def error(self, message: str) -> NoReturn:
-        """Print one line, without the usage."""
+        """Exit with a one-line error message, omitting the usage text."""
         self.exit(2, f"{self.prog}: {message}\n")
 
 
-class Asked(NamedTuple):
-    """What to run, and how it is reached: by ``listen``, by ``tcp``, or over stdin and stdout if both are None."""
+class Options(NamedTuple):
+    """The parsed command line. If both ``listen`` and ``tcp`` are None, the node uses stdin and stdout."""
 
     settings: Settings
     listen: tuple[str, int] | None
     tcp: TcpConfig | None
 
 
-def parse(arguments: list[str] | None) -> Asked:
+def parse(arguments: list[str] | None) -> Options:
     """Parse the arguments. Exits with status 2 and one line on bad usage."""
     parser = Parser(prog="python -m nodes", description=__doc__)
     parser.add_argument("system", choices=sorted(SYSTEMS))
@@ -96,7 +96,7 @@ def parse(arguments: list[str] | None) -> Asked:
         parser.error(str(e))
     if tcp is not None and address is not None:
         parser.error("--listen: not with --tcp, which has --client-port")
-    return Asked(settings, address, tcp)
+    return Options(settings, address, tcp)
 
 
 def parameters(text: str) -> dict[str, Any]:
@@ -167,9 +167,9 @@ async def _until(done: asyncio.Future[int], channels: list[Channel]) -> int:
 async def _accept(
     server: socket.socket, channels: list[Channel], node: MaelstromNode, exit_with: Callable[[int], None]
 ) -> None:
-    """Serve one connection after the other, until one ends that has sent the ``init`` message.
+    """Serve connections one at a time, and exit when the one that sent ``init`` closes.
 
-    Connections without that message only test whether the port is open.
+    Connections that never send ``init`` are treated as port probes.
     """
     loop = asyncio.get_running_loop()
     while True:

@@ -1,7 +1,7 @@
-"""Bad disks for nodes that are processes: a harness tells a node what its disk does (``splitbrain_disk``).
+"""Disk fault injection inside a node process, controlled by the harness's ``splitbrain_disk`` request.
 
-This needs no root and no file system of its own: the node's own file operations fail or are slow, as those of a real
-disk would be. Only nodes that were started for a harness (``--power``) obey such a request.
+The node's own file operations fail or stall, so neither root nor a special file system is needed. It is enabled
+only by ``--power``.
 """
 
 from __future__ import annotations
@@ -48,13 +48,13 @@ class Trouble:
             raise OSError(number, os.strerror(number))
 
     def wait(self) -> None:
-        """Wait for as long as the disk delays a sync."""
+        """Block for the injected sync delay, or until the fault changes."""
         if self.delay_us:
             self._changed.wait(self.delay_us / 1e6)
 
 
 class TroubledFiles(PoweredFiles):
-    """A node's files whose operations also fail or are slow, as ``trouble`` says."""
+    """A ``Files`` implementation that injects the errors and delays configured in ``trouble``."""
 
     def __init__(self, path: Path | str, trouble: Trouble) -> None:
         super().__init__(path)
@@ -66,7 +66,7 @@ class TroubledFiles(PoweredFiles):
             try:
                 trouble.check("append")
             except OSError:
-                if trouble.refuses == "full":  # half of the data still fits
+                if trouble.refuses == "full":  # simulate a partial write
                     super().append(name, data[: len(data) // 2])
                 raise
         super().append(name, data)

@@ -1,6 +1,6 @@
-"""Raft's planted bugs under the names that plug-ins know.
+"""Re-exports Raft's planted (deliberate) bugs for plug-ins.
 
-Each protocol has its own in ``nodes/<protocol>/bugs.py``.
+Each protocol defines its bugs in ``nodes/<protocol>/bugs.py``.
 """
 
 from __future__ import annotations

@@ -52,7 +52,7 @@ class Channel:
             self._loop.call_soon(self._read_file)
 
     def write(self, line: bytes) -> None:
-        """Queue a line, newline included. It is written at the end of this turn of the loop."""
+        """Queue a newline-terminated line, to be written on the next event-loop iteration."""
         if self._closed or self._out_size + len(line) > OUTPUT_MAX:
             self.dropped += 1
             return

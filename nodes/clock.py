@@ -1,7 +1,7 @@
-"""A node's clocks: the only module of the nodes that reads time.
+"""A node's clocks. This is the only node module that reads the time.
 
-The harness can set them wrong: by an offset of the wall clock and a rate error of both clocks. A new rate never makes
-the monotonic clock jump; a new offset makes the wall clock jump, as clocks do.
+The harness can inject a wall-clock offset, which makes the wall clock jump, and a drift rate for both clocks. The
+monotonic clock never jumps.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ MILLION = 1_000_000
 
 
 class Clock:
-    """A node's wall clock and monotonic clock, in integer ns, which the harness can set wrong.
+    """A node's wall and monotonic clocks in integer ns, with injectable offset and drift.
 
     ``rate_ppm``: how much faster than real time both run, in parts per million.
     """
@@ -26,7 +26,7 @@ class Clock:
         self.offset_ns = self.rate_ppm = 0
 
     def set(self, offset_ns: int, rate_ppm: int) -> None:
-        """Set the wall clock ``offset_ns`` ahead of the machine's; it drifts from there.
+        """Set the wall clock ``offset_ns`` ahead of the machine's, and make both clocks drift by ``rate_ppm``.
 
         Raises ValueError for a rate at which the clock would stop or run backwards.
         """
@@ -73,7 +73,7 @@ class Clock:
 
 
 def moment(tries: int = 9) -> tuple[int, int]:
-    """Read the machine's monotonic and wall clock at one moment, in ns: the least interrupted of several readings."""
+    """Return near-simultaneous (monotonic, wall) readings in ns, using the quickest of several attempts."""
     read = [(time.monotonic_ns(), time.time_ns(), time.monotonic_ns()) for _ in range(tries)]
     before, wall, after = min(read, key=lambda three: three[2] - three[0])
     return (before + after) // 2, wall

@@ -1,4 +1,4 @@
-"""Serves requests that are not for a node's core: ``init``, and ``splitbrain_clock``, ``_disk`` and ``_lie``."""
+"""Control requests handled outside the protocol logic: ``init``, and clock, disk and Byzantine fault injection."""
 
 from __future__ import annotations
 
@@ -29,7 +29,9 @@ class SetClock(msgspec.Struct, tag_field="type", tag="splitbrain_clock"):
 
 
 def set_clock(clock: Clock, body: msgspec.Raw, changed: Callable[[], None] | None) -> dict[str, Any]:
-    """Set the clocks if that is requested, and return their readings. ``changed`` is called after a change."""
+    """Handle ``splitbrain_clock``: optionally set offset and drift and call ``changed``, then return the clock
+    readings.
+    """
     try:
         asked = msgspec.json.decode(body, type=SetClock)
         if asked.offset_ns is not None:
@@ -48,9 +50,8 @@ class SetDisk(msgspec.Struct, tag_field="type", tag="splitbrain_disk"):
 
 
 def set_disk(trouble: Trouble | None, body: msgspec.Raw, host: Host | None) -> dict[str, Any]:
-    """Replace the faults of the node's disk if the request names any. Returns the reply.
-
-    The reply has the present faults, and how many operations have failed and how many syncs were done so far.
+    """Handle ``splitbrain_disk``: optionally change the disk fault, then return it with the error and sync
+    counters.
     """
     if trouble is None or host is None:
         return error(NOT_SUPPORTED, "splitbrain_disk: only a node started with --power, after its init")
@@ -77,9 +78,8 @@ class SetLie(msgspec.Struct, tag_field="type", tag="splitbrain_lie"):
 
 
 def set_lie(settings: Settings, name: str, body: msgspec.Raw, host: Host | None) -> dict[str, Any]:
-    """Change how the member lies if the request has a ``lie``. Returns the reply.
-
-    The reply says how the member lies now, and how many lies it has told so far.
+    """Handle ``splitbrain_lie``: optionally change the Byzantine behaviour, then return it with the number of lies
+    told.
     """
     if not settings.power or host is None:
         return error(NOT_SUPPORTED, "splitbrain_lie: only a node started with --power, after its init")

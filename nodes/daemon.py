@@ -1,4 +1,4 @@
-"""Processes that outlive the command that started them, for another command to find and end."""
+"""Starts and stops background processes that outlive the command that launched them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The description of a protocol: ``System``, with its planted bugs and roles. All other code works with any protocol.
+"""Defines ``System``, the description of a protocol that keeps all other code protocol-independent.
 
 A protocol is a package ``nodes/<protocol>/`` whose ``system.py`` has its ``SYSTEM``; nodes/systems.py lists them.
 """
@@ -21,9 +21,9 @@ Build = Callable[[str, tuple[str, ...], str | None, dict[str, Any]], Core]
 Ask = Callable[[dict[str, Any]], Awaitable[dict[str, Any]]]
 """sends a request to a member and returns the reply; errors are raised"""
 Translate = Callable[[Ask, Ask, dict[str, Any]], Awaitable[dict[str, Any]]]
-"""``(ask, read, body)``: serves a workload's request ``body`` that members do not know, by sending requests that they
-know. First it may send any number of requests that change nothing, with ``read``; then at most one request that
-changes something, with ``ask``. Returns the reply, or an error which says that nothing was changed
+"""``(ask, read, body)``: emulates a request that the nodes do not support. It may send any number of read-only
+requests with ``read``, then at most one mutating request with ``ask``. It returns the reply, or an error if
+nothing was changed.
 """
 
 C = TypeVar("C", bound=Core)
@@ -37,12 +37,11 @@ class Draws(Protocol):
 
 
 class Bug(msgspec.Struct, frozen=True):
-    """A planted bug: a deliberate defect with a name, one guard removed or weakened. Off by default.
+    """A planted bug: a named, deliberate defect that removes or weakens one safeguard. Off by default.
 
-    ``core(node_id, node_ids, config)`` makes a member's core with the bug; if the bug is in the log on disk, ``log``
-    is the log's class with the bug. ``caught_by``: pairs (checker, anomaly); each of these checkers must find its
-    anomaly. ``fault``: the families of faults that expose the bug. ``client_symptom``: whether the clients' history
-    alone, without the trace, must show it.
+    ``core(node_id, node_ids, config)`` builds the buggy state machine; for a storage bug, ``log`` is the buggy WAL
+    class. ``caught_by`` lists the (checker, anomaly) pairs that must all be reported, and ``fault`` the fault
+    families that expose it. ``client_symptom`` is whether it must be visible in the client history alone.
     """
 
     name: str
@@ -71,7 +70,7 @@ class Roles(msgspec.Struct, frozen=True):
         return self.names[0] if self.names else "member"
 
     def leads(self, data: Mapping[str, Any]) -> bool:
-        """Return whether an event of kind ``role`` with this data says that its node leads."""
+        """Return whether the data of a ``role`` trace event say that the node is leader."""
         return self.leader is not None and data.get("role") == self.leader
 
     def number(self, data: Mapping[str, Any]) -> int:
@@ -85,12 +84,12 @@ LED = Roles()
 
 
 def minority(n: int) -> int:
-    """Return how many of ``n`` members may fail if a majority must go on."""
+    """Return how many of ``n`` members can fail while leaving a majority."""
     return (n - 1) // 2
 
 
 def nobody(n: int) -> int:
-    """Return 0: no member may lie."""
+    """Return 0: no Byzantine nodes are tolerated. The default of ``System.may_lie``."""
     del n
     return 0
 
@@ -102,19 +101,19 @@ def one(n: int) -> int:
 
 
 def whole(node_ids: tuple[str, ...], config: Mapping[str, Any]) -> tuple[str, ...]:
-    """Return (), the default of ``System.cuts``: all members are linked, so the loss of one separates no others."""
+    """Return no cut vertices, as in a fully connected topology. The default of ``System.cuts``."""
     del node_ids, config
     return ()
 
 
-def as_it_is(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
+def no_tuning(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
     """Return no settings, for a protocol without settings worth varying. The default of ``System.tuned``."""
     del draws, trip_ms, sync_ms
     return {}
 
 
 class Membership(msgspec.Struct, frozen=True):
-    """How the members of a running cluster change: by requests that any of its members serves.
+    """The request types with which a running cluster's membership is changed. Any member accepts them.
 
     A request is answered by ``<type>_ok`` once it is done, or by a Maelstrom error. After a temporary one (11)
     another attempt may succeed. An empty name means that there is no such request.
@@ -194,7 +193,7 @@ class System(msgspec.Struct, frozen=True):
     settle_s: float = 0.0
     """how long members may take to agree once nothing disturbs them; a run waits for this before the final reads"""
 
-    tuned: Callable[[Draws, int, int], dict[str, Any]] = as_it_is
+    tuned: Callable[[Draws, int, int], dict[str, Any]] = no_tuning
     """``(draws, trip_ms, sync_ms)``: chooses random settings that suit a link delay of ``trip_ms`` and a sync time of
     ``sync_ms``. Time-outs must fit these times; batches and buffers may be as small as one entry
     """
@@ -225,7 +224,7 @@ class System(msgspec.Struct, frozen=True):
         bug: str | None,
         config: dict[str, Any],
     ) -> Core:
-        """Build the core of one node, a member or a spare.
+        """Build the protocol state machine of one node, which may be a member or a spare.
 
         Raises ValueError as ``build`` does, and for spares if the system's members cannot change.
         """
@@ -238,7 +237,7 @@ class System(msgspec.Struct, frozen=True):
         return self.build(node_id, (*members, *spares), bug, {**config, **self.membership.settings(members)})
 
     def log(self, bug: str | None) -> type[Wal]:
-        """Return the type of a node's log, which may have a planted bug. Raises ValueError on an unknown name."""
+        """Return the WAL class to use with the planted bug ``bug``, if any. Raises ValueError for an unknown bug."""
         return planted(self.bugs, bug).log if bug else Wal
 
 
@@ -252,7 +251,9 @@ def planted(bugs: Mapping[str, Bug], name: str) -> Bug:
 def builder(
     name: str, core: Callable[[str, tuple[str, ...], Any], C], config: type[Any], bugs: Mapping[str, Bug]
 ) -> Callable[[str, tuple[str, ...], str | None, dict[str, Any]], C]:
-    """Make the ``build`` of a protocol. ``core`` and bugs' cores are called with (node_id, node_ids, config)."""
+    """Return a ``System.build`` function that validates the config and instantiates ``core`` or a buggy variant of
+    it.
+    """
 
     def build(node_id: str, node_ids: tuple[str, ...], bug: str | None, given: dict[str, Any]) -> C:
         try:

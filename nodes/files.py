@@ -1,4 +1,4 @@
-"""A node's disk: a port with the few file operations that a node needs, and its implementation on a real disk.
+"""The file interface that a node's storage uses, and its implementation on a real disk.
 
 The write-ahead log is written against ``Files``. ``RealFiles`` is one directory of a real disk; the simulator has
 another implementation, whose unsynced bytes can be lost or torn. Files are named relative to the directory. Written
@@ -50,7 +50,7 @@ class Files(Protocol):
 
 
 class DirectoryInUseError(OSError):
-    """A directory that another process owns."""
+    """The data directory is locked by another process."""
 
 
 class RealFiles:
@@ -115,7 +115,7 @@ class RealFiles:
         os.close(self._directory)
 
     def _open(self, name: str, *, create: bool) -> int:
-        # no O_APPEND: Linux' pwrite ignores its offset there
+        # no O_APPEND: with it, pwrite on Linux ignores its offset
         fd = os.open(self.path / name, os.O_WRONLY | os.O_CLOEXEC | (os.O_CREAT if create else 0), 0o644)
         os.lseek(fd, 0, os.SEEK_END)
         self._files[name] = fd

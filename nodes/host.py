@@ -1,8 +1,8 @@
-"""The host of one core in an operating-system process. It performs the core's effects in the order given.
+"""Runs a protocol state machine (the *core*) in a real process, and performs its effects in order.
 
-Storage is asynchronous: records are written at once, and one background thread calls fdatasync for everything written
-before it (group commit), so that the loop keeps serving. Effects that depend on a token are held. They are released,
-in the order of their issue, before the core gets ``Stored``.
+Records are written immediately and synced by a background thread (group commit), so the event loop keeps serving.
+Messages that depend on a write are held until it is durable, and are released in order before the core receives
+``Stored``.
 """
 
 from __future__ import annotations
@@ -78,7 +78,7 @@ class Syncer:
         self._asked: SimpleQueue[int] = SimpleQueue()
         self.begun = 0
         """when the sync in progress began, by ``real_ns``; 0 if there is none"""
-        # a daemon: the node's exit does not wait for a disk that hangs
+        # a daemon thread, so that a hung disk cannot block exit
         threading.Thread(target=self._run, name="fdatasync", daemon=True).start()
 
     def ask(self, token: int) -> None:
@@ -106,11 +106,12 @@ class Syncer:
 
 
 class Host:
-    """The host of ``core``. ``send``, ``reply`` and ``trace`` take its effects; ``failed`` stops the node.
+    """The driver of a protocol state machine (``core``): feeds it events and performs the resulting effects.
 
-    ``flush_trace`` is called before records are written, so that a SIGKILL cannot lose their trace. ``synced`` gets
-    the time of each sync in ns. ``measured``: whether to trace the size of the core's data (events ``usage``,
-    usage.py). An exception of the core or of the disk goes to ``failed``, and the host does nothing after that.
+    Output goes to ``send``, ``reply`` and ``trace``. ``flush_trace`` is called before each log write, so that a
+    SIGKILL cannot lose the matching trace events. ``synced`` receives each sync's duration in ns. ``measured``
+    enables ``usage`` trace events (usage.py). An exception from the core or the disk is passed to ``failed`` and
+    stops the host.
     """
 
     def __init__(
@@ -138,7 +139,7 @@ class Host:
         self._trace = trace
         self._flush_trace = flush_trace
         self._failed = failed
-        self._tell_synced = synced
+        self._report_sync = synced
         self._syncs = self._sync_ns = 0
         self._dead = False
         self._loop = asyncio.get_running_loop()
@@ -151,7 +152,7 @@ class Host:
         """token of the last write that is durable, together with all earlier writes"""
         self.issued = 0
         """token of the core's last write"""
-        self._unsynced: set[int] = set()  # tokens of Persist(sync=False) not yet passed by ``stored``
+        self._unsynced: set[int] = set()  # tokens above ``stored`` of writes that need no sync
         self._held: deque[Send | Reply] = deque()
         self._timers: dict[str, tuple[int, asyncio.TimerHandle]] = {}
         self._leave: dict[type, Callable[[Any], None]] = {Send: send, Reply: reply}
@@ -165,17 +166,17 @@ class Host:
 
     @property
     def held(self) -> int:
-        """How many effects wait for the disk."""
+        """The number of messages and replies waiting for a write to become durable."""
         return len(self._held)
 
     @property
     def log_bytes(self) -> int:
-        """How many bytes the node's next start would read: the log, and the summary of its earlier part."""
+        """The number of bytes that recovery would read: the latest snapshot plus the log after it."""
         return self._wal.size
 
     @property
     def counts(self) -> dict[str, int]:
-        """The core's own figures."""
+        """The protocol-specific metrics, if the core provides any."""
         return self._core.counts if isinstance(self._core, CountingCore) else {}
 
     def syncs(self) -> tuple[int, int]:
@@ -192,9 +193,9 @@ class Host:
 
     def _measure(self) -> None:
         if not self._dead:
-            told = usage.usage(self._core, self._wal.size, self.sent_bytes)
-            self._trace(Trace(usage.KIND, told))
-            pause_ns = usage.pause_ns(told, int((self._loop.time() - self._born) * 1e9))
+            sample = usage.usage(self._core, self._wal.size, self.sent_bytes)
+            self._trace(Trace(usage.KIND, sample))
+            pause_ns = usage.pause_ns(sample, int((self._loop.time() - self._born) * 1e9))
             self._loop.call_later(pause_ns / 1e9, self._measure)
 
     def address(self, name: str) -> str:
@@ -219,7 +220,7 @@ class Host:
         return not isinstance(self._core, RetiringCore) or self._core.retired
 
     def handle_all(self, events: Sequence[Event]) -> None:
-        """Give the core the events of one turn of the loop, in order; in one call if it is a ``BatchingCore``."""
+        """Pass events to the core in order, as one batch if it is a ``BatchingCore``, and perform the effects."""
         if self._dead:
             return
         try:
@@ -232,8 +233,8 @@ class Host:
             self._fail(e)
 
     def _perform_all(self, effects: Sequence[Effect]) -> None:
-        # traces first: after a SIGKILL the log must not have a change that the trace
-        # lacks
+        # Emit trace events first, so that after a SIGKILL the log contains no change that is missing from the
+        # trace.
         for effect in effects:
             if type(effect) is Trace:
                 self._trace(effect)
@@ -242,18 +243,22 @@ class Host:
                 self._perform[type(effect)](effect)
 
     def perform(self, effect: Effect) -> None:
-        """Perform an effect of the host's own, in order with the core's."""
+        """Perform an effect that did not come from the core, such as the reply to ``init``."""
         self._perform[type(effect)](effect)
 
     def rearm(self) -> None:
-        """Set all timers anew after a change of the node's clock: each fires when the clock shows its time."""
+        """Reschedule all timers after a clock change, so that each still fires at its due time on the node's
+        clock.
+        """
         now = self._clock.now().monotonic_ns
         for name, (due, handle) in list(self._timers.items()):
             handle.cancel()
             self._arm(name, due, due - now)
 
     def lie(self, plan: Lie, name: str, ways: Mapping[str, Way]) -> None:
-        """Make the member, called ``name``, lie in this way from now on. Raises ValueError for an unknown way."""
+        """Make this node (``name``) behave Byzantine according to ``plan``. Raises ValueError for an unknown
+        behaviour.
+        """
         if self._liar is None:
             choices = Draws(self._draws.between(0, MASK))
             self._core, self._liar = shelled(self._core, name, ways, choices)
@@ -261,7 +266,7 @@ class Host:
         self._perform_all(self._liar.tell(plan))
 
     def lying(self) -> tuple[str, int]:
-        """Return the way in which the member lies ("" if it is honest), and how many lies it has told so far."""
+        """Return the current Byzantine behaviour ("" if honest) and the number of lies told so far."""
         return ("", 0) if self._liar is None else (self._liar.plan.way, self._liar.lies)
 
     def _fail(self, error: Exception) -> None:
@@ -293,8 +298,8 @@ class Host:
             return
         self._syncs += 1
         self._sync_ns += took_ns
-        if self._tell_synced is not None:
-            self._tell_synced(took_ns)
+        if self._report_sync is not None:
+            self._report_sync(took_ns)
         try:
             self._wal.mark_synced()
         except OSError as e:

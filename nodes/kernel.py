@@ -1,4 +1,4 @@
-"""The kernel: the types between a protocol's core and any host of it.
+"""The event and effect types exchanged between a protocol state machine and the runtime that hosts it.
 
 A protocol core is a state machine, ``handle(event, now) -> effects``. It touches nothing but its arguments: no clock,
 no randomness of its own, no socket, no file. The host that runs it (the simulator, a process, a container) performs
@@ -47,7 +47,9 @@ class Choices(Protocol):
 
 
 class Start(msgspec.Struct, frozen=True):
-    """The first event of each incarnation. ``recovered``: every record that survived, oldest first."""
+    """The first event after every start or restart. ``recovered`` holds the records read from the log, oldest
+    first.
+    """
 
     recovered: tuple[Any, ...] = ()
     choices: Choices | None = None
@@ -72,7 +74,7 @@ class Request(msgspec.Struct, frozen=True, gc=False):
 
 
 def is_msg_id(value: object) -> TypeGuard[int]:
-    """Return whether a client may give its request this number: it must be an integer of 64 bits, as in records."""
+    """Return whether ``value`` is a valid ``msg_id``: a signed 64-bit integer."""
     return type(value) is int and -(1 << 63) <= value < 1 << 63
 
 
@@ -88,7 +90,7 @@ Event: TypeAlias = Start | Receive | Request | Timer | Stored
 
 
 class Lie(msgspec.Struct, frozen=True):
-    """A harness's request that a member lie in this way from now on; without a ``way`` the member is honest again.
+    """An instruction to adopt the Byzantine behaviour named ``way``; an empty ``way`` makes the node honest again.
 
     Hosts pass it to the ``Liar`` that wraps the core (nodes/liar.py); the core never sees it.
     """
@@ -106,7 +108,7 @@ class Lie(msgspec.Struct, frozen=True):
 
 
 Compaction: TypeAlias = Literal["", "begins", "goes on", "ends", "whole"]
-"""How a write contributes to a *summary*: records that replace everything stored before the summary began.
+"""How a write contributes to a *summary* (snapshot): records that replace everything stored before it began.
 
 | value | meaning |
 |---|---|
@@ -189,7 +191,9 @@ class BatchingCore(Core, Protocol):
 
 @runtime_checkable
 class RetiringCore(Core, Protocol):
-    """A core that hands over its duties when its host is about to stop. It goes on working until the host stops."""
+    """A core that supports graceful shutdown by handing over duties, such as leadership. It keeps running until
+    stopped.
+    """
 
     def retire(self, now: Now) -> list[Effect]: ...
 
@@ -210,7 +214,7 @@ class IntroducingCore(Core, Protocol):
 
 @runtime_checkable
 class CountingCore(Core, Protocol):
-    """A core that reports figures of its own, beside those that its host reports for every node."""
+    """A core that exposes protocol-specific metrics."""
 
     @property
     def counts(self) -> dict[str, int]: ...
@@ -225,7 +229,7 @@ class SigningCore(Core, Protocol):
         ...
 
 
-# Error codes of Maelstrom's protocol. "Definite" ones say that the operation certainly did not happen.
+# Error codes of Maelstrom's protocol. All but TIMEOUT and CRASH guarantee that the operation had no effect.
 TIMEOUT = 0
 NODE_NOT_FOUND = 1
 NOT_SUPPORTED = 10

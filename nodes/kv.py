@@ -64,7 +64,7 @@ def _malformed_txn(txn: object) -> str | None:
 
 
 def _malformed(body: Body) -> str | None:
-    """Say what is wrong with a request that has all its fields; None if nothing."""
+    """Validate the field values of a request. Return an error message, or None if they are valid."""
     kind = body["type"]
     if "key" in body and not _is_key(body["key"]):
         return "a key is a string or an integer"
@@ -82,9 +82,9 @@ def _malformed(body: Body) -> str | None:
 
 
 def unwritable(body: Body) -> str | None:
-    """Say why a request could not be stored, hashed or sent; None if it can.
+    """Return why a request cannot be serialised, or None if it can.
 
-    Call this before the request is added to the replicated log: members cannot refuse what is in the log.
+    Call this before appending it to the replicated log, after which it can no longer be rejected.
     """
     try:
         text = _encode(body)
@@ -158,9 +158,10 @@ class KeyValue(Machine):
         return kind in READS
 
     def read(self, body: Body) -> Body:
-        """Answer a request that changes nothing.
+        """Serve a read-only request.
 
-        A read without a key returns the counter or the set (see ``_sum``), and all messages.
+        A ``read`` without a key returns the counter (or the set, if the counter is unused) and all broadcast
+        messages.
         """
         if body["type"] != "read":
             return self._apply[body["type"]](body)
@@ -182,7 +183,7 @@ class KeyValue(Machine):
         return [list(self._values.items()), elements, messages, self._sum, self._topics.dump(), self.digest]
 
     def load(self, dumped: list[Any]) -> None:
-        """Take over a dumped state. This state machine must be new."""
+        """Restore the output of ``dump`` into this state machine, which must be empty."""
         values, elements, messages, self._sum, topics_, self.digest = dumped
         self._values.put(values)
         self._elements.put((_encode(element), element) for element in elements)

@@ -1,10 +1,9 @@
-"""Makes a member lie: wraps an honest core, and replaces the messages that it sends.
+"""Byzantine faults: wraps an honest protocol state machine (the *core*) and tampers with its messages.
 
-The ``Liar`` gets the core's messages before they are signed, if the member signs them. So it can sign lies with its
-own key, but not with another member's. If the member is a foreign program, the ``Liar`` changes what it sends on its
-links (harness/live/members/router.py). A harness tells it how to lie (``kernel.Lie``). Ways that are specific to a
-protocol are in that protocol's package (``System.lies``); other packages register theirs in the entry-point group
-``splitbrain.lies``, as objects of type ``Way``.
+A ``Liar`` sees messages before they are signed, so it can sign lies with its own key but not with another node's.
+The harness selects a behaviour (a ``Way``) with ``kernel.Lie``. Protocol-specific behaviours are in
+``System.lies``, and plug-ins register more in the entry-point group ``splitbrain.lies``. For third-party programs
+the harness applies a ``Liar`` to their traffic (harness/live/members/router.py).
 
 | way | what the member does |
 |---|---|
@@ -70,8 +69,8 @@ def _hear(liar: Liar, event: Event, now: Now) -> list[Effect]:
 
 
 class Way(msgspec.Struct, frozen=True):
-    """A way to lie. ``hear`` handles an event instead of the core and returns effects. ``say`` then replaces each
-    message and reply among these effects.
+    """A Byzantine behaviour. ``hear`` intercepts each incoming event, and ``say`` rewrites each outgoing message
+    or reply.
     """
 
     say: Callable[[Liar, Word], list[Effect]] = _say
@@ -79,7 +78,9 @@ class Way(msgspec.Struct, frozen=True):
 
 
 class Liar:
-    """A core that lies when told to. ``lies`` counts messages changed, held back or made up, and ignored requests."""
+    """A wrapper that makes a core Byzantine on demand. ``lies`` counts altered, withheld, fabricated and ignored
+    messages.
+    """
 
     def __init__(self, core: Core, name: str, ways: Mapping[str, Way], choices: Choices) -> None:
         self.core = core
@@ -101,9 +102,9 @@ class Liar:
         self._words = 0
 
     def tell(self, plan: Lie) -> list[Effect]:
-        """Lie in this way from now on. Raises ValueError for an unknown way."""
+        """Switch to the Byzantine behaviour in ``plan``. Raises ValueError if it is unknown."""
         if plan.way and plan.way not in self._ways:
-            self._ways[plan.way] = _from_others(plan.way, self._ways)
+            self._ways[plan.way] = _load_plugin(plan.way, self._ways)
         self.plan = plan
         self._way = self._ways[plan.way] if plan.way else HONEST
         self.twin = self.earlier = None
@@ -115,14 +116,14 @@ class Liar:
             if event.name in self._late:
                 return [self._late.pop(event.name)]
             if event.name.startswith(MARK) and self.twin is None:
-                return []  # a timer of the second instance, which does not run any more
+                return []  # stale timer of a discarded twin instance
         return self.bend(self._way.hear(self, event, now))
 
     def handle_all(self, events: Iterable[Event], now: Now) -> list[Effect]:
         return [effect for event in events for effect in self.handle(event, now)]
 
     def bend(self, effects: Iterable[Effect]) -> list[Effect]:
-        """Replace messages and replies by lies. Messages of the member to itself are left unchanged."""
+        """Apply the Byzantine behaviour to outgoing messages and replies. Messages to self are left unchanged."""
         bent: list[Effect] = []
         for effect in effects:
             if self.is_word(effect):
@@ -138,11 +139,11 @@ class Liar:
         return isinstance(effect, Reply) or (isinstance(effect, Send) and effect.to != self.name)
 
     def chance(self) -> bool:
-        """Return whether to lie this time, for ways that lie now and then."""
+        """Decide at random whether to lie this time, with probability ``plan.share_ppm``."""
         return self.choices.below(PPM) < self.plan.share_ppm
 
     def deceives(self, word: Word) -> bool:
-        """Return whether the message or reply is for a victim."""
+        """Return whether the recipient is one of the nodes or clients that this liar targets."""
         return word.to in self.plan.victims if isinstance(word, Send) else unlucky(word.client)
 
     def late(self, word: Word) -> list[Effect]:
@@ -153,8 +154,8 @@ class Liar:
         return [SetTimer(name, 0, self.plan.span_ms * MS)]
 
 
-def _from_others(name: str, known: Iterable[str]) -> Way:
-    """Load the way that another package registers under this name. Raises ValueError with a one-line message."""
+def _load_plugin(name: str, known: Iterable[str]) -> Way:
+    """Load a Byzantine behaviour from a plug-in's entry point. Raises ValueError."""
     for point in entry_points(group=GROUP, name=name):
         try:
             way = point.load()
@@ -191,13 +192,13 @@ def unlucky(client: str) -> bool:
 
 
 def changed(word: Word, change: Callable[[Any], Any]) -> Word:
-    """Change the content of a message or reply."""
+    """Return a copy of the message or reply with ``change`` applied to its payload."""
     if isinstance(word, Send):
         return replace(word, message=change(word.message))
     return replace(word, body=change(word.body))
 
 
-# --- ways that know no protocol ---------------------------------------------------------------------------
+# --- protocol-independent behaviours ----------------------------------------------------------------------
 
 
 def _equivocate(liar: Liar, word: Word) -> list[Effect]:
@@ -244,10 +245,7 @@ def _forge(liar: Liar, word: Word) -> list[Effect]:
 
 
 def censors(liar: Liar, client: str) -> bool:
-    """Return whether the liar ignores a client: every other one, in the order of their first requests.
-
-    If so, this counts as a lie.
-    """
+    """Return whether the liar ignores this client, and count a lie if so. Every second new client is ignored."""
     censored: bool = liar.memory.setdefault(client, len(liar.memory) % 2 == 0)
     liar.lies += censored
     return censored
@@ -262,8 +260,8 @@ def _censor(liar: Liar, event: Event, now: Now) -> list[Effect]:
     return liar.core.handle(event, now)
 
 
-def _live_twice(liar: Liar, event: Event, now: Now) -> list[Effect]:
-    """Run two instances of the member. Each talks to members and clients of its own; both get the timers."""
+def _run_twins(liar: Liar, event: Event, now: Now) -> list[Effect]:
+    """Run two instances under one identity: one talks to the victims, the other to everyone else. Both get timers."""
     if liar.twin is None:
         liar.twin = Twin(liar.core, liar.name)
     seconds: list[bool] = [False]
@@ -280,16 +278,17 @@ def _live_twice(liar: Liar, event: Event, now: Now) -> list[Effect]:
     for second in seconds:
         for effect in (liar.twin if second else liar.core).handle(event, now):
             if liar.is_word(effect) and liar.deceives(effect) != second:
-                liar.lies += 1  # only the other instance talks to this receiver
+                liar.lies += 1  # dropped: this recipient belongs to the other instance
             else:
                 effects.append(effect)
     return effects
 
 
 def _forget(liar: Liar, event: Event, now: Now) -> list[Effect]:
-    """Send the messages of a copy of the core, which now and then forgets: it goes back to an earlier state.
+    """Simulate amnesia: send the messages of a copy of the core that is periodically rolled back to an earlier
+    state.
 
-    The core itself handles all events, too, so that it can go on when the lie ends.
+    The real core also processes all events, so that it can take over when the fault ends.
     """
     time = now.monotonic_ns
     if liar.earlier is None or liar.twin is None:
@@ -318,5 +317,5 @@ WAYS: dict[str, Way] = {
     "forge": Way(_forge),
     "amnesia": Way(hear=_forget),
     "censor": Way(hear=_censor),
-    "twin": Way(hear=_live_twice),
+    "twin": Way(hear=_run_twins),
 }

@@ -31,12 +31,12 @@ class Machine:
 
     @property
     def counts(self) -> dict[str, int]:
-        """Figures for whoever watches a member."""
+        """State-machine-specific metrics for monitoring."""
         return {}
 
     @property
     def due(self) -> int | None:
-        """The cluster's time in ms at which the state changes by itself, as when a lease ends; None: it will not."""
+        """The cluster time in ms of the next time-driven change, such as a lease expiry; None if there is none."""
         return None
 
     def refuse(self, body: Body) -> Body | None:
@@ -54,7 +54,9 @@ class Machine:
         raise NotImplementedError
 
     def pass_time(self, now_ms: int) -> None:
-        """Advance the machine's time to that of an entry, before the entry is applied. It never goes back."""
+        """Advance the time to a log entry's timestamp, before that entry is applied. Time never goes backwards."""
 
     def loaded(self, now_ms: int) -> None:
-        """Finish loading a snapshot of this time: ``figures`` and ``tables`` are complete."""
+        """Finish loading a snapshot taken at ``now_ms``. Called after ``figures`` and ``tables`` have been
+        restored.
+        """

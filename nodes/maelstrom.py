@@ -1,4 +1,4 @@
-"""A node that speaks Maelstrom's protocol: lines of JSON in front of a host and its core.
+"""A node front end that speaks Maelstrom's JSON-lines protocol.
 
 Lines are JSON objects ``{src, dest, body}``. A body from a member is one of the system's messages, anything else is a
 client's request. ``init`` recovers the log and starts the core. The core may write records as it starts; ``init`` is
@@ -85,8 +85,7 @@ class MaelstromNode:
                 return
             body = self._body.decode(envelope.body)
             if self._settings.joins and self.host is not None and "msg_id" not in body:
-                # A message without msg_id is no client's request: it is from a member that joined after this node was
-                # started.
+                # Client requests always have a msg_id, so this is from a peer that joined after this node started.
                 message = self._message.decode(envelope.body)
                 self._nodes |= {envelope.src}
                 self.host.handle(Receive(envelope.src, message))
@@ -156,7 +155,7 @@ class MaelstromNode:
         self._answer(client, msg_id, answer)
 
     def _malformed(self, line: bytes, reason: Exception) -> None:
-        """Log a malformed line. If it names a client and a request's number, send the client an error."""
+        """Log a malformed line, and send an error reply if it has a usable client name and ``msg_id``."""
         self._log(f"ignored a malformed line: {reason}: {line[:80]!r}")
         try:
             match msgspec.json.decode(line):

@@ -5,8 +5,9 @@ a node that may lose power records the length of each file at its last sync, in 
 That record is in the page cache, too, and survives the kill. ``lose_power`` then does to the files of the dead node
 what a power loss would have done: data beyond the recorded length are gone, cut short, or torn at sectors.
 
-Overwrites in place stay: the log overwrites only its marker, which never claims more than what is synced. Names of
-files count as durable at once: the log syncs its directory before anything depends on a name.
+In-place overwrites are never undone: the log overwrites only its synced-length marker, which never claims more
+than is synced. Directory changes count as durable immediately, because the log syncs its directory before relying
+on them.
 """
 
 from __future__ import annotations
@@ -25,41 +26,37 @@ _LENGTH = struct.Struct("<Q")
 
 
 class Draws(Protocol):
-    """Uniform integers."""
+    """A source of uniform random integers."""
 
     def between(self, low: int, high: int) -> int: ...
 
 
 class PoweredFiles(RealFiles):
-    """``RealFiles`` that record how much of each file is synced.
-
-    A file's *account* is a second file ``<name>.synced``, with the file's length at its last sync.
-    """
+    """``RealFiles`` that record each file's length at its last sync in a sidecar file, ``<name>.synced``."""
 
     def __init__(self, path: Path | str) -> None:
         super().__init__(path)
-        self._accounts: dict[str, int] = {}
+        self._sidecars: dict[str, int] = {}
 
     def append(self, name: str, data: bytes) -> None:
-        self._account(name)
+        self._sidecar(name)
         super().append(name, data)
 
     def fdatasync(self, name: str) -> None:
-        account, length = self._account(name), (self.path / name).stat().st_size
+        sidecar, length = self._sidecar(name), (self.path / name).stat().st_size
         super().fdatasync(name)
-        os.pwrite(account, _LENGTH.pack(length), 0)
+        os.pwrite(sidecar, _LENGTH.pack(length), 0)
 
     def rename(self, old: str, new: str) -> None:
-        # File and account are renamed one after the other, and the node may be killed between the two. ``lose_power``
-        # then cuts the file to the length in the wrong account, which must not remove synced bytes.
-        # - Account first, as here: the file that was to be replaced stays, with the account of its replacement. The
-        #   replacement is longer, or it is a copy without the damaged end. So no good bytes are cut off.
-        # - File first: the replacement would have the shorter account of the old file, and lose synced bytes.
-        account = self._account(old)
+        # Rename the sidecar before the file, in case the node is killed in between. The old file is then paired
+        # with the synced length of its replacement, which is either longer or lacks only a damaged tail, so
+        # ``lose_power`` cuts off no good data. In the opposite order, the replacement could be truncated to the
+        # old file's length.
+        sidecar = self._sidecar(old)
         (self.path / (old + SUFFIX)).replace(self.path / (new + SUFFIX))
         self._forget(new)
-        self._accounts[new] = account
-        del self._accounts[old]
+        self._sidecars[new] = sidecar
+        del self._sidecars[old]
         super().rename(old, new)
 
     def remove(self, name: str) -> None:
@@ -71,36 +68,35 @@ class PoweredFiles(RealFiles):
         return [name for name in super().list() if not name.endswith(SUFFIX)]
 
     def close(self) -> None:
-        for name in sorted(self._accounts):
+        for name in sorted(self._sidecars):
             self._forget(name)
         super().close()
 
-    def _account(self, name: str) -> int:
-        """Return the descriptor of a file's account: the small file that says how many of its bytes are synced.
-
-        If there is no account yet, make one in which the whole file is synced.
+    def _sidecar(self, name: str) -> int:
+        """Return a descriptor of the file's ``.synced`` sidecar. If it is missing, create it with the file's
+        current length.
         """
-        fd = self._accounts.get(name)
+        fd = self._sidecars.get(name)
         if fd is None:
             path = self.path / (name + SUFFIX)
             fresh = not path.exists()
-            fd = self._accounts[name] = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
+            fd = self._sidecars[name] = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
             if fresh:
                 file = self.path / name
                 os.pwrite(fd, _LENGTH.pack(file.stat().st_size if file.exists() else 0), 0)
         return fd
 
     def _forget(self, name: str) -> None:
-        fd = self._accounts.pop(name, None)
+        fd = self._sidecars.pop(name, None)
         if fd is not None:
             os.close(fd)
 
 
 def lose_power(directory: Path, draws: Draws) -> int:
-    """Do to a dead node's files what a power loss would have done. Returns the number of lost bytes."""
+    """Discard or tear the unsynced data in a dead node's directory. Return the number of bytes lost."""
     lost = 0
-    for account in sorted(directory.glob("*" + SUFFIX)):
-        path, synced = account.with_suffix(""), account.read_bytes()
+    for sidecar in sorted(directory.glob("*" + SUFFIX)):
+        path, synced = sidecar.with_suffix(""), sidecar.read_bytes()
         if path.exists() and len(synced) == _LENGTH.size:
             lost += _lose(path, int(_LENGTH.unpack(synced)[0]), draws)
     return lost

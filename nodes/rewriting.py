@@ -1,7 +1,7 @@
-"""Rewrites messages of any protocol for a liar.
+"""Protocol-independent message tampering for Byzantine nodes.
 
-A message is a struct of the protocol or a JSON object. The values of clients are in fields that Maelstrom's protocol
-names, also inside messages between members.
+A message is a protocol struct or a JSON object. Client data are recognised by Maelstrom's field names, at any
+depth.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ def otherwise(message: M) -> M:
 
 
 def damaged(message: M, choices: Choices) -> M:
-    """Change one value, anywhere in the message, by a little."""
+    """Return a copy of the message with one randomly chosen value slightly altered."""
     found: list[Any] = []
     _each(message, found.append)
     at = choices.below(len(found)) if found else 0
@@ -47,7 +47,7 @@ def renamed(message: M, name: str, other: str) -> M:
 
 
 def _possible(message: M, instead: Any) -> M:
-    """Return the changed message, or the original if the changed one could not be sent."""
+    """Return ``instead``, or the original ``message`` if ``instead`` violates the message's schema."""
     if isinstance(message, msgspec.Struct):
         try:
             msgspec.convert(msgspec.to_builtins(instead), type(message))
@@ -58,7 +58,7 @@ def _possible(message: M, instead: Any) -> M:
 
 
 def _parts(value: Any, change: Callable[[str, Any], Any]) -> Any:
-    """Change each part of a struct, dict, list or tuple. ``change`` gets the part's name, if it has one."""
+    """Map ``change(name, item)`` over a struct, dict, list or tuple. Sequence items have an empty name."""
     if isinstance(value, msgspec.Struct):
         fields = value.__struct_fields__
         return msgspec.structs.replace(value, **{f: change(f, getattr(value, f)) for f in fields})
@@ -80,14 +80,16 @@ def _contents(value: Any, *, inside: bool) -> Any:
 
 
 def _each(value: Any, change: Change) -> Any:
-    """Change every value of the message, in order, except fixed fields such as the type."""
+    """Apply ``change`` to every leaf value in order, skipping the fields in ``FIXED``."""
     if isinstance(value, msgspec.Struct | dict | list | tuple):
         return _parts(value, lambda name, part: part if name in FIXED else _each(part, change))
     return change(value)
 
 
 def _another(value: Any) -> Any:
-    """Return a value that no client writes: a negative number, or a text that ends with a quote."""
+    """Return a different value, deterministically: negate a boolean, map n to -1 - n, or append a quote to a
+    string.
+    """
     if isinstance(value, bool):
         return not value
     if isinstance(value, int | float):

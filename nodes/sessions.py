@@ -1,4 +1,4 @@
-"""Clients' sessions, part of a replicated state machine: a request that comes twice is executed once.
+"""Client sessions for a replicated state machine, so that a retried request is executed only once.
 
 A client numbers its requests and has one under way at a time, so its last reply is all that a replica remembers
 (Ongaro and Ousterhout 2014, section 8). A replica forgets that reply when the client has been silent for long. It
@@ -39,7 +39,7 @@ class Sessions(Table[str, tuple[int, dict[str, Any], int]]):
         """Remember that a request was executed."""
         if self._readers:
             self._keep(client)
-        self.pop(client, None)  # so that the client comes last
+        self.pop(client, None)  # move the client to the end of the expiry order
         dict.__setitem__(self, client, (msg_id, reply, self.now))
 
     def reply(self, client: str, msg_id: int) -> dict[str, Any]:
@@ -48,7 +48,7 @@ class Sessions(Table[str, tuple[int, dict[str, Any], int]]):
         return reply if last == msg_id else kernel.error(kernel.TIMEOUT, "the session has moved on")
 
     def sweep(self) -> None:
-        """Free the memory of expired sessions, now and then."""
+        """Remove expired sessions, at most once per 1/64 of the session lifetime."""
         if self.now - self._swept > self._lasts_ms // 64:
             self._swept = self.now
             for client in list(takewhile(self._has_expired, self)):

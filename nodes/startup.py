@@ -1,4 +1,4 @@
-"""Makes a host that is ready to start: the core, its recovered log, and the host around both."""
+"""Assembles a node at startup: builds its state machine, recovers its log, and wraps both in a ``Host``."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ class Settings(msgspec.Struct, frozen=True):
     gauges: Mapping[str, tuple[str, str]] = {}
 
     def trouble(self) -> Trouble | None:
-        """Make the object by which a harness can inject disk faults; None if ``power`` does not allow them."""
+        """Return a new disk-fault injector, or None if fault injection (``power``) is disabled."""
         return Trouble() if self.power else None
 
 
@@ -65,7 +65,9 @@ def open_host(
     failed: Callable[[Exception], None],
     synced: Callable[[int], None] | None = None,
 ) -> tuple[Host, list[Any]]:
-    """Make a node's host. Returns it with the records of its log, for ``Host.start``. Raises CannotOpenError."""
+    """Build a node's ``Host`` and return it with the recovered log records for ``Host.start``. Raises
+    CannotOpenError.
+    """
     try:
         core = settings.build(node_id, members, spares)
         if settings.signing_keys is not None:

@@ -1,4 +1,4 @@
-"""The protocols by name: those of this package, and those of others.
+"""The registry of protocols by name, both built-in and from plug-ins.
 
 Other packages register theirs in the entry-point group ``splitbrain.systems``, as objects of type ``System``. Objects
 of another type there are adapters of foreign systems, which the harness loads.
@@ -25,18 +25,16 @@ GROUP = "splitbrain.systems"
 OWN = (RAFT, GOSSIP, BFT)
 """the protocols of this package, each from its ``nodes/<protocol>/system.py``"""
 
-# Plug-ins import these functions: ``planted`` returns one of Raft's planted bugs by its name, and ``log_of`` the type
-# of a node's log with this bug.
+# Kept for plug-ins: look up a planted Raft bug by name, and the WAL class to use with that bug.
 planted = partial(description.planted, BUGS)
 log_of = RAFT.log
 
 
 def completed(system: System, known: Iterable[System] = OWN) -> System:
-    """Complete the description of a variant of one of the ``known`` protocols.
+    """Fill in a plug-in's ``System`` from the known protocol that it is a variant of.
 
-    A variant exchanges the same messages and stores the same records as the original, so the same monitors must watch
-    it. If its description names no monitors, it is taken as incomplete: all fields that it does not set are copied
-    from the original's.
+    A variant has the same message and record types as the original. If it names no monitors, it inherits every
+    field that it left at the default.
     """
     least = {name: getattr(system, name) for name in ("name", "build", "requests", "sessions")}
     silent = System(messages=system.messages, records=system.records, **least)

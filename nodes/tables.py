@@ -1,4 +1,4 @@
-"""The tables of a state machine, which can be saved while they change.
+"""Dictionaries with copy-on-write snapshots, so that a state machine can be saved while it keeps changing.
 
 A ``Table`` is a dictionary. An ``Image`` is a snapshot of some tables, which is read piece by piece. If a value
 changes before the image has returned it, the old value is kept for the image. So the tables are not copied when an
@@ -21,8 +21,9 @@ _decode = msgspec.msgpack.Decoder(list[tuple[int, Items]]).decode
 
 
 class Table(dict[K, V], Generic[K, V]):
-    """A dictionary whose values are replaced, never changed in place. Its items change by ``table[key] = value``,
-    ``remove`` and ``put`` alone.
+    """A dict with copy-on-write snapshots.
+
+    Modify it only through ``table[key] = value``, ``remove`` and ``put``, and never mutate a value in place.
     """
 
     __slots__ = ("_readers",)
@@ -55,7 +56,7 @@ class Table(dict[K, V], Generic[K, V]):
         self._readers = [other for other in self._readers if other is not reader]
 
     def _keep(self, key: K) -> None:
-        """Save the present value of a key for all open images, because the table is about to change it."""
+        """Save a key's current value for all open snapshots before it is modified."""
         if key in self:
             for reader in self._readers:
                 reader.kept.setdefault(key, self[key])
@@ -88,10 +89,7 @@ class _Reader:
 
 
 class Image:
-    """The content that ``tables`` have when the image is made, whatever changes later.
-
-    ``take`` returns the next piece of the content, until the image is ``done``. ``close`` releases the tables.
-    """
+    """A point-in-time snapshot of ``tables``. Call ``take`` for successive chunks until ``done``, then ``close``."""
 
     __slots__ = ("_readers", "_tables")
 
@@ -120,6 +118,6 @@ class Image:
 
 
 def read(piece: bytes, tables: Sequence[Table[Any, Any]]) -> None:
-    """Add the items of a piece to the tables. Raises msgspec.MsgspecError."""
+    """Decode a chunk from ``Image.take`` into the tables. Raises msgspec.MsgspecError."""
     for number, items in _decode(piece):
         tables[number].put(items)

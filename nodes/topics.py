@@ -1,4 +1,4 @@
-"""Logs of messages by key, and the offsets up to which they were processed (Maelstrom's kafka)."""
+"""Kafka-style append-only logs with committed offsets, for Maelstrom's ``kafka`` workload."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ BATCH = 100
 
 
 class Topics:
-    """The logs of all keys. Keys are compared by their text, because keys of JSON objects are texts."""
+    """One message log per key. Keys are converted to strings, because they also appear as JSON object keys."""
 
     __slots__ = ("_committed", "_lengths", "_messages", "tables")
 
@@ -29,7 +29,7 @@ class Topics:
         return [logs, dict(self._committed)]
 
     def load(self, dumped: list[Any]) -> None:
-        """Take over a dumped state. This object must be new."""
+        """Restore the output of ``dump`` into this object, which must be empty."""
         logs, committed = dumped
         for key, log in logs.items():
             self._lengths[key] = len(log)
@@ -69,7 +69,7 @@ def _place(key: str, offset: int) -> str:
 
 
 def malformed(body: Body) -> str | None:
-    """Say what is wrong with the fields ``offsets`` and ``keys`` of a request; None if nothing."""
+    """Validate a request's ``offsets`` and ``keys`` fields. Return an error message, or None if they are valid."""
     offsets = body.get("offsets", {})
     if not isinstance(offsets, dict) or not all(type(o) is int and o >= 0 for o in offsets.values()):
         return "offsets must be a map of key to offset"

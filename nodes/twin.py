@@ -1,4 +1,4 @@
-"""A second instance of a member, under the same name: a copy of its core that lives in memory alone."""
+"""An in-memory clone of a node's state machine with the same identity, for the Byzantine twin and amnesia faults."""
 
 from __future__ import annotations
 
@@ -27,7 +27,9 @@ class Twin:
         """messages that the twin has sent to itself and not received yet"""
 
     def said(self, message: Any) -> bool:
-        """Return whether a message of this member to itself came from the twin. It may have been signed meanwhile."""
+        """Return whether this self-addressed message was sent by the twin rather than the original, ignoring
+        signatures.
+        """
         mine = next((own for own in self._said if _becomes(own, message)), None)
         if mine is not None:
             self._said.remove(mine)
@@ -60,7 +62,9 @@ class Twin:
 
 
 def _becomes(said: Any, heard: Any) -> bool:
-    """Return whether ``heard`` is the message ``said``, perhaps with a signature where ``said`` has an empty text."""
+    """Return whether ``heard`` equals ``said``, allowing any value (a signature) where ``said`` has an empty
+    string.
+    """
     if said in ("", heard):
         return True
     fields = getattr(said, "__struct_fields__", ())

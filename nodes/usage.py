@@ -1,6 +1,6 @@
-"""Measures the data that a member keeps and sends, in bytes: the event ``usage`` of its trace (docs/formats.md).
+"""Measures a node's memory, log and network use for the ``usage`` trace event (docs/formats.md).
 
-Hosts report it about once a second, and less often the more there is to measure and the longer a member runs.
+The event is emitted about once a second, and less often as the node's state and uptime grow.
 """
 
 from __future__ import annotations
@@ -26,23 +26,21 @@ def usage(core: object, log_bytes: int, sent_bytes: int) -> dict[str, int | None
     return {"data_bytes": data_bytes(core), "log_bytes": log_bytes, "sent_bytes": sent_bytes}
 
 
-def pause_ns(told: dict[str, int | None], age_ns: int) -> int:
-    """Return how long to wait before the next event of a member that has run for ``age_ns``."""
+def pause_ns(sample: dict[str, int | None], age_ns: int) -> int:
+    """Return the delay until the next ``usage`` event, given the latest one and the node's uptime."""
     rarer = min(RARER_MAX, 1 + age_ns // SETTLING_NS)
-    return PERIOD_NS * rarer * max(MEASURED_MAX, told["data_bytes"] or 0) // MEASURED_MAX
+    return PERIOD_NS * rarer * max(MEASURED_MAX, sample["data_bytes"] or 0) // MEASURED_MAX
 
 
 def data_bytes(core: object) -> int | None:
-    """Return how many bytes all that a core keeps in memory takes as msgpack. This does not depend on the machine.
-
-    None for a core that keeps what msgpack cannot express.
+    """Return the msgpack-encoded size of a core's state, a machine-independent measure; None if it cannot be
+    encoded.
     """
-    # the objects visited so far; a list is fast enough, as msgspec encodes records itself and only a few others get
-    # here
+    # Objects already visited. A list is fast enough, since only the few types that msgspec cannot encode get here.
     seen: list[object] = []
 
     def content(value: Any) -> Any:
-        """Return the elements of a collection that msgspec does not know, or the attributes of an object, once."""
+        """Convert a deque or plain object to a list for msgspec. Objects already visited yield None."""
         if isinstance(value, deque):
             return list(value)
         if callable(value) or isinstance(value, ModuleType) or any(value is one for one in seen):

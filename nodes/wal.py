@@ -1,8 +1,7 @@
-"""The write-ahead log: the records of a core, in the order in which it persisted them. nodes/wal_files.py has the
-formats.
+"""The write-ahead log. Its file format is described in nodes/wal_files.py.
 
-The log is one file, ``wal``, until it is compacted. Each *compaction* begins a new file of the log, and a *summary*
-of all that was stored before it:
+The log is one file, ``wal``, until it is compacted. Each compaction starts a new log segment and a snapshot
+(called a *summary*) of everything stored before it:
 
     wal       summary.1        replaces ``wal``; it is written while the log goes on in ``wal.1``
               wal.1            a frame in it says when summary.1 is complete
@@ -68,7 +67,7 @@ BEGINNING = 0
 
 
 class _Log(NamedTuple):
-    """A file of the log, as recovery found it."""
+    """A log segment as read during recovery."""
 
     number: int
     header: Header
@@ -91,7 +90,7 @@ class _Log(NamedTuple):
 
 
 class _Found(NamedTuple):
-    """What recovery uses: consecutive files of the log, and the records of the summary that replaces earlier ones."""
+    """The input of recovery: a snapshot's records (``summary``) and the consecutive log segments after it."""
 
     logs: list[_Log]
     summary: list[Any]
@@ -145,7 +144,7 @@ class Wal:
     # --- writing --------------------------------------------------------------------------------------------
 
     def write(self, records: Sequence[Any], compaction: Compaction) -> None:
-        """Perform a ``Persist``."""
+        """Write the records of a ``Persist`` effect to the log or the snapshot, depending on ``compaction``."""
         match compaction:
             case "":
                 self.append(records)
@@ -167,9 +166,10 @@ class Wal:
         self._written_to = (self._number, self.end)
 
     def begin(self, records: Sequence[Any] = ()) -> None:
-        """Begin a summary of all that was stored, and a new file of the log.
+        """Start a compaction: create a new snapshot file and a new log segment.
 
-        If it has ``records``, they must suffice to go on if the summary is lost.
+        Any ``records`` go at the start of the segment, and must suffice for the node to start if the snapshot is
+        lost.
         """
         if self._summary:
             self._forget(self._summary)
@@ -188,16 +188,16 @@ class Wal:
             self.append((BEGINNING, *records))
 
     def add(self, records: Sequence[Any]) -> None:
-        """Write a part of the summary."""
+        """Append records to the snapshot in progress."""
         written = frame(records)
         self._files.append(self._summary, written)
         self._written[self._summary] = None
         self._summary_end += len(written)
 
     def finish(self, records: Sequence[Any] = ()) -> None:
-        """Complete the summary. Once it is durable, it replaces everything that was stored before it was begun.
+        """Mark the snapshot complete and append ``records`` to the log.
 
-        ``records`` are added to the log after that.
+        Once durable, the snapshot replaces everything stored before ``begin``.
         """
         self.append((self._summary_end, *records))
         self._kept.append(self._number)
@@ -219,7 +219,8 @@ class Wal:
             else:
                 self._files.remove(name)
         for name in list(self._written):
-            self._written.pop(name, None)  # before the sync, so that a write during it marks the file again
+            # Clear the dirty mark before syncing, so that a concurrent write sets it again.
+            self._written.pop(name, None)
             self._files.fdatasync(name)
         if self._created:
             self._created = False
@@ -238,7 +239,7 @@ class Wal:
             self._keep_two()
 
     def _keep_two(self) -> None:
-        """Remove what is older than the last two summaries."""
+        """Schedule the deletion of all files older than the last two snapshots."""
         self._kept = self._kept[-2:]
         if len(self._kept) == 2:
             for name in self._files.list():
@@ -262,7 +263,7 @@ class Wal:
         self._created = True
 
     def _forget(self, name: str) -> None:
-        """Let the next sync remove a file."""
+        """Schedule a file for deletion at the next sync."""
         self._written.pop(name, None)
         self._useless.append(name)
 
@@ -270,7 +271,7 @@ class Wal:
         return f"{self._name}.{number}" if number else self._name
 
     def _parse(self, name: str) -> tuple[str, int]:
-        """Split the name of a file into its kind (log or summary) and number. The kind of other files is empty."""
+        """Split a file name such as ``wal.2`` or ``summary.2`` into (kind, number); ("", 0) for unrelated files."""
         kind, _, number = name.partition(".")
         if name == self._name:
             return name, 0
@@ -279,7 +280,7 @@ class Wal:
     # --- recovery -------------------------------------------------------------------------------------------
 
     def recover(self) -> list[Any]:
-        """Return every record that survived, oldest first: those of a summary, and those stored since it began.
+        """Return all surviving records, oldest first: those of the latest usable snapshot, then the log after it.
 
         A missing file is an empty log. Raises WalCorruptError.
         """
@@ -288,7 +289,7 @@ class Wal:
             files.remove(leftover)
         if not files.exists(name) and files.exists(
             name + BEFORE
-        ):  # a node of version 2 died while it compacted
+        ):  # format version 2 crashed during compaction
             files.rename(name + BEFORE, name)
             files.sync_directory()
         numbers = self._numbers(name)
@@ -306,7 +307,7 @@ class Wal:
         return [*found.summary, *(record for log in found.logs for record in log.records)]
 
     def _numbers(self, kind: str) -> list[int]:
-        """List the numbers of the files of a kind, in order."""
+        """Return the sorted numbers of the existing log segments or snapshots, depending on ``kind``."""
         return sorted(number for k, number in map(self._parse, self._files.list()) if k == kind)
 
     def _open(self, numbers: list[int]) -> dict[int, bytes | WalCorruptError]:
@@ -327,7 +328,9 @@ class Wal:
         return opened
 
     def _choose(self, opened: dict[int, bytes | WalCorruptError]) -> _Found:
-        """Go back to the latest undamaged summary or, without any, to a file where the log can begin alone."""
+        """Choose where recovery starts: the latest intact snapshot or, failing that, a segment that needs no
+        snapshot.
+        """
         logs: list[_Log] = []
         alone: _Found | None = None
         refusal: WalCorruptError | None = None
@@ -346,7 +349,7 @@ class Wal:
             except WalCorruptError as e:
                 refusal = refusal or e
                 if not logs or logs[0].number != number:
-                    break  # this file is damaged, so earlier ones do not lead to the later ones
+                    break  # a damaged segment leaves a gap, so older ones are unusable
             if logs[0].alone and alone is None:
                 alone = _Found(logs, [], 0)
         if alone is None:
@@ -381,9 +384,9 @@ class Wal:
         return self._read_frames(name, data[:length], length, SECTOR)[0]
 
     def _replaced_summary(self, found: Header, data: bytes) -> list[Any]:
-        """Return the records of the previous log if the summary that replaced that log is damaged; else none.
+        """Return the previous log's records if this file's snapshot is corrupt, else an empty list.
 
-        This is for files of version 2, which kept the previous log beside the present one.
+        This applies only to format version 2, which kept the previous log as a fallback.
         """
         summary = data[SECTOR : found.more]
         if (
@@ -410,7 +413,7 @@ class Wal:
             if end <= size:
                 length, crc = FRAME.unpack_from(data, at)
                 end += length
-            # a slice past the end is short, and fails like any other bad payload
+            # A frame that extends past the end of the file is treated like one with a bad checksum.
             if end > size or not self._intact(data[at:end], crc):
                 if self._expects(at, marker):
                     raise WalCorruptError(name, at, "a record that was synced fails its checksum")
@@ -430,10 +433,9 @@ class Wal:
         return at < marker
 
     def _closed_before(self, first: _Log, opened: dict[int, bytes | WalCorruptError]) -> list[_Log]:
-        """Return the file before ``first`` if its header must still be marked (another file follows); else none.
+        """Return, as a list, the segment before ``first`` if a crash left it without its "has a successor" flag.
 
-        A crash can come before that mark is written. If records between the two files are missing, the earlier file
-        is removed.
+        If there is a gap between that segment and ``first``, it is deleted instead.
         """
         number = first.number - 1
         data = opened.get(number)
@@ -447,7 +449,7 @@ class Wal:
         return []
 
     def _go_on(self, found: _Found, before: list[_Log]) -> None:
-        """Prepare to write where the recovered log ended, and remove files that no start needs any more."""
+        """Prepare to append at the end of the recovered log, and delete obsolete files."""
         base, last = found.logs[0].number, found.logs[-1]
         self._number, self._current, self.end = last.number, self._log(last.number), last.end
         self._before = found.summary_size + sum(log.end for log in found.logs[:-1])
@@ -458,7 +460,7 @@ class Wal:
         if useless:
             for name in useless:
                 self._files.remove(name)
-            self._files.sync_directory()  # a new file will get the same name: the old one must not come back
+            self._files.sync_directory()  # these names will be reused, so the deletions must be durable
         self._written_to = self.synced = (last.number, last.end)
         if last.torn:
             fields = last.data[:MARKER_AT] + marker(last.end)

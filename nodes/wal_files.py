@@ -41,7 +41,7 @@ crc32 = zlib.crc32
 
 
 class WalCorruptError(Exception):
-    """A log that may have lost fsynced records. One line: file, offset, reason."""
+    """The log is corrupt and may have lost synced records. The message gives the file, offset and reason."""
 
     def __init__(self, name: str, offset: int, reason: str) -> None:
         super().__init__(f"{name}: corrupt at byte {offset}: {reason}; refusing to start")
@@ -102,7 +102,7 @@ def marker(offset: int) -> bytes:
 
 
 def header(version: int, offset: int) -> bytes:
-    """Make the fields at the beginning of a header, which is as long as a sector."""
+    """Encode the leading header fields: magic, version and synced offset. The caller pads them to a sector."""
     identity = _IDENTITY.pack(MAGIC, version, 0)[:-4]
     return identity + _U32.pack(crc32(identity)) + marker(offset)
 

@@ -11,7 +11,7 @@
 | `metrics` | the node's counters, and their form for Prometheus |
 | `log` | the node's log on standard error |
 | `settings` | the address book and all else that flags and the environment set |
-| `node` | all of it around a host and its core |
+| `node` | connects all of these to a protocol state machine |
 | `ask` | a command that sends one request to a cluster |
 
 A link is directed: what n0 sends to n1 travels on the connection that n0 dialled, and nothing but the handshake comes

@@ -61,7 +61,7 @@ async def _each(addresses: Sequence[Address], line: bytes) -> AsyncIterator[dict
 
 
 async def ask(addresses: Sequence[Address], line: bytes, equal: int) -> dict[str, Any] | None:
-    """Send a request to all members. Returns the first answer that ``equal`` of them give alike; None if none is."""
+    """Send a request to all nodes. Return the first reply on which ``equal`` of them agree, or None."""
     said: Counter[bytes] = Counter()
     async for body in _each(addresses, line):
         text = _encode(body)

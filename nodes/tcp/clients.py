@@ -30,18 +30,18 @@ class _Envelope(msgspec.Struct, gc=False):
     body: dict[str, Any]
 
 
-class Desk(Protocol):
-    """The part of a node that handles clients' requests, as connections see it."""
+class RequestHandler(Protocol):
+    """The node callbacks that a client connection uses."""
 
     metrics: Metrics
 
     def request(self, client: str, msg_id: int, body: dict[str, Any], connection: Connection) -> None: ...
     def touch(self, connection: Connection) -> None:
-        """Note that the connection has output, to flush it at the end of the event loop's turn."""
+        """Mark the connection as having output to flush at the end of this event-loop iteration."""
         ...
 
     def connected(self, connection: Connection) -> str:
-        """Return a name for a client that gives none."""
+        """Register a new connection, and return the client name to use for its requests that have no ``src``."""
         ...
 
     def hung_up(self, connection: Connection) -> None: ...
@@ -53,8 +53,8 @@ class Connection(asyncio.Protocol):
     ``name``: the client name for requests that name no client.
     """
 
-    def __init__(self, desk: Desk, node: str) -> None:
-        self._desk = desk
+    def __init__(self, handler: RequestHandler, node: str) -> None:
+        self._handler = handler
         self._node = node
         self._transport: asyncio.Transport
         self._partial = b""
@@ -64,10 +64,10 @@ class Connection(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast("asyncio.Transport", transport)
-        self.name = self._desk.connected(self)
+        self.name = self._handler.connected(self)
 
     def data_received(self, data: bytes) -> None:
-        self._desk.metrics.client_bytes_in += len(data)
+        self._handler.metrics.client_bytes_in += len(data)
         *lines, self._partial = (self._partial + data if self._partial else data).split(b"\n")
         for line in lines:
             self._line(line)
@@ -77,7 +77,7 @@ class Connection(asyncio.Protocol):
     def connection_lost(self, exc: Exception | None) -> None:
         del exc
         self._out.clear()
-        self._desk.hung_up(self)
+        self._handler.hung_up(self)
 
     def pause_writing(self) -> None:
         self._transport.pause_reading()
@@ -89,7 +89,7 @@ class Connection(asyncio.Protocol):
         """Queue a reply; ``flush`` sends it. The body is neither kept nor changed."""
         reply = {**body, "in_reply_to": msg_id}
         self._out.append(_encode(reply if client == self.name else _Envelope(self._node, client, reply)))
-        self._desk.touch(self)
+        self._handler.touch(self)
 
     def flush(self) -> None:
         if self._out:
@@ -98,7 +98,7 @@ class Connection(asyncio.Protocol):
             self._out = []
             if self._transport.is_closing():
                 return
-            self._desk.metrics.client_bytes_out += len(data)
+            self._handler.metrics.client_bytes_out += len(data)
             self._write(data)
             if self._transport.get_write_buffer_size() > OUTPUT_MAX:
                 self._transport.abort()
@@ -135,4 +135,4 @@ class Connection(asyncio.Protocol):
                 self.answer(client, known, error(MALFORMED_REQUEST, f"malformed request: {e}"))
             return
         self.clients.add(client)
-        self._desk.request(client, msg_id, body, self)
+        self._handler.request(client, msg_id, body, self)

@@ -1,4 +1,4 @@
-"""Splits a stream of bytes into frames: a length (u32, big-endian), and a body of so many bytes."""
+"""Length-prefixed framing: a big-endian u32 length followed by the body."""
 
 from __future__ import annotations
 
@@ -11,15 +11,15 @@ LENGTH = struct.Struct(">I")
 
 
 class FrameError(Exception):
-    """A stream that cannot be split into frames any further, so that its connection is useless."""
+    """An unrecoverable framing error; the connection must be closed."""
 
 
 def frame(body: bytes) -> bytes:
     return LENGTH.pack(len(body)) + body
 
 
-class Cutter:
-    """A buffer that collects bytes and returns whole bodies. ``limit`` may be raised between two frames."""
+class FrameParser:
+    """An incremental frame parser. ``limit``, the maximum body size, may be changed between frames."""
 
     __slots__ = ("_rest", "limit")
 
@@ -28,7 +28,7 @@ class Cutter:
         self.limit = limit
 
     def feed(self, data: bytes) -> Iterator[bytes]:
-        """Yield the bodies that ``data`` completes. Raises FrameError at a length beyond the limit."""
+        """Consume ``data`` and yield each completed frame body. Raises FrameError if a frame exceeds the limit."""
         if self._rest:
             data = self._rest + data
             self._rest = b""

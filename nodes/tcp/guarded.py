@@ -1,9 +1,8 @@
-"""The port for clients that must prove that they hold the cluster's key.
+"""The authenticated client port: clients must prove that they hold the cluster key.
 
-It takes the same lines as the port in ``clients.py``, but in sealed frames, as links between members do. The
-handshake is that of links (seal.py), except that the client gives "" as the member's name. A client that cannot prove
-that it has the key gets the reason in one line of JSON. After the handshake, the frames of both directions have tags,
-made with a different key for each direction.
+It carries the same JSON lines as ``clients.py``, inside authenticated frames. The handshake is that of peer links
+(seal.py), with "" as the destination name. A rejected client gets the reason as one line of JSON. Each direction
+has its own MAC key.
 """
 
 from __future__ import annotations
@@ -14,8 +13,8 @@ from collections.abc import Callable
 import msgspec
 
 from nodes.kernel import ABORT, error
-from nodes.tcp.clients import LINE_MAX, Connection, Desk
-from nodes.tcp.frames import Cutter, FrameError, frame
+from nodes.tcp.clients import LINE_MAX, Connection, RequestHandler
+from nodes.tcp.frames import FrameError, FrameParser, frame
 from nodes.tcp.incoming import HANDSHAKE_S
 from nodes.tcp.log import Log
 from nodes.tcp.seal import HANDSHAKE_MAX, Acceptor, Opener, RefusedError, Sealer
@@ -25,11 +24,11 @@ PIECE_MAX = 1 << 20
 
 
 class GuardedConnection(Connection):
-    def __init__(self, desk: Desk, node: str, acceptor: Acceptor, log: Log) -> None:
-        super().__init__(desk, node)
+    def __init__(self, handler: RequestHandler, node: str, acceptor: Acceptor, log: Log) -> None:
+        super().__init__(handler, node)
         self._acceptor = acceptor
         self._log = log
-        self._cutter = Cutter(HANDSHAKE_MAX)
+        self._parser = FrameParser(HANDSHAKE_MAX)
         self._step: Callable[[bytes], None] = self._hello
         self._deadline: asyncio.TimerHandle
         self._opener: Opener
@@ -45,7 +44,7 @@ class GuardedConnection(Connection):
 
     def data_received(self, data: bytes) -> None:
         try:
-            for body in self._cutter.feed(data):
+            for body in self._parser.feed(data):
                 self._step(body)
         except RefusedError as e:
             self._refuse(str(e))
@@ -60,7 +59,7 @@ class GuardedConnection(Connection):
         _, self._opener = self._acceptor.admit(body)
         self._sealer = self._acceptor.sealer()
         self._deadline.cancel()
-        self._cutter.limit = LINE_MAX + HANDSHAKE_MAX
+        self._parser.limit = LINE_MAX + HANDSHAKE_MAX
         self._step = self._frame
 
     def _frame(self, body: bytes) -> None:
@@ -76,6 +75,6 @@ class GuardedConnection(Connection):
     def _refuse(self, reason: str) -> None:
         where = self._transport.get_extra_info("peername")
         self._log.error("client_refused", reason=reason, address=f"{where[0]}:{where[1]}" if where else "")
-        self._desk.metrics.refused += 1
+        self._handler.metrics.refused += 1
         super()._write(msgspec.json.encode(error(ABORT, reason)) + b"\n")
         self._transport.close()

@@ -1,4 +1,4 @@
-"""Links from peers: the end that dials proves that it is a member; after that its frames are events."""
+"""Inbound peer connections: authenticates the peer, then delivers its frames as messages."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any, Protocol, cast
 
 import msgspec
 
-from nodes.tcp.frames import FRAME_MAX, Cutter, FrameError, frame
+from nodes.tcp.frames import FRAME_MAX, FrameError, FrameParser, frame
 from nodes.tcp.log import Log
 from nodes.tcp.metrics import Metrics
 from nodes.tcp.seal import HANDSHAKE_MAX, Acceptor, Opener, RefusedError
@@ -21,7 +21,7 @@ STRANGERS_MAX = 64
 
 
 class Receiver(Protocol):
-    """The part of a node that gets the messages of links."""
+    """The node callbacks that an inbound peer connection uses."""
 
     metrics: Metrics
     log: Log
@@ -29,12 +29,12 @@ class Receiver(Protocol):
 
     def acceptor(self) -> Acceptor: ...
     def received(self, src: str, payload: bytes) -> None:
-        """Take a message. Raises msgspec.MsgspecError if the payload does not decode to one."""
+        """Deliver a message from ``src``. Raises msgspec.MsgspecError if the payload cannot be decoded."""
         ...
 
 
-class Lobby:
-    """All links from peers, one for each peer, and the connections that have not proved yet who they are."""
+class InboundLinks:
+    """The set of inbound peer connections: one authenticated link per peer, plus those still in the handshake."""
 
     def __init__(self, receiver: Receiver) -> None:
         self.receiver = receiver
@@ -52,11 +52,11 @@ class Lobby:
 class Incoming(asyncio.Protocol):
     """One connection that a peer dialled."""
 
-    def __init__(self, lobby: Lobby) -> None:
-        self._lobby = lobby
-        self._receiver = lobby.receiver
-        self._acceptor = lobby.receiver.acceptor()
-        self._cutter = Cutter(HANDSHAKE_MAX)
+    def __init__(self, inbound: InboundLinks) -> None:
+        self._inbound = inbound
+        self._receiver = inbound.receiver
+        self._acceptor = inbound.receiver.acceptor()
+        self._parser = FrameParser(HANDSHAKE_MAX)
         self._transport: asyncio.Transport
         self._deadline: asyncio.TimerHandle
         self._step: Callable[[bytes], None] = self._hello
@@ -67,14 +67,14 @@ class Incoming(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast("asyncio.Transport", transport)
         self._deadline = asyncio.get_running_loop().call_later(HANDSHAKE_S, self._refuse, "no proof in time")
-        if len(self._lobby.strangers) >= STRANGERS_MAX:
+        if len(self._inbound.strangers) >= STRANGERS_MAX:
             self._transport.abort()
         else:
-            self._lobby.strangers.add(self)
+            self._inbound.strangers.add(self)
 
     def data_received(self, data: bytes) -> None:
         try:
-            for body in self._cutter.feed(data):
+            for body in self._parser.feed(data):
                 self._step(body)
         except RefusedError as e:
             self._refuse(str(e))
@@ -85,9 +85,9 @@ class Incoming(asyncio.Protocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._deadline.cancel()
-        self._lobby.strangers.discard(self)
-        if self._lobby.links.get(self._src) is self:
-            del self._lobby.links[self._src]
+        self._inbound.strangers.discard(self)
+        if self._inbound.links.get(self._src) is self:
+            del self._inbound.links[self._src]
         if self._step == self._proof and not self._src:
             self._step = self._nothing
             self._tell_refusal(str(exc) if exc else "it hung up in the handshake: its key may be another")
@@ -109,13 +109,13 @@ class Incoming(asyncio.Protocol):
             )
         self._src = src
         self._deadline.cancel()
-        self._lobby.strangers.discard(self)
-        older = self._lobby.links.get(src)
-        self._lobby.links[src] = self
+        self._inbound.strangers.discard(self)
+        older = self._inbound.links.get(src)
+        self._inbound.links[src] = self
         if older is not None:
             older.abort()
         self._receiver.metrics.accepted += 1
-        self._cutter.limit = FRAME_MAX
+        self._parser.limit = FRAME_MAX
         self._counters = self._receiver.metrics.link(src)
         self._step = self._frame
 
@@ -138,7 +138,7 @@ class Incoming(asyncio.Protocol):
                 self._hang_up(f"{FORGED_MAX} forged frames in a row")
 
     def _nothing(self, body: bytes) -> None:
-        """Ignore whatever comes from an end that has been refused."""
+        """Discard frames that arrive after the connection was rejected."""
 
     def _refuse(self, reason: str) -> None:
         self._step = self._nothing

@@ -1,4 +1,4 @@
-"""The counters of a node, and their form for Prometheus (text format 0.0.4), which derives rates itself.
+"""A node's metrics and their rendering in Prometheus text format 0.0.4.
 
 Counters are plain attributes that other modules increase.
 """
@@ -41,7 +41,7 @@ class LinkCounters(msgspec.Struct):
 class Metrics:
     """The counters of one node.
 
-    ``observe`` takes the node's trace events; ``told`` has the latest epoch and gauges that these events reported.
+    ``observe`` takes the node's trace events; ``reported`` has the latest epoch and gauges from these events.
     """
 
     def __init__(
@@ -49,7 +49,7 @@ class Metrics:
     ) -> None:
         self.links = {peer: LinkCounters() for peer in peers}
         self.role = "starting"
-        self.told: dict[str, Any] = dict.fromkeys((roles.epoch, *gauges), 0)
+        self.reported: dict[str, Any] = dict.fromkeys((roles.epoch, *gauges), 0)
         self._roles = roles
         self._gauges: dict[str, list[tuple[str, str]]] = {}
         """kind of trace event -> (field of the event, gauge that shows it)"""
@@ -70,24 +70,24 @@ class Metrics:
         self._sync_ns = 0
 
     def link(self, peer: str) -> LinkCounters:
-        """Return the counters of a peer, which may have joined later than the others."""
+        """Return a peer's counters, creating them on first use."""
         return self.links.setdefault(peer, LinkCounters())
 
     def observe(self, trace: Trace) -> None:
         kind, data = trace.kind, trace.data
         for field, gauge in self._gauges.get(kind, ()):
-            value = data[field]  # /healthz may show words as well
-            self.told[gauge] = (",".join(value) or "none") if isinstance(value, list) else value
+            value = data[field]  # may be non-numeric; only /healthz shows such values
+            self.reported[gauge] = (",".join(value) or "none") if isinstance(value, list) else value
         if kind in ("role", "started"):
             self.role = str(data.get("role", self._roles.first))
-            self.told[self._roles.epoch] = self._roles.number(data)
+            self.reported[self._roles.epoch] = self._roles.number(data)
 
     def synced(self, took_ns: int) -> None:
         self._sync_ns += took_ns
         self._syncs[bisect_left(BUCKETS_US, took_ns // 1000)] += 1
 
     def render(self, **gauges: int) -> str:
-        """Write all counters. ``gauges``: further ones by name, without the prefix."""
+        """Render all metrics in Prometheus format. ``gauges`` adds more, named without the ``splitbrain_`` prefix."""
         lines: list[str] = []
         for name, kind, samples in self._families(gauges):
             lines.append(f"# TYPE splitbrain_{name} {kind}")
@@ -98,7 +98,7 @@ class Metrics:
         self, gauges: dict[str, int]
     ) -> Iterator[tuple[str, str, Iterable[tuple[str, int | float]]]]:
         yield "role", "gauge", [(f'{{role="{self.role}"}}', 1)]
-        numbers = [(name, value) for name, value in self.told.items() if type(value) is int]
+        numbers = [(name, value) for name, value in self.reported.items() if type(value) is int]
         for name, value in (*numbers, ("client_connections", self.client_connections)):
             yield name, "gauge", [("", value)]
         for name, value in gauges.items():

@@ -1,8 +1,7 @@
-"""A node over TCP: a host and its core between links to peers and connections of clients.
+"""A node that talks to its peers and clients over TCP.
 
-The core gets all that arrived in one turn of the loop together, at the turn's end, and its output leaves together:
-one write for each peer and client. So one sync of the disk covers a turn's requests, and the busier the node, the
-larger its turns.
+Events that arrive in one event-loop iteration (a *turn*) go to the protocol as a batch, and the output is flushed
+with one write per connection. One disk sync therefore covers a whole batch, and batches grow with the load.
 """
 
 from __future__ import annotations
@@ -34,7 +33,7 @@ from nodes.kernel import (
 from nodes.startup import CannotOpenError, Settings, open_host
 from nodes.tcp.clients import Connection
 from nodes.tcp.guarded import GuardedConnection
-from nodes.tcp.incoming import Lobby
+from nodes.tcp.incoming import InboundLinks
 from nodes.tcp.log import Log
 from nodes.tcp.metrics import Metrics
 from nodes.tcp.outgoing import Outgoing
@@ -77,15 +76,15 @@ class Node:
         self._incarnation = os.urandom(4).hex()
         self._connections: set[Connection] = set()
         self._touched: dict[Connection, None] = {}
-        self._lobby = Lobby(self)
+        self._inbound = InboundLinks(self)
         self._servers: list[asyncio.Server] = []
         self._links: dict[str, Outgoing] = {}
         self._host: Host
 
-    # --- life ---------------------------------------------------------------------------------------------
+    # --- lifecycle ----------------------------------------------------------------------------------------
 
     async def start(self) -> None:
-        """Recover, listen, start the core, and dial.
+        """Recover the log, open the ports, start the protocol, and connect to the peers.
 
         Raises CannotOpenError, OSError or ValueError with a one-line message.
         """
@@ -117,7 +116,7 @@ class Node:
         config = self.config
         tls = config.tls.context(ssl.Purpose.CLIENT_AUTH) if config.tls is not None else None
         ports = {
-            "peer": await self._serve(self._lobby, config.peer_port, tls),
+            "peer": await self._serve(self._inbound, config.peer_port, tls),
             "client": await self._serve(self._client, config.client_port, None),
         }
         if config.metrics_port is not None:
@@ -170,10 +169,10 @@ class Node:
         self.flush()
         for connection in list(self._connections):
             connection.close()
-        self._lobby.close()
+        self._inbound.close()
         for link in self._links.values():
             await link.close()
-        await asyncio.sleep(0)  # transports close in the next turn
+        await asyncio.sleep(0)  # let the event loop finish closing the transports
 
     def _failed(self, reason: Exception) -> None:
         text = "".join(traceback.format_exception(reason)).rstrip()
@@ -183,7 +182,7 @@ class Node:
         self.tracer.flush()
         self._exit_with(FAILED)
 
-    # --- a turn -------------------------------------------------------------------------------------------
+    # --- event batching -----------------------------------------------------------------------------------
 
     def _schedule(self) -> None:
         if not self._scheduled:
@@ -217,22 +216,23 @@ class Node:
 
     def acceptor(self) -> Acceptor:
         c = self.config
-        # with members that join later, accept any node that has the key: this one may not know them yet
+        # If membership can change, accept any peer that has the key: it may be a member that we do not know of
+        # yet.
         members = None if self._settings.joins else frozenset(c.peers)
         return Acceptor(c.key, c.cluster, c.node, members, os.urandom(NONCE_BYTES))
 
     def _link(self, peer: str) -> Outgoing:
-        """Make a link to a peer.
+        """Create the outgoing link to a peer.
 
-        An address in the node's settings comes before one that other members reported: it may be that of a proxy.
+        A configured address takes precedence over one learned from the cluster, since it may point to a proxy.
         """
 
         def reached() -> Address:
             known = self.config.peers.get(peer)
-            told = self._host.address(peer) if known is None else ""
-            if known is None and not told:
+            reported = self._host.address(peer) if known is None else ""
+            if known is None and not reported:
                 raise ValueError("nobody has said where it is reached")
-            return known or address(told)
+            return known or address(reported)
 
         link = Outgoing(peer, reached, self._dialler(peer), self._tls, self.metrics.link(peer), self.log)
         self._links[peer] = link
@@ -301,10 +301,10 @@ class Node:
             connection.answer(effect.client, effect.msg_id, effect.body)
 
     def _init(self, client: str, msg_id: int, body: dict[str, Any], connection: Connection) -> None:
-        """Answer Maelstrom's first message, which must agree with the settings that the node was started with."""
+        """Handle Maelstrom's ``init``, whose node ids must match this node's configuration."""
         wanted = (body.get("node_id"), body.get("node_ids"))
         if wanted[0] == self.config.node and _same(wanted[1], self.config.members):
-            # the answer waits until what the core did at its start is durable
+            # Reply only after the core's startup writes are durable.
             self._under_way[client, msg_id] = connection
             self._host.perform(Reply(client, msg_id, {"type": "init_ok"}, after=self._host.issued or None))
         else:
@@ -323,7 +323,7 @@ class Node:
         raw = msgspec.Raw(msgspec.json.encode({**body, "msg_id": msg_id}))
         connection.answer(client, msg_id, set_lie(self._settings, self.config.node, raw, self._host))
 
-    # --- who watches --------------------------------------------------------------------------------------
+    # --- monitoring ---------------------------------------------------------------------------------------
 
     def _trace(self, effect: Trace) -> None:
         self.metrics.observe(effect)
@@ -346,7 +346,7 @@ class Node:
             "node": self.config.node,
             "role": m.role,
             "leads": m.role == self._settings.roles.leader,
-            **m.told,
+            **m.reported,
             "log_bytes": self._host.log_bytes,
             **self._host.counts,
         }

@@ -1,7 +1,7 @@
-"""One directed link to a peer: dials, proves the node's identity, sends, and dials again when the link breaks.
+"""An outgoing link to a peer: connects, authenticates, sends, and reconnects on failure.
 
-Messages wait in a bounded queue while the link is being made or its peer does not read. What does not fit is lost, as
-on a network, and counted. Messages leave at the end of the turn of the loop, all frames in one write.
+Messages wait in a bounded queue while connecting or under backpressure; any overflow is dropped and counted.
+Queued frames are sent in one write per event-loop iteration.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import ssl
 from collections.abc import Callable
 from typing import cast
 
-from nodes.tcp.frames import Cutter, FrameError, frame
+from nodes.tcp.frames import FrameError, FrameParser, frame
 from nodes.tcp.log import Log
 from nodes.tcp.metrics import LinkCounters
 from nodes.tcp.seal import HANDSHAKE_MAX, NONCE_BYTES, Dialler, RefusedError, Sealer
@@ -64,7 +64,7 @@ class Outgoing:
         self._task: asyncio.Task[None] | None = None
 
     def open(self) -> None:
-        """Start to dial."""
+        """Start the background task that keeps the link connected."""
         self._task = asyncio.get_running_loop().create_task(self._keep())
 
     def send(self, payload: bytes) -> None:
@@ -90,7 +90,7 @@ class Outgoing:
 
     @property
     def idle(self) -> bool:
-        """Whether all messages have left, or cannot leave as there is no connection."""
+        """Whether all queued data have been sent, or there is no connection."""
         wire = self._wire
         return wire is None or (not self._queue and not wire.transport.get_write_buffer_size())
 
@@ -145,7 +145,7 @@ class Outgoing:
         return wire
 
     def _trouble(self, error: Exception) -> None:
-        """Log an error, but only once while it stays the same."""
+        """Log a connection error, suppressing consecutive duplicates."""
         reason = str(error) or "no answer in time"
         refused = isinstance(error, RefusedError | ssl.SSLError)
         self._counters.refusals += refused
@@ -160,7 +160,7 @@ class Outgoing:
         self._queue_bytes = 0
 
     def resumed(self) -> None:
-        """Send what has waited: the peer reads again."""
+        """Flush the queue once backpressure has ended."""
         self.flush()
 
     def lost(self, wire: _Wire) -> None:
@@ -181,7 +181,7 @@ class _Wire(asyncio.Protocol):
         self.paused = False
         self._link = link
         self._dialler = dialler
-        self._cutter = Cutter(HANDSHAKE_MAX)
+        self._parser = FrameParser(HANDSHAKE_MAX)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.transport = wire = cast("asyncio.Transport", transport)
@@ -193,7 +193,7 @@ class _Wire(asyncio.Protocol):
         if self.ready.done():
             return  # a peer sends nothing after the handshake
         try:
-            for body in self._cutter.feed(data):
+            for body in self._parser.feed(data):
                 proof, self.sealer = self._dialler.prove(body)
                 self.transport.write(frame(proof))
                 self.ready.set_result(None)
@@ -210,7 +210,7 @@ class _Wire(asyncio.Protocol):
 
     def _fail(self, error: Exception) -> None:
         self.ready.set_exception(error)
-        self.ready.exception()  # if _dial has given up, nobody else reads the exception
+        self.ready.exception()  # mark it as retrieved, in case _dial has already timed out
 
     def pause_writing(self) -> None:
         self.paused = True

@@ -68,7 +68,7 @@ _decode = msgspec.msgpack.Decoder(Step).decode
 
 
 class RefusedError(Exception):
-    """The other end of a link is not who it should be, or cannot prove it. The message is one line."""
+    """The remote end failed authentication."""
 
 
 class _Transcript(msgspec.Struct, frozen=True, array_like=True):
@@ -87,7 +87,7 @@ def derive(secret: bytes) -> bytes:
 
 
 class Dialler:
-    """The end that dials. ``nonce`` is random, and new for each connection."""
+    """The initiating side of the handshake. ``nonce`` must be random and unique to the connection."""
 
     def __init__(self, key: bytes, cluster: str, src: str, dst: str, nonce: bytes) -> None:
         self._key = key
@@ -106,7 +106,9 @@ class Dialler:
 
 
 class Acceptor:
-    """The end that is dialled. ``members``: the names that it accepts; None: any end with the key."""
+    """The accepting side of the handshake. ``members`` lists the allowed peer names; None allows anyone with the
+    key.
+    """
 
     def __init__(
         self, key: bytes, cluster: str, node: str, members: frozenset[str] | None, nonce: bytes
@@ -135,7 +137,9 @@ class Acceptor:
         return _encode(Challenge(self._nonce, _tag(self._key, "acceptor", hello, self._nonce)))
 
     def admit(self, body: bytes, *, replays: bool = False) -> tuple[str, Opener]:
-        """Check the dialler's proof. Returns its name, and the opener for its frames. Raises RefusedError."""
+        """Verify the initiator's proof. Return its name and an ``Opener`` to verify its frames. Raises
+        RefusedError.
+        """
         hello, proof = self._hello, _step(body, Proof)
         assert hello is not None, "a proof before its challenge"
         if not compare_digest(proof.tag, _tag(self._key, "dialler", hello, self._nonce)):
@@ -145,7 +149,7 @@ class Acceptor:
         return hello.src, Opener(_tag(self._key, "session", hello, self._nonce, 32), replays=replays)
 
     def sealer(self) -> Sealer:
-        """Make the sealer for frames to the dialler, once it is admitted."""
+        """Return a ``Sealer`` for frames sent back to the initiator. Call this after ``admit``."""
         assert self._hello is not None, "a frame before the handshake"
         return Sealer(_tag(self._key, "answers", self._hello, self._nonce, 32))
 
@@ -161,7 +165,7 @@ def _step(body: bytes, kind: type[S]) -> S:
 
 
 class Sealer:
-    """The end of a link that makes frames from payloads, length included."""
+    """An encoder that frames each payload with a length, a sequence number and a MAC."""
 
     __slots__ = ("_keyed", "sequence")
 
@@ -178,10 +182,10 @@ class Sealer:
 
 
 class Opener:
-    """The end of a link that takes payloads out of frames, each sequence number once.
+    """A decoder that verifies each frame's MAC and rejects repeated sequence numbers.
 
-    With ``replays``, frames that come again are counted and returned all the same: a harness doubles messages to test
-    the protocol above.
+    With ``replays``, duplicates are counted but still delivered, so that the harness can test the protocol under
+    message duplication.
     """
 
     __slots__ = ("_keyed", "_newest", "_replays", "_seen", "forged", "replayed")
@@ -198,7 +202,7 @@ class Opener:
         """number of frames that had arrived before, or are so old (``WINDOW``) that this is not known"""
 
     def open(self, body: bytes) -> bytes | None:
-        """Return the payload; None for a frame that is forged or replayed, which is counted."""
+        """Verify a frame and return its payload. Forged or replayed frames are counted and yield None."""
         keyed = self._keyed.copy()
         keyed.update(memoryview(body)[:-TAG_BYTES])
         if len(body) < _OVERHEAD or not compare_digest(keyed.digest(), body[-TAG_BYTES:]):

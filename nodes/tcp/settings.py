@@ -20,9 +20,11 @@ KEY_VARIABLE = PREFIX + "KEY"
 
 
 class Tls(msgspec.Struct, frozen=True):
-    """The files for mutual TLS, in PEM. A node's certificate has the node's name (DNS), and is signed by ``ca``.
+    """The PEM files for mutual TLS. A node's certificate must list the node name as a DNS name and be signed by
+    ``ca``.
 
-    They must follow RFC 5280 strictly, as Python requires by default from 3.13 on: ``ca`` states that it may sign.
+    Verification is strict RFC 5280 (Python's default since 3.13), so ``ca`` must declare certificate-signing
+    usage.
     """
 
     cert: Path
@@ -34,7 +36,7 @@ class Tls(msgspec.Struct, frozen=True):
         try:
             made = ssl.create_default_context(purpose, cafile=self.ca)
             made.load_cert_chain(self.cert, self.key)
-        except OSError as e:  # ssl.SSLError is one
+        except OSError as e:  # includes ssl.SSLError
             raise ValueError(f"--tls-cert, --tls-key or --tls-ca: {e}") from e
         made.minimum_version = ssl.TLSVersion.TLSv1_3
         made.verify_mode = ssl.CERT_REQUIRED
@@ -119,7 +121,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def from_environment(parser: argparse.ArgumentParser, environment: Mapping[str, str]) -> None:
-    """Let environment variables replace flags that are not given. Raises ValueError for an invalid value."""
+    """Use ``SPLITBRAIN_*`` environment variables as defaults for the flags. Raises ValueError for an invalid
+    value.
+    """
     for action in parser._actions:  # noqa: SLF001  argparse has no public list of them
         value = environment.get(PREFIX + action.dest.upper())
         if value is None or not action.option_strings or isinstance(action, argparse._HelpAction):  # noqa: SLF001
@@ -141,7 +145,7 @@ def from_environment(parser: argparse.ArgumentParser, environment: Mapping[str, 
 
 
 def config_of(given: argparse.Namespace, environment: Mapping[str, str]) -> TcpConfig | None:
-    """Make the configuration; None without ``--tcp``. Raises ValueError with a one-line message."""
+    """Build the TCP configuration from parsed arguments; None without ``--tcp``. Raises ValueError."""
     if not given.tcp:
         return None
     if not given.node:

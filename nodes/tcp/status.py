@@ -24,7 +24,7 @@ REASONS = {
 
 
 class Status(asyncio.Protocol):
-    """A connection for one request. ``pages``: path -> the function that makes the page."""
+    """A minimal HTTP handler that serves one request. ``pages`` maps each path to a function that renders it."""
 
     def __init__(self, pages: dict[str, Callable[[], Page]]) -> None:
         self._pages = pages

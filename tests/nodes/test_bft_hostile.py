@@ -30,7 +30,7 @@ from nodes.bft.messages import (
     signed_bytes,
     value_of,
 )
-from nodes.tcp.frames import Cutter, frame
+from nodes.tcp.frames import FrameParser, frame
 from nodes.tcp.seal import Dialler, derive
 
 ROOT = Path(__file__).parents[2]
@@ -84,7 +84,7 @@ class Target:
     def link(self, src="n1", secret=b"secret"):
         """Return a connection like a peer's, and the sealer for its frames."""
         dialler = Dialler(derive(secret), CHAIN, src, "n0", os.urandom(16))
-        connection, cutter, bodies = self.connect("peer"), Cutter(), []
+        connection, cutter, bodies = self.connect("peer"), FrameParser(), []
         connection.sendall(frame(dialler.hello()))
         while not bodies:
             bodies = list(cutter.feed(connection.recv(4096)))

@@ -12,7 +12,7 @@ import pytest
 
 from harness.live.ports import free_ports
 from nodes.tcp import outgoing
-from nodes.tcp.incoming import FORGED_MAX, Lobby
+from nodes.tcp.incoming import FORGED_MAX, InboundLinks
 from nodes.tcp.metrics import LinkCounters, Metrics
 from nodes.tcp.outgoing import Outgoing
 from nodes.tcp.seal import Acceptor, Dialler, derive
@@ -45,7 +45,7 @@ class Hub:
         self.replays = False
         self.heard: list[tuple[str, bytes]] = []
         self.key = key
-        self.lobby = Lobby(self)
+        self.inbound = InboundLinks(self)
         self.nonces = 0
 
     def acceptor(self) -> Acceptor:
@@ -58,12 +58,12 @@ class Hub:
         self.heard.append((src, payload))
 
     async def open(self, port: int = 0) -> int:
-        self.server = await asyncio.get_running_loop().create_server(self.lobby, "127.0.0.1", port)
+        self.server = await asyncio.get_running_loop().create_server(self.inbound, "127.0.0.1", port)
         return self.server.sockets[0].getsockname()[1]
 
     def close(self) -> None:
         self.server.close()
-        self.lobby.close()
+        self.inbound.close()
 
 
 def link(port: int, key: bytes = KEY, src: str = "n0") -> Outgoing:
@@ -189,7 +189,7 @@ def test_a_peer_that_does_not_read_costs_messages_and_nothing_else(monkeypatch: 
         a = link(await hub.open())
         say(a, b"first")
         await until(lambda: len(hub.heard) == 1)
-        (stuck,) = hub.lobby.links.values()
+        (stuck,) = hub.inbound.links.values()
         stuck._transport.pause_reading()
         for _ in range(400):
             say(a, b"x" * 100_000)
@@ -260,15 +260,15 @@ def test_the_newest_link_of_a_peer_replaces_the_one_before() -> None:
         hub = Hub()
         port = await hub.open()
         old = link(port)
-        await until(lambda: old._wire is not None and len(hub.lobby.links) == 1)
-        first = hub.lobby.links["n0"]
+        await until(lambda: old._wire is not None and len(hub.inbound.links) == 1)
+        first = hub.inbound.links["n0"]
         assert old._task is not None
         assert old._wire is not None
         old._task.cancel()  # it does not dial again
         transport = old._wire.transport
         new = link(port)
         await until(transport.is_closing)
-        assert hub.lobby.links["n0"] is not first
+        assert hub.inbound.links["n0"] is not first
         say(new, b"here")
         await until(lambda: hub.heard == [("n0", b"here")])
         await new.close()
@@ -286,7 +286,7 @@ def test_forged_frames_are_dropped_and_a_stream_out_of_step_is_ended() -> None:
     async def main() -> None:
         hub = Hub()
         a = link(await hub.open())
-        await until(lambda: a._wire is not None and len(hub.lobby.links) == 1)
+        await until(lambda: a._wire is not None and len(hub.inbound.links) == 1)
         assert a._wire is not None
         seal, transport = a._wire.sealer.seal, a._wire.transport
         transport.write(b"".join([seal(b"good"), forged(seal(b"bad")), seal(b"good")]))
@@ -319,10 +319,10 @@ def test_strangers_that_say_nothing_do_not_pile_up() -> None:
         hub = Hub()
         port = await hub.open()
         pairs = [await asyncio.open_connection("127.0.0.1", port) for _ in range(80)]
-        await until(lambda: len(hub.lobby.strangers) == 64)
+        await until(lambda: len(hub.inbound.strangers) == 64)
         for _, writer in pairs[:40]:
             writer.close()
-        await until(lambda: len(hub.lobby.strangers) < 64)
+        await until(lambda: len(hub.inbound.strangers) < 64)
         a = link(port)
         say(a, b"me")
         await until(lambda: len(hub.heard) == 1)

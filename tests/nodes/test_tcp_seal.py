@@ -7,7 +7,7 @@ import itertools
 import msgspec
 import pytest
 
-from nodes.tcp.frames import Cutter, FrameError, frame
+from nodes.tcp.frames import FrameError, FrameParser, frame
 from nodes.tcp.seal import (
     HANDSHAKE_MAX,
     WINDOW,
@@ -46,7 +46,7 @@ def shaken(replays: bool = False) -> tuple[Sealer, Opener]:
 
 def body(sealed: bytes) -> bytes:
     """Return a frame without its length."""
-    (only,) = Cutter().feed(sealed)
+    (only,) = FrameParser().feed(sealed)
     return only
 
 
@@ -54,20 +54,20 @@ def body(sealed: bytes) -> bytes:
 def test_a_stream_is_cut_into_the_same_frames_however_it_arrives(size: int) -> None:
     bodies = [b"", b"a", b"bc" * 50, b"", b"d" * 400]
     stream = b"".join(map(frame, bodies))
-    cutter = Cutter()
+    cutter = FrameParser()
     found = [b for at in range(0, len(stream), size) for b in cutter.feed(stream[at : at + size])]
     assert found == bodies
 
 
 def test_a_length_beyond_the_limit_ends_the_stream() -> None:
-    cutter = Cutter(10)
+    cutter = FrameParser(10)
     assert list(cutter.feed(frame(b"x" * 10))) == [b"x" * 10]
     with pytest.raises(FrameError, match="a frame of 11 bytes; at most 10"):
         list(cutter.feed(frame(b"x" * 11)))
 
 
 def test_what_was_cut_before_a_bad_length_is_given() -> None:
-    bodies = Cutter(10).feed(frame(b"good") + frame(b"x" * 11))
+    bodies = FrameParser(10).feed(frame(b"good") + frame(b"x" * 11))
     assert next(bodies) == b"good"
     with pytest.raises(FrameError):
         next(bodies)

@@ -1,4 +1,4 @@
-"""Links between members: what carries their messages, and cuts, delays and damages them.
+"""The network links between real nodes: message transport, partitions, delays and corruption.
 
 | module | what |
 |---|---|

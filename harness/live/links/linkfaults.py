@@ -13,9 +13,10 @@ from nemeses.port import Link, LinkCount, LinkRule
 
 
 class LinkFaults:
-    """The faults of all links. ``network`` carries the nodes' frames and can do every fault.
+    """A dispatcher of link faults.
 
-    If there is a ``firewall`` it cuts links instead, and if there is ``netem`` it applies the rules.
+    Partitions go to ``firewall`` and other link faults to ``netem``, if given. The fallback for both is
+    ``network``, which relays the nodes' messages.
     """
 
     def __init__(self, network: Links, firewall: Firewall | None, netem: Netem | None) -> None:

@@ -1,4 +1,4 @@
-"""Link proxies that stand inside the nodes' own networks: sockets of the harness in the containers' namespaces.
+"""Link proxies whose sockets are opened inside the containers' network namespaces.
 
 A node dials its own loopback, where the proxy listens; the proxy dials the peer from the same namespace. So a
 link's packets still go from one node's address to the other's, and packet filters there still cut them.
@@ -55,7 +55,7 @@ def _enter(space: int) -> None:
 
 
 class InsideProxies(LinkProxies):
-    """Proxies with their sockets in the nodes' namespaces. Call ``enter`` for each incarnation's namespace.
+    """Link proxies with sockets in the nodes' network namespaces. Call ``enter`` each time a node starts.
 
     ``target(node)``, the address that proxies dial to reach a node, is in the nodes' own network.
     """
@@ -75,7 +75,7 @@ class InsideProxies(LinkProxies):
         return {dst: (LOOPBACK, FIRST_PORT + i) for i, dst in enumerate(self.nodes) if dst != node}
 
     async def enter(self, node: str, pid: int) -> None:
-        """Listen in the network of the process ``pid``, a new incarnation of ``node``. Raises OSError."""
+        """Open the proxy listeners for ``node`` in the network namespace of the process ``pid``. Raises OSError."""
         self.leave(node)
         space = self._spaces[node] = os.open(f"/proc/{pid}/ns/net", os.O_RDONLY | os.O_CLOEXEC)
         sockets: dict[Link, socket.socket] = {}
@@ -89,7 +89,7 @@ class InsideProxies(LinkProxies):
             self._servers[link] = await loop.create_server(partial(NearEnd, self, self.wire(link)), sock=made)
 
     def leave(self, node: str) -> None:
-        """Close the proxies in a node's namespace, which is gone or will be."""
+        """Close the proxies in a node's network namespace."""
         for dst in self.nodes:
             server = self._servers.pop((node, dst), None)
             if server is not None:

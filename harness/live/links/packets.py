@@ -1,10 +1,9 @@
-"""Link faults for systems that dial each other as they please: the harness carries the packets of those links.
+"""Packet-level link faults for third-party systems, whose connections cannot be redirected to a proxy.
 
-Each node's network gets a device (TUN) whose other end the harness holds. While a link has a rule, packets between
-its two nodes are routed to these devices, in both directions. The harness delays, loses, duplicates, holds back,
-damages or throttles them, and writes them to the other node's device. Addresses stay, so connections go on as over a
-bad cable: TCP repeats what was lost, and its checksums find what was damaged. Packets of other links never leave the
-kernel.
+Each node's network namespace gets a TUN device owned by the harness. While a link has a fault, its packets are
+routed through these devices in both directions, and the harness delays, drops, duplicates, reorders, corrupts or
+throttles them. Addresses are unchanged, so TCP connections survive and retransmit. Traffic on other links stays in
+the kernel.
 
 This needs root and /dev/net/tun, but no kernel module for traffic control (netem).
 """
@@ -23,7 +22,7 @@ from pathlib import Path
 from harness.errors import UsageError
 from harness.live.links.namespace_proxy import inside
 from harness.live.links.stdio_network import Latency
-from harness.live.links.wires import US, Wire, Wires, bend
+from harness.live.links.wires import US, Wire, Wires, apply_rules
 from harness.streams import Streams
 
 DEVICE = "splitbrain0"
@@ -44,10 +43,10 @@ def able() -> bool:
 
 
 class Packets(Wires):
-    """The devices of all nodes, and the rules for links between them.
+    """A user-space packet forwarder that applies link faults between the nodes' TUN devices.
 
-    ``addresses``: those of the nodes; ``space(node)``: the path of its network namespace. ``latency``: the ordinary
-    delay of every link; if there is one, the harness carries all packets.
+    ``space(node)`` returns the path of a node's network namespace. If the base ``latency`` is non-zero, all
+    packets are forwarded here, not only those on faulty links.
     """
 
     def __init__(
@@ -59,19 +58,21 @@ class Packets(Wires):
         self._space = space
         self._latency = latency
         self._devices: dict[str, int] = {}
-        self._aside: set[frozenset[str]] = set()
+        self._diverted: set[frozenset[str]] = set()
         """pairs of nodes whose packets the harness carries"""
         self._turn = asyncio.Lock()
         self.in_flight = 0
 
     async def settle(self) -> None:
-        """Route the packets of links that have rules through the harness, and no others. Raises UsageError."""
+        """Update the nodes' routes so that only links with faults or added latency go through the harness. Raises
+        UsageError.
+        """
         async with self._turn:
             wanted = {frozenset(link) for link, wire in self._wires.items() if wire.rules}
             if self._latency.mean_us:
                 wanted = {frozenset((a, b)) for a in self._addresses for b in self._addresses if a != b}
             lines: dict[str, list[str]] = {}
-            for pair in wanted ^ self._aside:
+            for pair in wanted ^ self._diverted:
                 for node in pair:
                     (peer,) = pair - {node}
                     at, own = self._addresses[peer], self._addresses[node]
@@ -81,7 +82,7 @@ class Packets(Wires):
                 if node not in self._devices:
                     self._open(node)
                     text.insert(0, f"link set {DEVICE} up")
-            self._aside = wanted
+            self._diverted = wanted
             await asyncio.gather(*(asyncio.to_thread(self._ip, node, text) for node, text in lines.items()))
 
     def close(self) -> None:
@@ -91,7 +92,7 @@ class Packets(Wires):
                 asyncio.get_running_loop().remove_reader(device)
             os.close(device)
         self._devices.clear()
-        self._aside.clear()
+        self._diverted.clear()
 
     def _open(self, node: str) -> None:
         space = os.open(self._space(node), os.O_RDONLY | os.O_CLOEXEC)
@@ -127,7 +128,7 @@ class Packets(Wires):
         copies = 1
         if wire.rules:
             now_us = int(asyncio.get_running_loop().time() * US)
-            delay, copies, corrupt = bend(wire, delay, len(packet), now_us)
+            delay, copies, corrupt = apply_rules(wire, delay, len(packet), now_us)
             if corrupt and len(packet) > HEADER:
                 packet = self._damaged(wire, packet)
         for copy in range(copies):
@@ -140,7 +141,7 @@ class Packets(Wires):
                 self._land(wire, packet)
 
     def _damaged(self, wire: Wire, packet: bytes) -> bytes:
-        """Flip one bit after the header, whose checksum covers only the header itself."""
+        """Flip a random bit in the packet's payload, leaving the IP header valid."""
         bit = wire.stream.below(8 * (len(packet) - HEADER))
         damaged = bytearray(packet)
         damaged[HEADER + bit // 8] ^= 1 << bit % 8

@@ -1,7 +1,7 @@
 """The network of nodes that speak over stdio: the harness carries every message between them.
 
-Cuts apply when a frame arrives, so frames in flight are lost too, as behind a firewall rule. Rules may lose, delay,
-hold back and double frames, as in simulation.
+Partitions are checked on arrival, so messages in flight are lost too. Link faults can drop, delay, reorder and
+duplicate messages, as in simulation.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Literal
 
 import msgspec
 
-from harness.live.links.wires import US, Wire, Wires, bend
+from harness.live.links.wires import US, Wire, Wires, apply_rules
 from harness.streams import Stream, Streams
 
 
@@ -44,9 +44,9 @@ class Latency(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Network(Wires):
-    """A network that carries lines from node to node, and hands them over with ``deliver(node, line)``.
+    """A network that relays JSON lines between nodes by calling ``deliver(node, line)``.
 
-    Lines have no checksum by which a node could recognise a damaged one, so a rule that damages lines loses them.
+    Lines have no checksum, so a corruption fault drops the line instead of altering it.
     """
 
     def __init__(self, latency: Latency, streams: Streams, deliver: Callable[[str, bytes], None]) -> None:
@@ -62,7 +62,7 @@ class Network(Wires):
         delay = self._latency.draw(wire.stream) if self._latency.mean_us else 0
         copies = 1
         if wire.rules:
-            delay, copies, corrupt = bend(wire, delay, len(line), int(self._loop.time() * US))
+            delay, copies, corrupt = apply_rules(wire, delay, len(line), int(self._loop.time() * US))
             if corrupt:
                 return
         for copy in range(copies):

@@ -11,7 +11,7 @@ DESTINATION = 1
 
 
 def taken() -> set[str]:
-    """List the first three numbers of every network that this machine routes to, as ``198.18.7``. Linux only."""
+    """Return the first three octets (e.g. ``198.18.7``) of every network in the routing table. Linux only."""
     try:
         lines = ROUTES.read_text().splitlines()[1:]
     except OSError:

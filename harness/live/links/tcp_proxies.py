@@ -1,9 +1,8 @@
 """The network of nodes with TCP links: a proxy on each directed link, in user space, without root.
 
-Nodes dial proxies instead of each other. A proxy splits the stream into frames (nodes/tcp/frames.py) and treats whole
-frames as a network treats packets. It drops them while the link is cut (the connection stays, as behind a firewall
-rule that drops), and delays, loses, doubles, holds back, damages or throttles them under rules. It has no key: nodes
-must notice damaged frames themselves.
+Nodes connect to the proxies instead of to each other. A proxy splits the stream into frames (nodes/tcp/frames.py)
+and treats each like a packet. During a partition it drops frames but keeps the connection open; link faults delay,
+drop, duplicate, reorder, corrupt or throttle them. Nodes must detect corruption themselves.
 
 The first two frames of a connection are its handshake. Cuts and delays apply to them, but they are never lost,
 duplicated or overtaken, because TCP delivers all data of a connection once and in order. In the other direction a
@@ -18,10 +17,10 @@ from functools import partial
 from typing import cast
 
 from harness.live.links.stdio_network import Latency
-from harness.live.links.wires import US, Wire, Wires, bend
+from harness.live.links.wires import US, Wire, Wires, apply_rules
 from harness.streams import Streams
 from nemeses.port import Link
-from nodes.tcp.frames import Cutter, FrameError, frame
+from nodes.tcp.frames import FrameError, FrameParser, frame
 
 HANDSHAKE_FRAMES = 2
 TICK_S = 1e-5
@@ -34,9 +33,9 @@ Address = tuple[str, int]
 
 
 class LinkProxies(Wires):
-    """A listener for each directed pair of ``nodes``. ``arrived(node)`` is called when a frame was passed on to it.
+    """One TCP proxy for each ordered pair of ``nodes``. ``arrived(node)`` is called for each frame delivered.
 
-    ``listen_on``: an address of this machine; ``dialled_at``: the address by which nodes reach it.
+    The proxies bind to ``listen_on``, and nodes connect to them at ``dialled_at``.
     """
 
     def __init__(
@@ -81,7 +80,7 @@ class LinkProxies(Wires):
         }
 
     def listens(self, node: str, address: Address) -> None:
-        """Note where the new incarnation of ``node`` accepts links."""
+        """Record the address at which ``node`` now accepts peer connections."""
         self._targets[node] = address
 
     def gone(self, node: str) -> None:
@@ -91,7 +90,7 @@ class LinkProxies(Wires):
         return self._targets.get(node)
 
     async def dial(self, wire: Wire, make: Callable[[], FarEnd]) -> asyncio.Transport:
-        """Connect to the far end of a link. Raises OSError."""
+        """Connect to the link's destination node. Raises OSError."""
         address = self.target(wire.dst)
         if address is None:
             raise ConnectionRefusedError
@@ -99,20 +98,20 @@ class LinkProxies(Wires):
         return transport
 
     def mended(self, wire: Wire) -> None:
-        """After a cut has ended, close the connections whose handshake it has dropped, so that nodes dial again."""
+        """When a partition heals, close the connections whose handshake it dropped, so that the nodes reconnect."""
         for end in list(self.near_ends[wire.src, wire.dst]):
-            if end.swallowed:
+            if end.handshake_dropped:
                 end.abort()
 
 
 class NearEnd(asyncio.Protocol):
-    """The connection from the node that dialled."""
+    """The proxy's inbound connection, from the sending node."""
 
     def __init__(self, proxies: LinkProxies, wire: Wire) -> None:
         self._proxies = proxies
         self._wire = wire
         self._loop = asyncio.get_running_loop()
-        self._cutter = Cutter()
+        self._parser = FrameParser()
         self._transport: asyncio.Transport
         self._far: asyncio.Transport | None = None
         self._dialling: asyncio.Task[None] | None = None
@@ -121,7 +120,7 @@ class NearEnd(asyncio.Protocol):
         """frames that arrived while the far end was being dialled"""
         self._not_before = 0.0
         """No later frame may be delivered before this time, when the delayed handshake will have arrived."""
-        self.swallowed = False
+        self.handshake_dropped = False
         """whether a cut has dropped a frame of this connection's handshake"""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -132,14 +131,14 @@ class NearEnd(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         wire = self._wire
         try:
-            bodies = list(self._cutter.feed(data))
+            bodies = list(self._parser.feed(data))
         except FrameError:
             self.abort()
             return
         latency = self._proxies.latency
         if wire.cuts or wire.rules or latency.mean_us or self._seen < HANDSHAKE_FRAMES or self._early:
             for body in bodies:
-                self._judge(frame(body))
+                self._forward(frame(body))
         elif bodies:
             if self._loop.time() < self._not_before:
                 for body in bodies:
@@ -162,7 +161,7 @@ class NearEnd(asyncio.Protocol):
         self._transport.resume_reading()
 
     def returned(self, data: bytes) -> None:
-        """Pass back what the far end sent."""
+        """Forward data from the destination node back to the sender."""
         self._transport.write(data)
 
     def abort(self) -> None:
@@ -173,8 +172,8 @@ class NearEnd(asyncio.Protocol):
             transport = await self._proxies.dial(self._wire, lambda: FarEnd(self))
         except OSError:
             if self._wire.cuts:
-                # keep the near end open: while the link is cut the node must not notice that its peer is down
-                self.swallowed = True
+                # Keep the sender's connection open: during a partition it must not learn that its peer is down.
+                self.handshake_dropped = True
             else:
                 self.abort()
             return
@@ -183,7 +182,7 @@ class NearEnd(asyncio.Protocol):
         if early:
             self._arrive(b"".join(early), len(early))
 
-    def _judge(self, data: bytes) -> None:
+    def _forward(self, data: bytes) -> None:
         """Apply the link's latency and rules to one frame."""
         wire, proxies = self._wire, self._proxies
         handshake = self._seen < HANDSHAKE_FRAMES
@@ -196,7 +195,7 @@ class NearEnd(asyncio.Protocol):
             return
         copies, corrupt = 1, False
         if wire.rules:
-            delay, copies, corrupt = bend(wire, delay, len(data), int(self._loop.time() * US))
+            delay, copies, corrupt = apply_rules(wire, delay, len(data), int(self._loop.time() * US))
         if corrupt:
             data = self._damaged(data)
         for copy in range(copies):
@@ -204,7 +203,7 @@ class NearEnd(asyncio.Protocol):
             self._plan(data, delay + wire.stream.below(delay + 1) if copy else delay)
 
     def _damaged(self, data: bytes) -> bytes:
-        """Flip one bit of the body. The length stays, so that the next frames can be told apart."""
+        """Flip a random bit in the frame's body, leaving the length prefix intact."""
         bit = self._wire.stream.below(8 * (len(data) - 4))
         damaged = bytearray(data)
         damaged[4 + bit // 8] ^= 1 << bit % 8
@@ -228,7 +227,7 @@ class NearEnd(asyncio.Protocol):
         wire = self._wire
         if wire.cuts:
             wire.count.refused += frames
-            self.swallowed = self.swallowed or handshake
+            self.handshake_dropped = self.handshake_dropped or handshake
         elif self._transport.is_closing():
             pass  # the connection was closed while the frame was delayed, so the frame is lost
         elif self._far is None:
@@ -241,7 +240,7 @@ class NearEnd(asyncio.Protocol):
 
 
 class FarEnd(asyncio.Protocol):
-    """The connection to the node that was dialled."""
+    """The proxy's outbound connection, to the destination node."""
 
     def __init__(self, near: NearEnd) -> None:
         self._near = near

@@ -1,4 +1,4 @@
-"""The state of directed links in a live cluster, for whatever carries their frames: cuts, rules, counts."""
+"""Per-link state shared by all real network transports: partitions (cuts), fault rules and message counters."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ US = 1_000_000
 
 
 class Links(Protocol):
-    """The network between the nodes, as their cluster sees it."""
+    """The interface through which a cluster injects link faults and reads message counters."""
 
     in_flight: int
     """frames that are delayed and have not arrived yet"""
@@ -22,7 +22,7 @@ class Links(Protocol):
     def release(self, handle: int) -> None: ...
     def counts(self) -> dict[Link, LinkCount]: ...
     async def settled(self) -> None:
-        """Wait until the last change is in force."""
+        """Wait until the latest fault change has taken effect."""
         ...
 
     async def refresh(self) -> None:
@@ -46,7 +46,7 @@ class Wire:
         """under a limited rate: when the last frame that was sent so far will have passed the link"""
 
 
-class Bent(NamedTuple):
+class Delivery(NamedTuple):
     """What a link's rules do to one frame: by how much it is delayed, how many copies arrive, whether it is
     damaged.
     """
@@ -57,7 +57,9 @@ class Bent(NamedTuple):
 
 
 class Wires:
-    """All links, each created when it is first used. Each cut or rule has a handle, by which it is undone once."""
+    """The state of all links, created on first use. ``cut`` and ``shape`` return a handle that ``release`` takes
+    to undo them.
+    """
 
     def __init__(self, streams: Streams) -> None:
         self._streams = streams
@@ -96,16 +98,16 @@ class Wires:
                 wire.rules = tuple(rules)
 
     def mended(self, wire: Wire) -> None:
-        """React to the end of a link's last cut. This class does nothing, subclasses may."""
+        """Handle the healing of a link's last partition. A hook for subclasses."""
 
     async def settled(self) -> None:
-        """Return at once: this process applies cuts and rules itself."""
+        """Return immediately: in-process faults take effect synchronously."""
 
     async def refresh(self) -> None:
-        """Do nothing: this process counts frames itself."""
+        """Do nothing: in-process counters are always up to date."""
 
     def counts(self) -> dict[Link, LinkCount]:
-        """Copy the counters of every link that was used, or named by a cut or a rule."""
+        """Return a snapshot of the message counters of all known links."""
         return {
             link: LinkCount(w.count.delivered, w.count.refused, w.count.altered)
             for link, w in sorted(self._wires.items())
@@ -117,7 +119,7 @@ class Wires:
         return self._last_handle
 
 
-def bend(wire: Wire, delay_us: int, size: int, now_us: int) -> Bent:
+def apply_rules(wire: Wire, delay_us: int, size: int, now_us: int) -> Delivery:
     """Apply the link's rules to a frame of ``size`` bytes, and count it if they alter it. If the result has 0 copies,
     the frame is lost.
     """
@@ -126,7 +128,7 @@ def bend(wire: Wire, delay_us: int, size: int, now_us: int) -> Bent:
     for rule in wire.rules:
         if rule.loss_ppm and draw.chance(rule.loss_ppm):
             wire.count.altered += 1
-            return Bent(0, 0, corrupt=False)
+            return Delivery(0, 0, corrupt=False)
         extra = rule.delay_us + (draw.below(rule.jitter_us + 1) if rule.jitter_us else 0)
         if rule.reorder_ppm and draw.chance(rule.reorder_ppm):
             extra += 1 + draw.below(max(rule.reorder_us_max, 1))
@@ -141,4 +143,4 @@ def bend(wire: Wire, delay_us: int, size: int, now_us: int) -> Bent:
         altered = altered or extra > 0
         delay_us += extra
     wire.count.altered += altered
-    return Bent(delay_us, copies, corrupt)
+    return Delivery(delay_us, copies, corrupt)
