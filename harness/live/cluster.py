@@ -1,4 +1,4 @@
-"""A live cluster: implements the port of faults (nemeses/port.py) and the harness's runtime."""
+"""A cluster of real processes. It implements ``FaultPort`` (nemeses/port.py) and ``Runtime`` (harness/runtime.py)."""
 
 from __future__ import annotations
 
@@ -23,10 +23,10 @@ from harness.live.links.stdio_network import Network
 from harness.live.links.tcp_proxies import LinkProxies
 from harness.live.links.wires import Links
 from harness.live.members.clocks import Reading, error_of_clock
-from harness.live.members.liars import Misquoted, Told
+from harness.live.members.liars import Interceptor, NativeLiar
 from harness.live.members.machine import Machine
 from harness.live.members.member import Breakable, Member
-from harness.live.members.router import Router, wrong
+from harness.live.members.router import Router, parse_error
 from harness.live.members.services import services
 from harness.live.members.state import MemberState
 from harness.live.runtime import LiveRuntime
@@ -105,11 +105,11 @@ class LiveCluster(LiveRuntime):
             state = self._states[name]
             ask = partial(self._control, state, seconds=READING_S)
             state.machine = Machine(state, ask)
-            state.tongue = Told(ask) if self.own else self._misquoted(state, streams)
+            state.byzantine = NativeLiar(ask) if self.own else self._interceptor(state, streams)
 
-    def _misquoted(self, state: MemberState, streams: Streams) -> Misquoted:
+    def _interceptor(self, state: MemberState, streams: Streams) -> Interceptor:
         name = state.member.name
-        return Misquoted(
+        return Interceptor(
             name,
             self.nodes,
             streams.stream("lies", name),
@@ -119,7 +119,7 @@ class LiveCluster(LiveRuntime):
             trace=partial(self._note, name),
         )
 
-    # --- life ---------------------------------------------------------------------------------------------
+    # --- lifecycle ----------------------------------------------------------------------------------------
 
     async def start_all(self) -> None:
         """Start every node. The run's time begins when the last one has answered init. Raises StartError."""
@@ -152,7 +152,7 @@ class LiveCluster(LiveRuntime):
             await state.member.discard()
 
     def figures(self) -> dict[str, Any]:
-        """Return counts of frames and incarnations, and the means of faults, for the run's record."""
+        """Return run statistics: message counts, starts per node, and the fault-injection mechanisms used."""
         counts = self.links()
         return {
             "delivered": sum(c.delivered for c in counts.values()),
@@ -168,7 +168,7 @@ class LiveCluster(LiveRuntime):
             await asyncio.sleep(POLL_S)
 
     async def _start(self, state: MemberState) -> None:
-        """Start a new incarnation and wait for its init_ok. Raises StartError, and then the node is dead."""
+        """Start the node's process and wait for its ``init_ok``. On failure, kill it and raise StartError."""
         await self._spawn(state)
         try:
             await self._await_init(state)
@@ -181,7 +181,7 @@ class LiveCluster(LiveRuntime):
             state.first_garbage = None
 
     async def _spawn(self, state: MemberState) -> None:
-        """Start the process of a new incarnation. Raises StartError if that fails."""
+        """Start a new process for the node. Raises StartError if that fails."""
         member = state.member
         state.incarnation += 1
         state.killing = False
@@ -196,7 +196,7 @@ class LiveCluster(LiveRuntime):
             self._follower.started(member.name, member.folder / f"trace-{state.incarnation}.jsonl")
 
     async def _await_init(self, state: MemberState) -> None:
-        """Send init and wait for the first of these: an answer, an exit, garbage, the time-out."""
+        """Send ``init`` and await the reply. Raises StartError on refusal, exit, invalid output or timeout."""
         name = state.member.name
         members, spares = self.nodes[: self.size], self.nodes[self.size :]
         body = {
@@ -225,18 +225,18 @@ class LiveCluster(LiveRuntime):
         if self.own and "clock" in self.capabilities:
             await self._set_clock(state)
         await state.machine.started()
-        await state.tongue.started()
+        await state.byzantine.started()
 
     def _trouble(
         self, state: MemberState, answer: asyncio.Future[dict[str, Any]], garbage: asyncio.Future[bytes]
     ) -> str | None:
-        """Say what kept the node from starting; None if it answered init."""
+        """Return why the node failed to start, or None if it answered ``init_ok``."""
         if answer.done() and not isinstance(answer.exception(), CallTimeoutError):
             reply = answer.result()
             return None if reply.get("type") == "init_ok" else f"refused init: {reply.get('text') or reply}"
         if garbage.done():
             line = garbage.result()
-            printed = f"printed {line[:60]!r} in place of a message ({wrong(line)})"
+            printed = f"printed {line[:60]!r} in place of a message ({parse_error(line)})"
             expected = "src, dest and body" if line[:1] == b"{" else "a line of JSON, and logs on stderr"
             return f"{printed}; expected {expected}"
         if state.exited.is_set():
@@ -246,7 +246,7 @@ class LiveCluster(LiveRuntime):
         return f"did not answer init within {self._init_timeout_s:g} s"
 
     async def _control(self, state: MemberState, body: dict[str, Any], seconds: float) -> dict[str, Any]:
-        """Send a request of the harness's own to one node. Raises CallTimeoutError."""
+        """Send a control request from the harness to a node and return the reply. Raises CallTimeoutError."""
         self._control_id += 1
         name = state.member.name
         return await self.call(CONTROL, name, body, self._control_id, int(seconds * SECOND))
@@ -254,7 +254,9 @@ class LiveCluster(LiveRuntime):
     # --- messages -----------------------------------------------------------------------------------------
 
     def _request(self, client: str, node: str, data: bytes) -> None:
-        """Send a client's request. If a foreign program does not run, its client gets an error at once."""
+        """Send a client's request. If the node is a third-party program that is down, fail the request
+        immediately.
+        """
         state = self._states[node]
         if client == CONTROL:
             self._router.hand(node, data)
@@ -294,7 +296,7 @@ class LiveCluster(LiveRuntime):
             self._note(node, "killed", {"exit_status": status})
 
     def _ended_by_itself(self, state: MemberState) -> None:
-        # Healing a disk fault restarts the nodes that it ended. This node ended only later, so it is restarted here.
+        # The node died of a disk fault after the heal, which would have restarted it, so restart it here.
         if state.machine.outlived:
             self.spawn(self.start(state.member.name))
 
@@ -308,7 +310,7 @@ class LiveCluster(LiveRuntime):
         state = self._states[node]
         self.world.append(Event(at_ns or time.monotonic_ns(), node, state.incarnation, 1 << 60, kind, data))
 
-    # --- the port of faults -------------------------------------------------------------------------------
+    # --- FaultPort interface ------------------------------------------------------------------------------
 
     async def at_once(self, acts: Sequence[Callable[[], Awaitable[None]]]) -> None:
         done = await asyncio.gather(*(act() for act in acts), return_exceptions=True)
@@ -427,7 +429,7 @@ class LiveCluster(LiveRuntime):
                 await state.member.resume()
 
     async def set_clock(self, node: str, offset_ns: int, rate_ppm: int) -> None:
-        """Set the node's clock, now or, if it cannot answer, in its next incarnation."""
+        """Set the node's clock offset and drift: immediately if it responds, otherwise at its next start."""
         state = self._states[node]
         state.clock = (offset_ns, rate_ppm)
         if state.member.up or state.machine.fake_clock is not None:
@@ -475,7 +477,7 @@ class LiveCluster(LiveRuntime):
         )
 
     async def lie(self, node: str, lie: Lie) -> None:
-        await self._states[node].tongue.tell(lie)
+        await self._states[node].byzantine.tell(lie)
 
     async def observe(self) -> dict[str, NodeState]:
         observed = await asyncio.gather(*(self._observe(self._states[name]) for name in self.nodes))
@@ -487,8 +489,8 @@ class LiveCluster(LiveRuntime):
         answers = self.own and state.initialised and not paused
         if answers and "disk" in self.capabilities:
             await state.machine.read()
-        if answers and state.tongue.way:
-            await state.tongue.read()
+        if answers and state.byzantine.way:
+            await state.byzantine.read()
         if answers and "clock" in self.capabilities:
             now = await self._reading(state, {"type": "splitbrain_clock"})
             if now is not None:
@@ -504,8 +506,8 @@ class LiveCluster(LiveRuntime):
             clock_offset_ns=state.last_state[0],
             clock_rate_ppm=state.last_state[1],
             lost_bytes=state.lost_bytes,
-            lying=state.tongue.way,
-            lies=state.tongue.lies,
+            lying=state.byzantine.way,
+            lies=state.byzantine.lies,
             asleep=member.name in self._roster.asleep,
         )
         state.machine.fill(observed)

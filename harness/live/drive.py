@@ -80,7 +80,7 @@ def drive(
 
     try:
         run(opened, subject, folder, noted, hear)
-    finally:  # an interrupted run gets its trace as well
+    finally:  # write the trace even if the run was interrupted
         events = _write(clusters, trace, observers)
     return {**clusters[0].figures(), "events": events}
 

@@ -1,4 +1,4 @@
-"""Errors that keep a live cluster from starting, each with a message of one line."""
+"""Errors raised when a node of a real cluster fails to start."""
 
 from __future__ import annotations
 
@@ -10,4 +10,4 @@ class StartError(UsageError):
 
 
 class OutOfReachError(StartError):
-    """A node whose host could not be reached to start it, which says nothing about the node."""
+    """A node could not be started because its host is unreachable. This does not count as a failure of the node."""

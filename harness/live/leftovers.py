@@ -1,7 +1,7 @@
-"""Finds what harnesses that have ended left behind.
+"""Identifies resources leaked by harness processes that have exited.
 
-Containers, networks and temporary folders carry the name of the harness that made them, and a sweep removes those
-whose harness is gone.
+Containers, networks and temporary folders are tagged with the id of the process that created them, so that a later
+cleanup can remove the orphans.
 """
 
 from __future__ import annotations
@@ -19,14 +19,12 @@ SCRATCH = "splitbrain-scratch-"
 
 
 def owner() -> str:
-    """Return the name of this harness, PID:START."""
+    """Return this process's owner id, ``PID:START_TIME``, with which it tags the resources that it creates."""
     return f"{os.getpid()}:{start_time(os.getpid())}"
 
 
 def gone(who: str, machine: str | None) -> bool:
-    """Return whether the harness of that name has ended; False if it runs on another machine, where this cannot be
-    seen.
-    """
+    """Return whether the process with the owner id ``who`` has exited. Always False if it ran on another machine."""
     pid, _, started = who.partition(":")
     if machine not in (None, socket.gethostname()):
         return False
@@ -34,12 +32,14 @@ def gone(who: str, machine: str | None) -> bool:
 
 
 def scratch() -> tempfile.TemporaryDirectory[str]:
-    """Make a temporary folder that carries this harness's name."""
+    """Create a temporary folder whose name includes this process's owner id, so that it can be cleaned up after a
+    crash.
+    """
     return tempfile.TemporaryDirectory(prefix=f"{SCRATCH}{owner().replace(':', '-')}-")
 
 
 def sweep_files() -> int:
-    """Remove the temporary folders of harnesses that have ended. Returns their number."""
+    """Remove temporary folders left by dead harness processes, and return how many there were."""
     folders = 0
     for folder in Path(tempfile.gettempdir()).glob(f"{SCRATCH}*"):
         pid, _, rest = folder.name.removeprefix(SCRATCH).partition("-")

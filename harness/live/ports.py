@@ -1,4 +1,4 @@
-"""Ports for servers that are about to start."""
+"""Finds free TCP ports."""
 
 from __future__ import annotations
 

@@ -39,8 +39,10 @@ def state(pid: int) -> str:
 
 
 def end_strays(mark: str, network: str = "") -> None:
-    """Kill the processes that a dead member started and left behind: those with the text ``mark`` in their
-    environment, and those in its own network namespace (named as in /proc) that are no children of this process.
+    """Kill processes left behind by a dead node.
+
+    These are processes with ``mark`` in their environment, and those in the network namespace ``network`` (as
+    named in /proc) that do not descend from this process.
     """
     for _ in range(ROUNDS):
         found = [int(path.name) for path in Path("/proc").glob("[0-9]*")]
@@ -58,12 +60,16 @@ def _is_stray(pid: int, mark: str, network: str) -> bool:
             return False
         if mark.encode() in Path(f"/proc/{pid}/environ").read_bytes().split(b"\0"):
             return True
-        return bool(network) and str(Path(f"/proc/{pid}/ns/net").readlink()) == network and not _ours(pid)
+        return (
+            bool(network)
+            and str(Path(f"/proc/{pid}/ns/net").readlink()) == network
+            and not _is_descendant(pid)
+        )
     except OSError:  # it has just ended, or is another user's
         return False
 
 
-def _ours(pid: int) -> bool:
+def _is_descendant(pid: int) -> bool:
     """Return whether a process descends from this one."""
     while pid > 1:
         if pid == os.getpid():
@@ -73,7 +79,7 @@ def _ours(pid: int) -> bool:
 
 
 class Reaper:
-    """The harness's end of the pipe to the reaper. Call ``close`` in the end."""
+    """A handle to the reaper process, which kills the nodes if the harness dies. Call ``close`` when done."""
 
     def __init__(self) -> None:
         self._process = subprocess.Popen(
@@ -81,22 +87,22 @@ class Reaper:
         )
 
     def watch(self, pid: int) -> None:
-        self._tell(f"+{pid} {start_time(pid)}\n")
+        self._send(f"+{pid} {start_time(pid)}\n")
 
     def forget(self, pid: int) -> None:
-        self._tell(f"-{pid}\n")
+        self._send(f"-{pid}\n")
 
     def mark(self, text: str) -> None:
         """Have the reaper kill all processes with this text in their environment once the harness is gone."""
-        self._tell(f"={text}\n")
+        self._send(f"={text}\n")
 
     def close(self) -> None:
-        """Have the reaper kill what it still watches, and wait for its end."""
+        """Make the reaper kill all remaining watched processes, and wait for it to exit."""
         assert self._process.stdin is not None
         self._process.stdin.close()
         self._process.wait()
 
-    def _tell(self, line: str) -> None:
+    def _send(self, line: str) -> None:
         assert self._process.stdin is not None
         os.write(self._process.stdin.fileno(), line.encode())
 

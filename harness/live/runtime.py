@@ -17,7 +17,7 @@ _encode = msgspec.json.Encoder().encode
 
 
 class Message(msgspec.Struct, gc=False):
-    """Maelstrom's envelope."""
+    """A message in Maelstrom's JSON protocol."""
 
     src: str
     dest: str
@@ -29,7 +29,7 @@ def line(src: str, dest: str, body: Any) -> bytes:
     return _encode(Message(src, dest, body)) + b"\n"
 
 
-class _Asked(NamedTuple):
+class _Pending(NamedTuple):
     """A request that waits for its reply."""
 
     nodes: Sequence[str]
@@ -76,7 +76,7 @@ class LiveRuntime:
     def __init__(self, post: Callable[[str, str, bytes], None]) -> None:
         self._post = post
         self._loop = asyncio.get_running_loop()
-        self._waiting: dict[tuple[str, int], _Asked] = {}
+        self._waiting: dict[tuple[str, int], _Pending] = {}
         self._tasks: set[asyncio.Task[None]] = set()
         self.failed: asyncio.Future[None] = self._loop.create_future()
         """a future that gets the first exception of a spawned coroutine"""
@@ -109,7 +109,7 @@ class LiveRuntime:
         believe: Believe,
     ) -> dict[str, Any]:
         reply: asyncio.Future[dict[str, Any]] = self._loop.create_future()
-        asked = self._waiting[client, msg_id] = _Asked(nodes, reply, believe)
+        asked = self._waiting[client, msg_id] = _Pending(nodes, reply, believe)
         timer = self._loop.call_later(timeout_ns / 1e9, reply.cancel)
         for node in nodes:
             self._post(client, node, line(client, node, {**body, "msg_id": msg_id}))
@@ -127,8 +127,9 @@ class LiveRuntime:
                 del self._waiting[client, msg_id]
 
     def refuse(self, node: str, body: dict[str, Any], *, but: str) -> None:
-        """Answer with ``body`` all requests that wait for this node alone. Requests of the client ``but``, which is
-        the harness itself, go on waiting, and so do those that may still be answered.
+        """Complete the pending requests addressed only to ``node`` with the error reply ``body``.
+
+        Requests from the client ``but``, and those for which ``in_progress`` is true, keep waiting.
         """
         for (client, msg_id), asked in self._waiting.items():
             alone = asked.nodes == (node,) and client != but and not asked.reply.done()
@@ -145,7 +146,9 @@ class LiveRuntime:
         return sum(node in asked.nodes for asked in self._waiting.values())
 
     def replied(self, node: str, client: str, body: dict[str, Any]) -> bool:
-        """Take a node's answer to ``client``. Returns False if no request waits for it any more."""
+        """Deliver a node's reply to the client's pending request. Return False if that request is no longer
+        pending.
+        """
         in_reply_to = body.pop("in_reply_to", None)
         asked = self._waiting.get((client, in_reply_to)) if isinstance(in_reply_to, int) else None
         if asked is None or asked.reply.done():

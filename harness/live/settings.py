@@ -13,7 +13,7 @@ INIT_TIMEOUT_S = 10.0
 
 
 def latency(spec: RunSpec) -> Latency:
-    """Read the ordinary latency of links between members. Raises UsageError."""
+    """Return the configured base latency of links between nodes. Raises UsageError."""
     given = spec.options.get("latency", {})
     return decode(given, Latency, "options.latency", lambda _: Latency.__struct_fields__)
 

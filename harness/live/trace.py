@@ -63,7 +63,7 @@ class Tail:
 
 
 class Follower:
-    """A reader that follows every node's trace: it knows who leads, and passes events on as they happen."""
+    """A reader that tails every node's trace file, passes events to ``hear``, and tracks the current leader."""
 
     def __init__(self, hear: Callable[[str, Line], None], roles: Roles = LED) -> None:
         self._hear = hear
@@ -72,12 +72,12 @@ class Follower:
         self._leading: dict[str, int] = {}
 
     def started(self, node: str, path: Path) -> None:
-        """Follow the trace of a new incarnation, which writes to ``path``."""
+        """Begin tailing the trace file of a newly started node process."""
         self.ended(node)
         self._tails[node] = Tail(path)
 
     def ended(self, node: str) -> None:
-        """Note that the node is dead, and so leads no more."""
+        """Read the rest of a dead node's trace, and stop considering it leader."""
         tail = self._tails.pop(node, None)
         if tail is not None:
             self._read(node, tail)
@@ -115,18 +115,18 @@ def merged(folders: dict[str, Path], world: list[Event], origin_ns: int) -> Iter
     the last line of a file, that line is left out. Events from before the start, when nodes start up, have the time
     0.
     """
-    sources = [_told(node, folder) for node, folder in folders.items()]
-    events = heapq.merge(sorted(world, key=_place), *sources, key=_place)
+    sources = [_node_events(node, folder) for node, folder in folders.items()]
+    events = heapq.merge(sorted(world, key=_sort_key), *sources, key=_sort_key)
     for index, event in enumerate(events):
         yield index, event._replace(time=max(0, event.time - origin_ns))
 
 
-def _place(event: Event) -> tuple[int, str, int, int]:
+def _sort_key(event: Event) -> tuple[int, str, int, int]:
     return event[:4]
 
 
-def _told(node: str, folder: Path) -> Iterator[Event]:
-    """Yield one node's events in order. Each incarnation has a file of its own, and ended before the next began."""
+def _node_events(node: str, folder: Path) -> Iterator[Event]:
+    """Yield one node's events in order, from the trace files of its successive processes."""
     files = {int(path.stem.partition("-")[2]): path for path in folder.glob("trace-*.jsonl")}
     for incarnation in sorted(files):
         with files[incarnation].open("rb") as lines:

@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-from harness.live.members.liars import Misquoted
+from harness.live.members.liars import Interceptor
 from harness.live.runtime import line
 from harness.streams import Streams
 from nemeses.port import Lie
@@ -24,7 +24,7 @@ class Around:
         self.sent: list[tuple[str, Any]] = []
         self.replies: list[tuple[str, Any]] = []
         self.traced: list[str] = []
-        self.program = Misquoted(
+        self.program = Interceptor(
             "n0",
             ("n0", "n1", "n2"),
             Streams(1).stream("lies", "n0"),

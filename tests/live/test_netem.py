@@ -214,13 +214,13 @@ def test_who_asks_for_netem_gets_it_or_a_line() -> None:
     place._spec = spec
     missing = trouble(LocalRemote("here"))
     if not missing:
-        assert place._by_kernel()
+        assert place._uses_netem()
         return
     with pytest.raises(UsageError, match="netem cannot be had on this machine: ") as refused:
-        place._by_kernel()
+        place._uses_netem()
     assert missing in str(refused.value)
     place._spec = RunSpec(env="docker", nodes=1)
-    assert not place._by_kernel()
+    assert not place._uses_netem()
 
 
 def test_netem_with_an_ordinary_latency_is_refused_before_the_run() -> None:

@@ -20,7 +20,7 @@ class Process:
         self.most = max(self.most, self.holds)
         return True
 
-    async def let_go(self) -> None:
+    async def release(self) -> None:
         await asyncio.sleep(PERIOD_S / 4)
         self.holds -= 1
 
@@ -28,7 +28,7 @@ class Process:
 def test_limits_that_overlap_leave_nothing_behind() -> None:
     async def overlap() -> Process:
         process = Process()
-        throttle = Throttle(process.hold, process.let_go)
+        throttle = Throttle(process.hold, process.release)
         for _ in range(5):
             await throttle.set(10)
             await asyncio.sleep(PERIOD_S)

@@ -1,4 +1,4 @@
-"""Members as containers of this machine's engine.
+"""Runs nodes in Docker containers.
 
 | module | what |
 |---|---|
@@ -6,8 +6,8 @@
 | `node` | one of our nodes in a container |
 | `container` | any member in a container |
 | `hosts` | containers of an engine on another machine, treated as hosts |
-| `engine` | the container engine: labels, networks, sweeps |
-| `context`, `forward` | which engine to use; the way to one behind `ssh://` |
+| `engine` | the container engine: labels, networks, cleanup |
+| `context`, `forward` | which engine to use; a tunnel to one behind `ssh://` |
 | `image` | the image of our nodes |
 | `playground` | the cluster of `splitbrain cluster up` |
 """

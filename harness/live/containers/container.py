@@ -54,10 +54,10 @@ class ContainerMember(LocalData):
         """the container whose log was last copied to the node's folder, and how many bytes were copied"""
 
     async def _begun(self, begin: Callable[[], Awaitable[None]]) -> bool:
-        """Start an incarnation by ``begin``. Returns False if the incarnation has ended already; ``on_exit`` was then
-        called.
+        """Start the container by calling ``begin``. Return False if it exited meanwhile (``on_exit`` has then been
+        called).
 
-        ``begin`` may raise the engine's errors, OSError and RemoteError, which become StartError.
+        Docker errors, OSError and RemoteError from ``begin`` are otherwise raised as StartError.
         """
         self._ended = asyncio.Event()
         self._ending = None
@@ -87,16 +87,14 @@ class ContainerMember(LocalData):
     async def pause(self) -> None:
         if self.up:
             self._was_paused = True
-            await self._insist(self.container.pause)
+            await self._retry(self.container.pause)
 
     async def resume(self) -> None:
         if self.up:
-            await self._insist(self.container.unpause)
+            await self._retry(self.container.unpause)
 
-    async def _insist(self, ask: Callable[[], object]) -> None:
-        """Repeat a request to pause or resume the container until it succeeds: the engine may fail to pause a process
-        that is busy with its disk.
-        """
+    async def _retry(self, ask: Callable[[], object]) -> None:
+        """Call a Docker pause or unpause function with retries: pausing can fail while the process is in disk I/O."""
         for _ in range(FREEZE_ATTEMPTS):
             try:
                 await asyncio.to_thread(ask)
@@ -151,7 +149,7 @@ class ContainerMember(LocalData):
         self._on_exit(self.name)
 
     def _collect(self) -> None:
-        """Copy new lines of the container's log to the node's folder. The engine's log covers all its starts."""
+        """Append new output from the container's log, which spans all its restarts, to the node's ``stderr.log``."""
         container = self.container
         if container is None:  # it may have been removed before its end was reported
             return
@@ -171,10 +169,10 @@ def limit_memory(container: Any, headroom_kb: int | None) -> None:
     """
     limit = NO_LIMIT
     if headroom_kb is not None:
-        told = container.client.api.stats(container.id, stream=False, one_shot=True)["memory_stats"]
-        counted = told.get("stats", {})
+        memory = container.client.api.stats(container.id, stream=False, one_shot=True)["memory_stats"]
+        counted = memory.get("stats", {})
         cached = counted.get("total_cache", counted.get("file", 0))
-        limit = max(told.get("usage", 0) - cached + (headroom_kb << 10), LEAST)
+        limit = max(memory.get("usage", 0) - cached + (headroom_kb << 10), LEAST)
     for attempt in range(ATTEMPTS):
         try:
             container.update(mem_limit=limit, memswap_limit=limit)

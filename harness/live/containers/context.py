@@ -31,7 +31,7 @@ class Certificates(TLSConfig):  # type: ignore[misc]  # the SDK has no types
 
 
 class _Config(msgspec.Struct):
-    """``config.json``."""
+    """The relevant part of Docker's ``config.json``."""
 
     currentContext: str = ""  # noqa: N815  its own spelling
 
@@ -42,7 +42,7 @@ class _Endpoint(msgspec.Struct, rename="pascal"):
 
 
 class _Meta(msgspec.Struct, rename="pascal"):
-    """``meta.json`` of a context."""
+    """The relevant part of a Docker context's ``meta.json``."""
 
     endpoints: dict[str, _Endpoint]
 

@@ -51,7 +51,7 @@ REMOVED = (404, 409)
 
 
 class Swept(NamedTuple):
-    """What a sweep removed, by kind."""
+    """The numbers of orphaned resources that a cleanup removed."""
 
     containers: int = 0
     networks: int = 0
@@ -59,7 +59,7 @@ class Swept(NamedTuple):
 
 
 def is_there() -> bool:
-    """Return whether this machine has an engine, or the user's settings name one."""
+    """Return whether a Docker engine is configured or its default socket exists."""
     named = where()[0] is not None or os.environ.get("DOCKER_HOST")
     return bool(named) or Path(urlsplit(docker.constants.DEFAULT_UNIX_SOCKET).path).exists()
 
@@ -102,10 +102,10 @@ class Engine:
 
 @asynccontextmanager
 async def held(nodes: int) -> AsyncIterator[Engine]:
-    """Open the engine for a run of ``nodes`` containers. At first, remove what dead harnesses have left; at the end,
-    remove what this harness made.
+    """Connect to Docker for a run of ``nodes`` containers.
 
-    Raises UsageError if no engine answers.
+    Orphans of dead harness processes are removed on entry, and this process's containers and networks on exit.
+    Raises UsageError if Docker is unreachable.
     """
     engine = Engine()
     # the default executor has a few threads for each processor: too few for a call to each container at once
@@ -127,7 +127,7 @@ def labels(**more: str) -> dict[str, str]:
 
 
 def sweep(client: Any) -> Swept:
-    """Remove what harnesses that are gone have left: containers, networks, temporary folders."""
+    """Remove the containers, networks and temporary folders left by dead harness processes."""
     containers = networks = 0
     for container in client.containers.list(all=True, filters={"label": LABEL}, ignore_removed=True):
         if gone(container.labels[LABEL], container.labels.get(MACHINE)):
@@ -142,7 +142,7 @@ def sweep(client: Any) -> Swept:
 
 
 def mount(source: Path, target: str, *, read_only: bool = False) -> Any:
-    """Mount a file or folder of this machine in a container. Unlike with ``volumes``, its path may have a colon."""
+    """Return a bind-mount specification. Unlike Docker's ``volumes`` syntax, it allows colons in paths."""
     return Mount(target, str(source), type="bind", read_only=read_only)
 
 
@@ -166,7 +166,7 @@ def remove_own(client: Any) -> None:
 
 def make_network(client: Any, name: str, marks: dict[str, str]) -> tuple[Any, str]:
     """Make a network for up to 250 fixed addresses. Returns it and its prefix (``198.18.7``). Raises UsageError."""
-    # harnesses start at different numbers, so that two at once seldom try the same
+    # Start at a pid-dependent subnet, so that concurrent harness processes rarely collide.
     first = os.getpid() % SUBNETS
     last: BaseException | None = None
     others = taken()

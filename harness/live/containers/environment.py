@@ -62,12 +62,12 @@ FAULTS = frozenset(
 
 
 def faults(subject: Subject) -> frozenset[str]:
-    """Return the families of faults that containers of the project's nodes can have."""
+    """Return the fault families supported for built-in systems in containers."""
     return FAULTS | subject.changes
 
 
 def check(subject: Subject) -> None:
-    """Raise UsageError, one line, for a run that is not possible in containers, and if no engine answers."""
+    """Raise UsageError if the run cannot be executed in containers or Docker is unreachable."""
     spec = subject.spec
     latency(spec)
     if spec.bin is not None:
@@ -113,7 +113,9 @@ class Containers:
         self._exits = Exits(host.client, asyncio.get_running_loop())
 
     async def open(self, *, between: bool) -> None:
-        """Make keys and the network. ``between``: whether the run has link faults other than cuts, such as delays."""
+        """Create the signing keys and the network. ``between`` enables link faults other than partitions, such as
+        delays.
+        """
         if self._make_keys is not None:
             folders = {name: self._folder / "nodes" / name / SIGNING_KEYS for name in self._names}
             self._make_keys(folders, self._spec.options.get("config", {}))
@@ -130,7 +132,7 @@ class Containers:
         self.means = {"partition": "packet filter"}
         if not between:
             return
-        if await asyncio.to_thread(self._by_kernel):
+        if await asyncio.to_thread(self._uses_netem):
             self.netem = Netem(self._remotes, self._addresses, PEER)
             self.means["link"] = "netem"
         else:
@@ -138,7 +140,7 @@ class Containers:
             await self.proxies.open()
             self.means["link"] = "proxies"
 
-    def _by_kernel(self) -> bool:
+    def _uses_netem(self) -> bool:
         """Return whether netem does the link faults. Blocking.
 
         Raises UsageError if the run asks for netem and this machine cannot do it.
@@ -169,7 +171,7 @@ class Containers:
     def member(self, name: str, folder: Path, on_line: OnLine, on_exit: OnExit) -> Member:
         return GatedMember(name, folder, self, self._exits.watch, on_line, on_exit)
 
-    # --- what members need (gate.Place) ---------------------------------------------------------------------
+    # --- called by GatedMember ------------------------------------------------------------------------------
 
     def seed(self, name: str, incarnation: int) -> int:
         return (self._seeds[name] + incarnation) % (1 << 63)
@@ -223,7 +225,7 @@ class Containers:
             self.proxies.listens(name, (self._addresses[name], PEER))
 
     def _remote(self, name: str, container: Any) -> Remote:
-        """Enter the container's network. Raises RemoteError."""
+        """Return a shell in the container's network namespace. Raises RemoteError."""
         entered = namespaces(name, container)
         if entered is None:
             raise RemoteError(
@@ -265,8 +267,9 @@ async def reachable(names: tuple[str, ...], streams: Streams, gateway: str) -> L
 
 @asynccontextmanager
 async def containers(subject: Subject, folder: Path) -> AsyncIterator[Containers]:
-    """Sweep, build the image if need be, and make the network. The containers and the network are removed when the
-    block ends. Raises UsageError.
+    """Clean up orphans, build the image if necessary, and create the network. Raises UsageError.
+
+    The containers and the network are removed when the block exits.
     """
     spec = subject.spec
     between = bool(spec.options.get("latency")) or subject.may_have("link")
@@ -320,9 +323,9 @@ class Exits:
         with suppress(Exception):  # ``close`` has ended the stream of events
             for event in self._events:
                 status = int(event["Actor"]["Attributes"]["exitCode"])
-                self._loop.call_soon_threadsafe(self._tell, event["Actor"]["ID"], status)
+                self._loop.call_soon_threadsafe(self._notify, event["Actor"]["ID"], status)
 
-    def _tell(self, container: str, status: int) -> None:
+    def _notify(self, container: str, status: int) -> None:
         ended = self._watched.pop(container, None)
         if ended is not None:
             ended(status)

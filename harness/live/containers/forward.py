@@ -35,13 +35,15 @@ END_S = 5.0
 
 
 def _host(there: SplitResult) -> str:
-    """Return the host as it was written: ssh_config(5) distinguishes capitals, and ``hostname`` is in lower case."""
+    """Return the URL's host with its case preserved: ssh_config(5) is case-sensitive, but ``.hostname`` lowercases
+    it.
+    """
     return there.netloc.rpartition("@")[2].removesuffix(f":{there.port}").strip("[]")
 
 
 class Forward:
-    """A socket on this machine that leads to the engine's socket on another one. It is at ``path`` in ``folder``
-    while it is open. Raises UsageError, one line.
+    """An SSH tunnel from a local Unix socket (``path``, inside ``folder``) to a remote Docker socket. Raises
+    UsageError.
     """
 
     def __init__(self, url: str, folder: Path) -> None:
@@ -79,7 +81,7 @@ class Forward:
         self._thread.join(END_S)
 
     def trouble(self) -> str:
-        """Return why the engine does not answer at the socket, if ssh knows."""
+        """Return an error message based on ssh's last log line, or "" if it logged nothing."""
         said = last_line(self._log)
         return f"{self._socket} there cannot be opened: {said}" if said else ""
 

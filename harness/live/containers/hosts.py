@@ -1,4 +1,4 @@
-"""Containers of an engine on another machine, as the hosts of a run (harness/live/hosts/fleet.py).
+"""Treats containers on a remote Docker engine as the hosts of a run (harness/live/hosts/fleet.py).
 
 Such an engine shares no folder and no clock with this machine, and its published ports may be out of reach. So the
 main process of each container only sleeps, and the engine runs further commands in the container: they start the
@@ -40,7 +40,7 @@ ANSWER_S = 10
 
 
 def check(spec: RunSpec) -> None:
-    """Raise UsageError, one line, for options that an engine on another machine does not support."""
+    """Raise UsageError for options that a remote Docker engine does not support."""
     for name, value in (("links", "gateway"), ("link_faults", "netem")):
         if spec.options.get(name) == value:
             raise UsageError(f"options.{name}: {value} needs an engine of this machine")
@@ -86,8 +86,8 @@ class ContainerHosts:
         )
 
     def gone(self) -> str:
-        """Say why the run's containers count as lost; empty if all of them run. Blocks: it looks again for up to
-        ``LOST_S`` before it counts them as lost.
+        """Return "" if all of the run's containers are running, else an error message. Blocks, retrying for up to
+        ``LOST_S``.
         """
         mark = f"{engine.RUN}={self._marks[engine.RUN]}"
         running = {"label": mark, "status": "running"}

@@ -41,7 +41,7 @@ file."""
 
 
 def ensure(client: docker.DockerClient, base: str = BASE) -> str:
-    """Return the tag of the node image on ``base``, and build it if need be. Raises UsageError, one line."""
+    """Return the tag of the node image based on ``base``, building it if necessary. Raises UsageError."""
     try:
         found = client.images.get(base)
     except docker.errors.ImageNotFound as e:

@@ -1,4 +1,4 @@
-"""A node of the project in a container, which starts again for each incarnation with the same address and data.
+"""A built-in node in a container. The container is reused across restarts, keeping its address and data.
 
 The container starts first, then the harness sets up the faults in force on its network, and then it creates a file in
 the node's folder, the gate. The node sends nothing before it sees this file. (A named pipe would not do: Docker
@@ -32,7 +32,7 @@ POLL_S = 0.01
 
 
 class Place(Protocol):
-    """The part of the environment that a member needs."""
+    """The operations that a ``GatedMember`` needs from the container environment."""
 
     address: str
     """the address at which published ports are reached"""
@@ -42,7 +42,7 @@ class Place(Protocol):
         ...
 
     def seed(self, name: str, incarnation: int) -> int:
-        """Return the random seed from which that incarnation draws its time-outs."""
+        """Return the seed for the node's randomised timeouts on its ``incarnation``-th start."""
         ...
 
     async def connect(self, name: str, container: Any) -> None:
@@ -50,13 +50,14 @@ class Place(Protocol):
         ...
 
     def disconnect(self, name: str) -> None:
-        """Take note that the container has ended."""
+        """Release the network-fault state of a container that has exited."""
         ...
 
 
 class GatedMember(ContainerMember):
-    """A node in a container that starts to work once the harness has written its file ``gate``
-    (harness/live/members/member.py).
+    """A containerised node that waits to start until the harness has applied the active network faults.
+
+    The harness signals this by creating the file ``gate``.
     """
 
     def __init__(
@@ -90,7 +91,7 @@ class GatedMember(ContainerMember):
         await self._place.connect(self.name, self.container)
 
     def _start(self) -> None:
-        if self._limited:  # the memory limit was for the previous incarnation
+        if self._limited:  # the memory limit was computed for the previous process
             limit_memory(self.container, None)
             self._limited = False
         self.container.start()

@@ -1,6 +1,4 @@
-"""Changes the members of a cluster that ``splitbrain cluster up`` made, by the requests that its system has for that
-purpose.
-"""
+"""Adds and removes members of a cluster created by ``splitbrain cluster up``, using the system's admin requests."""
 
 from __future__ import annotations
 
@@ -68,7 +66,7 @@ def _started(play: Play, cluster: str, node: str) -> str:
 
 
 def _remove(nodes: Sequence[PlayNode], ways: Membership, name: str) -> None:
-    """Have the member leave by itself if it can, else have the others remove it."""
+    """Ask the member to leave gracefully if possible; otherwise ask the other nodes to remove it."""
     own = [node for node in nodes if node.name == name]
     if ways.leave and own[0].health is not None:
         _ask(own, {"type": ways.leave})
@@ -78,7 +76,7 @@ def _remove(nodes: Sequence[PlayNode], ways: Membership, name: str) -> None:
 
 
 def _ask(nodes: Sequence[PlayNode], body: dict[str, Any]) -> None:
-    """Send a request to one node after the other until one has done it. Raises UsageError."""
+    """Send a request to each node in turn until one succeeds. Raises UsageError on rejection or timeout."""
     client = f"c-{os.urandom(6).hex()}"
     line = msgspec.json.encode({"src": client, "dest": "", "body": {**body, "msg_id": 1}})
     said, deadline = "nobody answers", time.monotonic() + READY_S

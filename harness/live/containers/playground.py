@@ -1,7 +1,8 @@
-"""A cluster to play with: it outlives the command that made it, until the user takes it down.
+"""Long-lived clusters for manual experiments (``splitbrain cluster up``), which run until the user takes them
+down.
 
-A cluster in containers is found by its label ``splitbrain.cluster``, one of processes by a file in its folder.
-Neither has the label of a harness process, so sweeps, which remove what dead harnesses have left, do not touch it.
+Container clusters are identified by the label ``splitbrain.cluster``, process clusters by a state file. Neither is
+owned by a harness process, so orphan cleanup leaves them alone.
 """
 
 from __future__ import annotations
@@ -48,7 +49,7 @@ ASK = f"import urllib.request as u; print(u.urlopen('http://{HERE}:{METRICS}/hea
 
 
 class Wanted(msgspec.Struct, frozen=True):
-    """The cluster to start."""
+    """The parameters of a cluster to start."""
 
     name: str
     nodes: int
@@ -78,7 +79,7 @@ OF_EVERY_NODE = frozenset({"status", "node", "role", "leads"})
 
 
 class Health(msgspec.Struct):
-    """The health of a node as /healthz reports it. ``told``: the system's own figures by name, such as its term."""
+    """A node's parsed /healthz response. ``told`` holds the system-specific fields, such as the Raft term."""
 
     role: str
     leads: bool
@@ -100,9 +101,7 @@ class PlayNode(msgspec.Struct):
 
 
 class Play(Protocol):
-    """The operations on clusters of one environment (containers or processes). All errors are UsageErrors of one
-    line.
-    """
+    """A backend (containers or processes) that manages long-lived clusters. Its methods raise UsageError."""
 
     def up(self, wanted: Wanted) -> None: ...
     def nodes(self, name: str) -> list[PlayNode]:
@@ -148,7 +147,7 @@ def look(play: Play, name: str) -> list[PlayNode]:
 
 
 def await_ready(play: Play, name: str, *, led: bool) -> list[PlayNode]:
-    """Wait until every node answers and, if the system is ``led``, one of them leads.
+    """Wait until every node answers and, if ``led`` (the system has leaders), one of them is leader.
 
     Raises UsageError if a node ends or the time runs out.
     """
@@ -168,25 +167,25 @@ def await_ready(play: Play, name: str, *, led: bool) -> list[PlayNode]:
 
 
 def looks(play: Play, name: str, every_s: float, for_s: float | None) -> Iterator[list[PlayNode]]:
-    """Look at the cluster again and again, until it is gone or the time is over."""
+    """Yield the nodes' status every ``every_s`` seconds, until the cluster is removed or ``for_s`` has elapsed."""
     deadline = None if for_s is None else time.monotonic() + for_s
     while deadline is None or time.monotonic() < deadline:
         time.sleep(every_s)
         try:
             found = look(play, name)
-        except UsageError:  # taken down meanwhile
+        except UsageError:  # the cluster was removed
             return
         yield found
 
 
 def health_of(page: bytes) -> Health:
-    """Parse a health page. Raises msgspec.MsgspecError if it is none."""
+    """Parse a /healthz response. Raises msgspec.MsgspecError if it is malformed."""
     said = msgspec.json.decode(page, type=dict[str, Any])
     figures = {name: value for name, value in said.items() if name not in OF_EVERY_NODE}
     return msgspec.convert({**said, "told": figures}, Health)
 
 
-def asked(node: PlayNode) -> Health | None:
+def fetch_health(node: PlayNode) -> Health | None:
     """Fetch a node's health page from its published port."""
     if not node.metrics:
         return None
@@ -213,7 +212,7 @@ def signing_keys(wanted: Wanted, folder: Path) -> dict[str, Path]:
 
 
 class DockerPlay:
-    """Clusters in containers, with their data inside. The clients' keys lie below ``root``/NAME."""
+    """The container backend. Node data stay inside the containers; client keys are stored in ``root``/NAME."""
 
     def __init__(self, root: Path) -> None:
         self._root = root.absolute()
@@ -283,7 +282,7 @@ class DockerPlay:
         )
 
     def _config(self, name: str) -> tuple[dict[str, Any], dict[str, str]]:
-        """Return how the nodes of a cluster were made: the engine's configuration, and their environment."""
+        """Return the Docker configuration and environment variables of the cluster's first container."""
         config = self._containers(name)[0].attrs["Config"]
         return config, dict(entry.split("=", 1) for entry in config["Env"])
 
@@ -331,9 +330,9 @@ class DockerPlay:
         return PlayNode(name, container.status, host, at(CLIENT), at(METRICS), container.id)
 
     def health(self, node: PlayNode) -> Health | None:
-        """Fetch a node's health. If the engine is elsewhere, a program in the container asks for it."""
+        """Fetch a node's /healthz. With a remote Docker engine, the request is made from inside the container."""
         if self._engine.here:
-            return asked(node)
+            return fetch_health(node)
         try:
             said = self._client.containers.get(node.container).exec_run(["python3", "-c", ASK], stderr=False)
             return health_of(said.output)
@@ -377,7 +376,7 @@ def _number(name: str) -> int:
 
 
 class Running(Daemon, kw_only=True):
-    """A process of a cluster."""
+    """A node's background process, with its name and its client and metrics ports."""
 
     name: str
     client: int
@@ -385,7 +384,7 @@ class Running(Daemon, kw_only=True):
 
 
 class Plan(msgspec.Struct):
-    """The way in which a cluster's processes are started. ``ports``: for peers, clients and metrics, by node."""
+    """The launch parameters of a process cluster. ``ports`` maps each node to its (peer, client, metrics) ports."""
 
     arguments: list[str]
     members: list[str]
@@ -394,7 +393,7 @@ class Plan(msgspec.Struct):
 
 
 class ProcessPlay:
-    """Clusters of processes on this machine, below ``root``/NAME."""
+    """The local-process backend. Each cluster keeps its files in ``root``/NAME."""
 
     def __init__(self, root: Path) -> None:
         self._root = root.absolute()
@@ -472,7 +471,7 @@ class ProcessPlay:
         ]
 
     def health(self, node: PlayNode) -> Health | None:
-        return asked(node)
+        return fetch_health(node)
 
     def down(self, name: str) -> int:
         """End the processes, which may finish their requests first, and delete the cluster's folder."""

@@ -1,4 +1,4 @@
-"""Faults of real machines: most as shell scripts on a ``Remote``, written once for containers and hosts.
+"""Fault injection on real machines, mostly as shell scripts run through ``Remote`` in containers or on hosts.
 
 | module | what |
 |---|---|

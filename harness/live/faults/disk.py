@@ -32,7 +32,7 @@ _CHANGES = {
 
 
 def damage(remote: Remote, folder: str, damage: Damage) -> int:
-    """Change the data in ``folder`` of a node that is down. Returns how many bytes differ or are gone, as read back.
+    """Corrupt or wipe a stopped node's data in ``folder``. Return the number of bytes changed or removed.
 
     Raises RemoteError.
     """
@@ -85,5 +85,5 @@ def mend(remote: Remote, folder: str) -> None:
 
 
 def forget(remote: Remote, folder: str) -> None:
-    """Make the damage final by removing the copies. Raises RemoteError."""
+    """Make the damage permanent by deleting the backup. Raises RemoteError."""
     checked(remote, f"rm -rf {shlex.quote(folder + '.before')}", repeatable=True)

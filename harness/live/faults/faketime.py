@@ -1,4 +1,4 @@
-"""Sets the wall clocks of foreign programs by libfaketime, which reads an offset from a file at each call.
+"""Skews the wall clock of third-party programs with libfaketime, which reads an offset from a file on each call.
 
 The file is replaced by rename, so every reading is whole. Only the wall clock is wrong: CLOCK_MONOTONIC stays as it
 is. For a clock that runs too fast or too slow, the offset changes in small steps. What the node's clock shows is
@@ -66,7 +66,7 @@ def preload(library: str | None) -> str:
 
 
 def refusal(binary: str) -> str:
-    """Say why the clock of this program cannot be set, in one line; empty if it can."""
+    """Return why libfaketime cannot control this program's clock, or "" if it can."""
     if library() is None:
         return MISSING
     if not binary:
@@ -74,23 +74,23 @@ def refusal(binary: str) -> str:
     try:
         with Path(shutil.which(binary) or binary).open("rb") as file:
             head, whole = file.read(HEAD_BYTES), mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ)
-    except (OSError, ValueError) as e:  # ValueError: it is empty
+    except (OSError, ValueError) as e:  # mmap raises ValueError for an empty file
         return f"{binary}: {getattr(e, 'strerror', '') or e}"
     with whole:
         if head.startswith(ELF) and not any(loader in head for loader in LOADERS):
             return f"{binary} is statically linked: it loads no libfaketime"
-        # Go's mark may be anywhere: in etcd it comes after 21 MB
+        # Search the whole file for Go's build-info marker: in etcd it is 21 MB in.
         if whole.find(GO) >= 0:
             return f"{binary} is written in Go: it asks the kernel for the time, not the C library"
     return ""
 
 
 class FakeClock:
-    """The wall clock of one node, across its incarnations. ``folder`` has the file.
+    """The fake wall clock of one node, kept across restarts. Its offset file is stored in ``folder``.
 
-    The clock is read in two ways. A child process with the same fake clock reads it to the microsecond. ``ask`` reads
-    the clock that the node itself sees, but less exactly: the error may be as long as the answer takes. If the two
-    differ by more than that, the node ignores its fake clock, and the reading of ``ask`` is used.
+    The clock is measured precisely through a helper process that uses the same offset file. ``ask``, if given,
+    queries the node itself, and is accurate only to one round trip. If the two disagree, the node is ignoring
+    libfaketime, and its own reading is used.
     """
 
     def __init__(self, folder: Path, ask: Ask | None = None) -> None:
@@ -102,7 +102,7 @@ class FakeClock:
         self._drifting: asyncio.Task[None] | None = None
         self._child: subprocess.Popen[bytes] | None = None
         self._at_set: Reading | None = None
-        self._turn = threading.Lock()
+        self._lock = threading.Lock()
         folder.mkdir(parents=True, exist_ok=True)
         self._write(0)
 
@@ -139,19 +139,19 @@ class FakeClock:
         return offset, (offset - _ahead(self._at_set)) * 1_000_000 // (now[0] - self._at_set[0])
 
     async def read(self) -> Reading:
-        told = None if self._asked is None else await self._asked()
-        exact = await asyncio.to_thread(self._in_turn)
-        if told is None:
+        reported = None if self._asked is None else await self._asked()
+        exact = await asyncio.to_thread(self._read_locked)
+        if reported is None:
             return exact
-        before, after, wall = told
+        before, after, wall = reported
         least, most = _ahead((after, wall)) - SLACK_NS, _ahead((before, wall)) + SLACK_NS
         return exact if least <= _ahead(exact) <= most else ((before + after) // 2, wall)
 
-    def _in_turn(self) -> Reading:
-        """Read the child's clock. Only one thread may ask at a time, so that each of several overlapping faults gets
-        its own answer.
+    def _read_locked(self) -> Reading:
+        """Read the helper process's clock under a lock, since overlapping faults may call this from several
+        threads.
         """
-        with self._turn:
+        with self._lock:
             return self._ask()
 
     def _ask(self) -> Reading:

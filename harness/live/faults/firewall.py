@@ -1,12 +1,10 @@
-"""Partitions by packet filters: each node's machine drops packets from the nodes that are cut off from it.
+"""Network partitions with iptables: each node's machine drops packets from the nodes that are cut off from it.
 
-Every machine has one chain of Splitbrain's, ``SPLITBRAIN``, to which ``INPUT`` jumps first. A change rewrites the
-whole chain in one transaction of ``iptables-restore``. So a cut of many links is one command a machine, on all
-machines at once, and the chain never holds old rules. For a cut in one direction only the receiving side has a rule.
-TCP's acknowledgements still pass the other way, so each connection stalls in one direction only.
+Each machine has one chain, ``SPLITBRAIN``, to which ``INPUT`` jumps first. Every change replaces the whole chain
+atomically with ``iptables-restore``, on all machines in parallel. A one-way partition has a rule on the receiving
+side only.
 
-The kernel of the receiving side counts the packets that a rule dropped. This is the evidence that a cut had an
-effect.
+The rules' drop counters are the evidence that a partition had an effect.
 """
 
 from __future__ import annotations
@@ -55,10 +53,10 @@ class Firewall:
         self._match = "" if port is None else f" -p tcp -m tcp --dport {port}"
         self._gone: set[str] = set()
         """nodes whose network does not exist now"""
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
 
     async def open(self) -> None:
-        """Make the chain on every machine. Raises RemoteError."""
+        """Create the iptables chain on every machine. Raises RemoteError."""
         script = (
             f"printf '*filter\\n:{CHAIN} - [0:0]\\nCOMMIT\\n' | {RESTORE} && "
             f"{{ iptables -w 5 -C INPUT -j {CHAIN} 2>/dev/null || iptables -w 5 -I INPUT -j {CHAIN}; }}"
@@ -71,20 +69,22 @@ class Firewall:
 
     async def cut(self, links: Iterable[Link]) -> int:
         """Drop the packets of these links. Returns once all rules are in force, with a handle to undo the cut."""
-        async with self._turn:
+        async with self._lock:
             self._last_handle += 1
             self._cuts[self._last_handle] = list(links)
             await self._settle()
             return self._last_handle
 
     async def release(self, handle: int) -> None:
-        async with self._turn:
+        async with self._lock:
             del self._cuts[handle]
             await self._settle()
 
     async def rebuilt(self, node: str) -> None:
-        """Make the chain and its rules again in a node's new network: its container was started again."""
-        async with self._turn:
+        """Reinstall the iptables chain and active rules after a node's network was recreated, e.g. by a container
+        restart.
+        """
+        async with self._lock:
             self._gone.discard(node)
             self._in_force[node] = []
             opening = self._remotes[node]
@@ -96,13 +96,13 @@ class Firewall:
             self._in_force[node] = self._wanted()[node]
 
     def gone(self, node: str) -> None:
-        """Take note that the node's network, and all rules in it, do not exist until it is ``rebuilt``."""
+        """Mark the node's network, including its rules, as gone until ``rebuilt`` is called."""
         self._gone.add(node)
-        self._keep(self._seen.pop(node, {}))
+        self._save_counts(self._seen.pop(node, {}))
 
     async def refused(self) -> dict[Link, int]:
         """Count the packets dropped so far, by link."""
-        async with self._turn:
+        async with self._lock:
             await self._count(node for node, sources in self._in_force.items() if sources)
             now = dict(self._refused)
             for counts in self._seen.values():
@@ -118,17 +118,17 @@ class Firewall:
         return [f"{self._addresses[node]}{self._match}" for node in nodes]
 
     async def _settle(self) -> None:
-        """Rewrite the chains that no longer match the cuts, after adding up the packets that their rules dropped."""
+        """Update each machine's chain to match the active partitions, saving its drop counters first."""
         wanted = self._wanted()
         changed = [node for node, sources in wanted.items() if sources != self._in_force[node]]
         await self._count(n for n in changed if self._in_force[n])
         for node in changed:
-            self._keep(self._seen.pop(node, {}))
+            self._save_counts(self._seen.pop(node, {}))
         await self._everywhere({node: _chain(self._sources(wanted[node])) for node in changed})
         for node in changed:
             self._in_force[node] = wanted[node]
 
-    def _keep(self, counts: Mapping[Link, int]) -> None:
+    def _save_counts(self, counts: Mapping[Link, int]) -> None:
         for link, count in counts.items():
             self._refused[link] = self._refused.get(link, 0) + count
 
@@ -144,10 +144,10 @@ class Firewall:
 
     async def _everywhere(self, scripts: Mapping[str, str]) -> dict[str, str]:
         nodes = [node for node in scripts if node not in self._gone]
-        done = await asyncio.gather(*(self._told(node, scripts[node]) for node in nodes))
+        done = await asyncio.gather(*(self._run(node, scripts[node]) for node in nodes))
         return dict(zip(nodes, done, strict=True))
 
-    async def _told(self, node: str, script: str) -> str:
+    async def _run(self, node: str, script: str) -> str:
         """Run a script on a node's machine and return its output; empty if the node ends meanwhile."""
         try:
             return (await asyncio.to_thread(checked, self._remotes[node], script, repeatable=True)).text
@@ -168,6 +168,6 @@ sweep`` runs it too"""
 
 
 def _chain(sources: Iterable[str]) -> str:
-    """Make the command that has the chain drop packets from these addresses, and no others."""
+    """Return a shell command that replaces the chain's rules with one DROP rule per source address."""
     rules = "".join(f"-A {CHAIN} -s {address} -j DROP\\n" for address in sources)
     return f"printf '*filter\\n:{CHAIN} - [0:0]\\n{rules}COMMIT\\n' | {RESTORE}"

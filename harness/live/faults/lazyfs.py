@@ -1,4 +1,4 @@
-"""Power losses for foreign systems: a file system that knows what was synced serves the member's folder.
+"""Simulates power loss for third-party systems with a FUSE file system that tracks which data were synced.
 
 When a process is killed, the kernel still writes its data to the disk, so a kill alone loses nothing. To imitate a
 power loss, a process of the harness (mount.py) serves the member's folder over FUSE, and knows by the model of
@@ -38,7 +38,7 @@ PACKAGES = str(Path(harness.__file__).absolute().parent.parent)
 
 
 def missing() -> str:
-    """Say in a few words what this machine lacks to serve folders over FUSE; empty if nothing."""
+    """Return why FUSE cannot be used on this machine, or "" if it can."""
     if not os.access(DEVICE, os.R_OK | os.W_OK):
         return f"{DEVICE} cannot be opened"
     if shutil.which("fusermount3") is None:
@@ -58,9 +58,9 @@ def _unloadable() -> str:
 
 
 class Lossy:
-    """The folder of one member, across its incarnations.
+    """A node's data folder, mounted through FUSE so that unsynced writes can be discarded.
 
-    ``write_back_s``: seconds after which changes become durable although nobody synced them.
+    Writes older than ``write_back_s`` seconds become durable even without a sync.
     """
 
     def __init__(self, name: str, folder: Path, write_back_s: float = math.inf) -> None:
@@ -87,13 +87,14 @@ class Lossy:
         await self._answer("mounted")
 
     async def lose(self, seed: int) -> dict[str, int]:
-        """Discard what a dead member loses with the power, and return what it was (unsynced.Lost).
+        """Simulate a power loss after the node was killed. Return the loss statistics (the fields of
+        ``unsynced.Lost``).
 
         Raises StartError.
         """
         assert self._process is not None
         assert self._process.stdin is not None
-        with suppress(OSError):  # it has ended, so no answer will come
+        with suppress(OSError):  # the FUSE process has died, which is reported below
             self._process.stdin.write(f"lose {seed}\n".encode())
             await self._process.stdin.drain()
         lost = msgspec.json.decode(await self._answer("lost"), type=dict[str, int])
@@ -101,7 +102,7 @@ class Lossy:
         return lost
 
     async def close(self) -> None:
-        """Unmount the folder, which keeps what the member has written."""
+        """Unmount the folder without discarding any data."""
         process, self._process = self._process, None
         if process is None:
             return
@@ -133,9 +134,9 @@ class Lossy:
 
 
 def settle(folder: Path) -> None:
-    """Sync all that the folder has now, so that a power loss takes only what the member writes later.
+    """Fsync everything in the folder, so that a power loss affects only later writes.
 
-    The member may be running, and remove files meanwhile.
+    Files that the running node deletes meanwhile are skipped.
     """
     for path in (folder, *folder.rglob("*")):
         if path.is_symlink() or not (path.is_file() or path.is_dir()):
@@ -149,7 +150,7 @@ def settle(folder: Path) -> None:
 
 
 def sweep() -> int:
-    """Remove the mounts of harnesses that are gone. Returns their number."""
+    """Remove the mounts left by dead harness processes, and return how many there were."""
     removed = 0
     for folder, source in mounts():
         pid, _, started = source.removeprefix(SOURCE).partition("-")
@@ -162,7 +163,7 @@ def sweep() -> int:
 
 
 def mounts() -> list[tuple[Path, str]]:
-    """List Splitbrain's mounts on this machine: the folder, and the source, which names the harness."""
+    """Return Splitbrain's FUSE mounts as (mount point, source). The source identifies the owning harness process."""
     found = []
     for line in Path("/proc/self/mountinfo").read_text().splitlines():
         before, _, after = line.partition(" - ")

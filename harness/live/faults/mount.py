@@ -69,7 +69,7 @@ def say(line: str) -> None:
 
 
 class Operations(mfusepy.Operations):  # type: ignore[misc]
-    """The requests of libfuse, as calls of a Disk."""
+    """The FUSE callbacks, which delegate to a ``Disk``."""
 
     use_ns = True
 
@@ -89,7 +89,7 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
         found = os.statvfs(self._disk.at(path))
         return {name: getattr(found, name) for name in FILE_SYSTEM}
 
-    # --- contents
+    # --- file contents
 
     def create(self, path: str, mode: int, flags: int) -> int:
         return self._disk.open(path, flags | os.O_CREAT, mode)
@@ -126,7 +126,7 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
         self._disk.close(fh)
         return 0
 
-    # --- names
+    # --- directory entries
 
     def readdir(self, path: str, fh: int) -> list[str]:
         del fh
@@ -164,7 +164,7 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
     def readlink(self, path: str) -> str:
         return os.readlink(self._disk.at(path))
 
-    # --- what is durable at once
+    # --- attributes (durable immediately)
 
     def chmod(self, path: str, mode: int) -> int:
         os.chmod(self._disk.at(path), mode)
@@ -183,7 +183,7 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
 
 
 class Mount:
-    """The mount of one folder, from one power loss to the next, until the input ends."""
+    """The FUSE server of one folder. It remounts after each simulated power loss and exits when stdin closes."""
 
     def __init__(self, folder: Path, limbo: Path, source: str, write_back_s: float) -> None:
         self._folder = folder
@@ -223,7 +223,7 @@ class Mount:
         self._unmount("-z")
 
     def _unmount(self, *how: str) -> None:
-        """Unmount the folder. The kernel writes its cache first, and the member's processes may still be ending."""
+        """Unmount the folder, retrying for up to ``BUSY_S`` while it is busy."""
         deadline = time.monotonic() + BUSY_S
         while True:
             done = subprocess.run(

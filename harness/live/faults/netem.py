@@ -1,4 +1,4 @@
-"""Link faults that the kernel does: delay, loss, duplication, reordering, damage and rate of packets.
+"""Link faults with tc and netem: packet delay, loss, duplication, reordering, corruption and rate limits.
 
 On each sender's machine, the device by which a peer is reached has a tree of queues. Its root passes packets on to a
 class for each receiver, and the class has a queue (the leaf) that delays or drops them:
@@ -79,7 +79,7 @@ def netem(rule: LinkRule) -> str:
 
 
 def together(rules: Iterable[LinkRule]) -> LinkRule:
-    """Combine several rules in force into one."""
+    """Combine several fault rules on the same link into one."""
     found = list(rules)
 
     def any_of(shares_ppm: Iterable[int]) -> int:
@@ -105,7 +105,7 @@ def altered(rule: LinkRule, sent: int, dropped: int) -> int:
 
 
 def tree(device: str, leaves: Mapping[int, tuple[str, int, str]]) -> str:
-    """Make the lines for ``tc -batch`` that build the tree on a device that has none.
+    """Return the ``tc -batch`` lines that build the qdisc tree on a device that has none.
 
     ``leaves``: number of the receiving node -> (filter's match, bytes a second or 0 for no limit, netem's arguments).
     """
@@ -135,9 +135,7 @@ CLEAR = (
 
 
 def trouble(remote: Remote, leaf: Callable[[LinkRule], str] = netem) -> str:
-    """Say why the kernel of that machine cannot do link faults, in a line; empty if it can. Nothing on the machine
-    changes.
-    """
+    """Return why netem link faults do not work on the machine, or "" if they do. Probes in a throwaway namespace."""
     doubles = leaf(LinkRule(delay_us=1000, duplicate_ppm=PPM // 2))
     lines = tree("lo", {n: (f"match ip dst 127.0.0.{n}/32", 0, doubles) for n in (1, 2)})
     try:
@@ -151,10 +149,9 @@ def trouble(remote: Remote, leaf: Callable[[LinkRule], str] = netem) -> str:
 
 
 class Netem:
-    """The trees of queues that apply link faults, for all nodes of a run. ``remotes``, ``addresses`` and ``port`` are
-    those of ``Firewall``.
+    """The netem link faults of all nodes. ``remotes``, ``addresses`` and ``port`` are as for ``Firewall``.
 
-    ``leaf`` makes the ``tc`` arguments of a rule's queue. Tests on kernels without netem use another queue.
+    ``leaf`` returns the ``tc`` qdisc arguments for a rule; tests override it on kernels without netem.
     """
 
     def __init__(
@@ -179,41 +176,41 @@ class Netem:
         self._seen: dict[Link, int] = {}
         """link -> how many packets the present trees of queues had altered when they were last counted"""
         self._gone: set[str] = set()
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
 
     async def close(self) -> None:
-        """Remove all trees. Raises RemoteError."""
-        await asyncio.gather(*(self._told(node, CLEAR) for node in self._remotes))
+        """Remove Splitbrain's qdiscs from all machines. Raises RemoteError."""
+        await asyncio.gather(*(self._run(node, CLEAR) for node in self._remotes))
 
     async def shape(self, links: Iterable[Link], rule: LinkRule) -> int:
         """Apply a rule. Returns once it is in force, with a handle to undo it. Raises RemoteError."""
-        async with self._turn:
+        async with self._lock:
             self._last_handle += 1
             self._rules[self._last_handle] = (list(links), rule)
             await self._settle()
             return self._last_handle
 
     async def release(self, handle: int) -> None:
-        async with self._turn:
+        async with self._lock:
             del self._rules[handle]
             await self._settle()
 
     async def rebuilt(self, node: str) -> None:
-        """Apply the rules in force again in a node's new network. Raises RemoteError."""
-        async with self._turn:
+        """Reapply the active rules after a node's network was recreated. Raises RemoteError."""
+        async with self._lock:
             self._gone.discard(node)
             self._devices.pop(node, None)
             self._in_force = {link: rule for link, rule in self._in_force.items() if link[0] != node}
             await self._settle()
 
     def gone(self, node: str) -> None:
-        """Take note that the node's network, with its tree, does not exist until it is ``rebuilt``."""
+        """Mark the node's network, including its qdiscs, as gone until ``rebuilt`` is called."""
         self._gone.add(node)
-        self._keep([node])
+        self._save_counts([node])
 
     async def altered(self) -> dict[Link, int]:
         """Count the packets altered so far, by link. Raises RemoteError."""
-        async with self._turn:
+        async with self._lock:
             await self._count({src for src, _ in self._in_force})
             found = dict(self._altered)
             for link, count in self._seen.items():
@@ -228,7 +225,7 @@ class Netem:
         return {link: together(rules) for link, rules in by_link.items()}
 
     async def _settle(self) -> None:
-        """Rebuild trees of queues that no longer match the rules, after counting the packets that they altered."""
+        """Update each machine's qdiscs to match the active rules, saving their packet counters first."""
         wanted = self._wanted()
         changed = {
             node
@@ -236,7 +233,7 @@ class Netem:
             if node not in self._gone and _of(wanted, node) != _of(self._in_force, node)
         }
         await self._count({node for node in changed if _of(self._in_force, node)})
-        self._keep(changed)
+        self._save_counts(changed)
         await asyncio.gather(*(self._rewrite(node, _of(wanted, node)) for node in changed))
         self._in_force = {link: rule for link, rule in wanted.items() if link[0] not in self._gone}
 
@@ -253,22 +250,22 @@ class Netem:
         for device, leaves in by_device.items():
             script += f"tc qdisc del dev {device} root handle {HANDLE} 2>/dev/null || true; "
             script += f"{batch(tree(device, leaves))}; " if leaves else ""
-        await self._told(node, script)
+        await self._run(node, script)
 
     async def _routes(self, node: str) -> dict[str, str]:
         if node not in self._devices:
             peers = [address for name, address in self._addresses.items() if name != node]
             script = "; ".join(f"ip -o route get {address}" for address in peers)
-            self._devices[node] = dict(_ROUTE.findall(await self._told(node, script)))
+            self._devices[node] = dict(_ROUTE.findall(await self._run(node, script)))
         return self._devices[node]
 
-    def _keep(self, nodes: Iterable[str]) -> None:
+    def _save_counts(self, nodes: Iterable[str]) -> None:
         for link in [link for link in self._seen if link[0] in nodes]:
             self._altered[link] = self._altered.get(link, 0) + self._seen.pop(link)
 
     async def _count(self, nodes: Iterable[str]) -> None:
         asked = [node for node in nodes if node not in self._gone]
-        texts = await asyncio.gather(*(self._told(node, "tc -s qdisc show") for node in asked))
+        texts = await asyncio.gather(*(self._run(node, "tc -s qdisc show") for node in asked))
         names = {number: name for name, number in self._numbers.items()}
         for node, text in zip(asked, texts, strict=True):
             if node in self._gone:
@@ -278,7 +275,7 @@ class Netem:
                 if link in self._in_force:
                     self._seen[link] = altered(self._in_force[link], int(sent), int(dropped))
 
-    async def _told(self, node: str, script: str) -> str:
+    async def _run(self, node: str, script: str) -> str:
         """Run a script on a node's machine and return its output; empty if the node ends meanwhile."""
         try:
             return (await asyncio.to_thread(checked, self._remotes[node], script, repeatable=True)).text

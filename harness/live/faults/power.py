@@ -1,4 +1,4 @@
-"""A power loss on the machine of a node: discards what its records show as unsynced (nodes/power.py)."""
+"""Simulates power loss for a built-in node on a remote machine, by running nodes/power.py there."""
 
 from __future__ import annotations
 

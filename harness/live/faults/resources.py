@@ -1,6 +1,6 @@
 """Limits the processor time and the memory of processes on a real machine.
 
-| means | who may use it: where it is implemented |
+| mechanism | required user: implementation |
 |---|---|
 | cgroup (version 1 or 2) of a process | root on the node's machine: ``limit_cpu`` |
 | SIGSTOP for a part of each short period | every user: ``harness/live/members/throttle.py`` |
@@ -30,7 +30,7 @@ else echo 'no cgroup of the processor is mounted'; exit 3; fi
 
 
 def limit_cpu(remote: Remote, pid: int, percent: int) -> None:
-    """Limit the process, with all that it will start, to this share of one processor; 100: no limit.
+    """Limit the process and its future children to ``percent`` of one CPU; 100 removes the limit.
 
     It gets a cgroup of its own, which is removed with the limit. Raises RemoteError.
     """

@@ -1,4 +1,4 @@
-"""A folder as a disk that can lose power: processes see all that was written, and the disk knows what is durable.
+"""Models a disk that can lose power: writes go to a real folder, with enough undo data to revert unsynced ones.
 
 The model, after LazyFS (github.com/dsrhaslab/lazyfs) for contents and ext4 with ``data=ordered`` for names:
 
@@ -45,7 +45,7 @@ class Draws(Protocol):
 
 
 class Lost(msgspec.Struct):
-    """The losses of one power loss.
+    """Statistics of one simulated power loss.
 
     ``lost_bytes``: bytes that the loss changed or removed; removed bytes that were 0 do not count. ``lost_writes``:
     unsynced writes to files that lost something. ``torn``: files that kept only a part of their unsynced data.
@@ -75,16 +75,16 @@ class Unsynced:
         self.writes = 0
 
     def keep(self, fd: int, start: int, end: int) -> None:
-        """Keep the durable pages from ``start`` to ``end``, which are about to change."""
+        """Save the durable contents of the pages covering bytes ``start`` to ``end``, before they are overwritten."""
         for number in range(start // PAGE, -(-min(end, self.size) // PAGE)):
             if number not in self.pages:
                 self.pages[number] = os.pread(fd, min(PAGE, self.size - number * PAGE), number * PAGE)
 
 
 class Disk:
-    """A folder that can lose power. ``root``: the folder; ``limbo``: one beside it, on the same file system.
+    """A folder (``root``) whose unsynced changes can be rolled back. Paths are relative to it.
 
-    Paths are relative to the root.
+    ``limbo`` is a directory on the same file system that holds deleted files until their deletion is durable.
     """
 
     def __init__(
@@ -117,7 +117,7 @@ class Disk:
     def at(self, path: str) -> str:
         return f"{self.root}/{path.lstrip('/')}"
 
-    # --- contents -----------------------------------------------------------------------------------------
+    # --- file contents ------------------------------------------------------------------------------------
 
     def open(self, path: str, flags: int, mode: int = 0o644) -> int:
         """Open a file. Returns a descriptor for the methods below."""
@@ -179,7 +179,7 @@ class Disk:
     def _written_back(self, since: float) -> bool:
         return self._now() - since > self._write_back_s
 
-    # --- names --------------------------------------------------------------------------------------------
+    # --- directory entries --------------------------------------------------------------------------------
 
     def mkdir(self, path: str, mode: int) -> None:
         self._change(path)
@@ -221,7 +221,7 @@ class Disk:
             self._commit()
 
     def _change(self, path: str) -> None:
-        """Remember the durable names of a folder in which a name is about to change."""
+        """Save the durable entries of the parent directory of ``path``, before that directory is modified."""
         if self._names and self._written_back(self._names_since):
             self._commit()
         if not self._names:
@@ -233,8 +233,9 @@ class Disk:
             self._folders[inode] = os.open(parent, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
 
     def _keep(self, path: str) -> None:
-        """Before a name is removed, keep in limbo what it refers to: a file gets a second link there, and a folder,
-        which is empty, is moved there.
+        """Preserve ``path`` in the holding directory (``limbo``) so that a power loss can undo its removal.
+
+        A file is hard-linked there; an empty directory is moved.
         """
         found = os.lstat(self.at(path))
         place = self._limbo / str(found.st_ino)
@@ -245,7 +246,7 @@ class Disk:
         self._kept.add(found.st_ino)
 
     def _commit(self) -> None:
-        """Write the journal: the present names are durable."""
+        """Simulate a journal commit: make all current directory entries durable."""
         self._names.clear()
         self._renamed.clear()
         for file in self._files.values():
@@ -263,14 +264,14 @@ class Disk:
                 place.rmdir()
                 continue
             if found.st_nlink == 1:
-                self._files.pop(inode, None)  # another file may get this number
+                self._files.pop(inode, None)  # the inode number may be reused
             place.unlink()
         self._kept.clear()
 
-    # --- power --------------------------------------------------------------------------------------------
+    # --- power loss ---------------------------------------------------------------------------------------
 
     def lose(self, draws: Draws) -> Lost:
-        """Lose power while no file is open. Afterwards the folder has only what a disk would have kept."""
+        """Simulate a power loss by discarding or tearing unsynced changes. No file may be open."""
         lost = Lost(syncs=self._syncs)
         self._syncs = 0
         self._files = {i: file for i, file in self._files.items() if not self._written_back(file.since)}
@@ -294,7 +295,9 @@ class Disk:
                 yield entry.path, entry.stat(follow_symlinks=False).st_ino
 
     def _restore_names(self, lost: Lost) -> None:
-        """Give folders their durable names back. Files and folders without one stay in limbo."""
+        """Roll directories back to their durable entries. Files without a durable entry end up in the holding
+        directory.
+        """
         seen: set[int] = set()
         for folder, fd in self._folders.items():
             names = self._names[folder]
@@ -342,7 +345,7 @@ def _data(fd: int, start: int, end: int) -> int:
 
 
 def _lose(path: str, file: Unsynced, draws: Draws, lost: Lost) -> None:
-    """Discard all that is not durable in a file, or a part of it."""
+    """Discard a file's unsynced changes, either completely or partially (a torn write)."""
     fd = os.open(path, os.O_RDWR | os.O_CLOEXEC)
     try:
         now = os.fstat(fd).st_size

@@ -1,14 +1,14 @@
-"""One member of a live cluster, wherever it runs: how the harness starts, ends, calls and disturbs it.
+"""Control of a single real node in any environment: starting, stopping, messaging and fault injection.
 
 | module | what |
 |---|---|
 | `member` | the protocol that every kind of member implements |
-| `state` | the state of a member that outlives its incarnations |
+| `state` | the state of a member that is kept across restarts |
 | `machine` | faults of a member's machine: disk, processor, memory |
 | `throttle` | stops and continues a process to limit its processor time |
 | `data` | damages a member's folder of data |
 | `clocks` | the error of a member's clock |
-| `liars` | members that lie |
+| `liars` | Byzantine faults |
 | `router` | routes messages between members, clients and services |
 | `services` | Maelstrom's services: lin-kv, seq-kv, lww-kv, lin-tso |
 | `connection` | the connection to a member's port for clients |

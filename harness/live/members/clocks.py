@@ -1,4 +1,4 @@
-"""The clock of a node as the node itself reads it, and its error."""
+"""Computes a node's clock offset and drift from the readings that it reports."""
 
 from __future__ import annotations
 

@@ -14,7 +14,7 @@ REDIAL_S = 0.02
 
 
 class Connection:
-    """A connection that is dialled again while ``alive()``. Requests on a connection that broke get no answer."""
+    """A connection that reconnects as long as ``alive()`` is true. Requests in flight when it breaks are lost."""
 
     def __init__(self, on_line: Callable[[bytes], None], alive: Callable[[], bool]) -> None:
         self._on_line = on_line
@@ -29,7 +29,7 @@ class Connection:
         self.open_by(partial(dialled, address))
 
     def open_by(self, dial: Callable[[], socket.socket]) -> None:
-        """Connect as ``open`` does, by a socket from ``dial``, which may raise OSError."""
+        """Connect like ``open``, but obtain the socket from ``dial``, which may raise OSError."""
         self._dial = dial
         try:
             self._connect()
@@ -41,7 +41,7 @@ class Connection:
             self._channel.write(line)
 
     def drain(self) -> None:
-        """Read what has arrived."""
+        """Process any input that has already arrived."""
         if self._channel is not None:
             self._channel.drain()
 
@@ -77,7 +77,7 @@ class Connection:
 
 
 def dialled(address: tuple[str, int]) -> socket.socket:
-    """Open a connection on which small messages leave at once. Raises OSError."""
+    """Open a TCP connection with TCP_NODELAY set. Raises OSError."""
     made = socket.create_connection(address, timeout=1)
     made.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     return made

@@ -1,4 +1,4 @@
-"""Damages a node's data, in a folder of this machine, as a bad disk would while the node is down."""
+"""Disk faults for a stopped node whose data folder is on this machine."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ T = TypeVar("T")
 
 
 class LocalData:
-    """The part of a member that damages its data (``member.Breakable``)."""
+    """A mixin that implements the disk faults of ``member.Breakable`` for a local data folder."""
 
     name: str
     folder: Path

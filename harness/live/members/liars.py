@@ -1,4 +1,6 @@
-"""Members of live clusters that lie. The project's own nodes lie themselves; the messages of others are altered."""
+"""Byzantine faults in real clusters. Built-in nodes misbehave on request; for others the harness alters their
+messages.
+"""
 
 from __future__ import annotations
 
@@ -36,29 +38,29 @@ _decode = msgspec.json.Decoder().decode
 
 
 def plan_of(lie: Lie) -> kernel.Lie:
-    """Convert a lie of the nemesis to that of the nodes, which do not import nemeses."""
+    """Convert a ``nemeses`` Lie to the equivalent ``nodes`` type; those packages may not import each other."""
     return kernel.Lie(*msgspec.structs.astuple(lie))
 
 
-class Tongue(Protocol):
-    """The interface by which the harness makes one member lie (send false messages), and counts its lies."""
+class ByzantineControl(Protocol):
+    """The interface for making one node Byzantine and counting its lies (falsified messages)."""
 
     @property
     def way(self) -> str:
-        """Return the way in which the member lies; empty while it is honest."""
+        """The name of the node's current Byzantine behaviour; empty while it is honest."""
         ...
 
     @property
     def lies(self) -> int:
-        """Return how many lies the member has told in all its incarnations."""
+        """The number of lies that the node has told, summed across restarts."""
         ...
 
     async def tell(self, lie: Lie) -> None:
-        """Make the member lie in this way, in this incarnation and later ones."""
+        """Set the node's Byzantine behaviour. It persists across restarts."""
         ...
 
     async def started(self) -> None:
-        """Take note that a new incarnation has answered init."""
+        """Reapply the behaviour after the node has restarted and answered ``init``."""
         ...
 
     async def read(self) -> None:
@@ -66,10 +68,8 @@ class Tongue(Protocol):
         ...
 
 
-class Told:
-    """Makes one of the project's own nodes lie, by the request ``splitbrain_lie``. The node itself counts its
-    lies.
-    """
+class NativeLiar:
+    """Byzantine control of a built-in node through ``splitbrain_lie`` requests. The node counts its own lies."""
 
     def __init__(self, ask: Callable[[dict[str, Any]], Awaitable[dict[str, Any]]]) -> None:
         self._ask = ask
@@ -89,7 +89,7 @@ class Told:
             await self.tell(self._lie)
 
     async def read(self) -> None:
-        """Ask the node how many lies it has told. A node that did not answer the request to lie gets it again."""
+        """Fetch the node's lie count, resending the desired behaviour if the node has not applied it yet."""
         await (self._request({}) if self.way == self._lie.way else self.tell(self._lie))
 
     async def _request(self, change: dict[str, Any]) -> None:
@@ -103,11 +103,11 @@ class Told:
             self.way, self.lies = reply["way"], self._before + reply["lies"]
 
 
-class Misquoted:
-    """Makes a member of a foreign system appear to lie: the harness carries the program's messages, and alters them.
+class Interceptor:
+    """Byzantine control of a third-party program: the harness intercepts and alters its messages.
 
-    ``write`` hands the program a line. ``send(to, line)`` carries its messages to members, ``reply(client, body)``
-    those to clients.
+    ``write`` passes a line to the program. ``send(to, line)`` forwards its messages to peers, and ``reply(client,
+    body)`` to clients.
     """
 
     def __init__(
@@ -146,13 +146,13 @@ class Misquoted:
             raise UsageError(str(e)) from e
 
     async def started(self) -> None:
-        """Do nothing: the harness lies, so a new incarnation changes nothing."""
+        """Do nothing: the state lives in the harness and survives node restarts."""
 
     async def read(self) -> None:
-        """Do nothing: the lies are counted here."""
+        """Do nothing: the count is kept in the harness and is always current."""
 
     def hear(self, data: bytes) -> None:
-        """Pass on a line that is for the program."""
+        """Deliver an incoming message to the program, by way of the Byzantine wrapper."""
         self._heard = data
         match _decode(data):
             case {"src": src, "body": body} if src in self._nodes:
@@ -163,18 +163,17 @@ class Misquoted:
                 self._write(data)  # an answer of a service such as lin-kv, which the program gets unchanged
 
     def handle(self, event: Event, now: Now) -> list[Effect]:
-        """Give the program the line that came last.
+        """Write the pending incoming message to the program.
 
-        A ``Liar`` wraps the core of a node (its protocol logic) and calls the core's ``handle``, which returns the
-        messages to send. Here this object takes the place of the core. It returns nothing, as the program's messages
-        come later, by calls of ``say``.
+        This object stands in for the state machine that ``Liar`` normally wraps. It returns no effects, because
+        the program's output arrives later through ``say``.
         """
         del event, now
         self._write(self._heard)
         return []
 
     def say(self, to: str, body: dict[str, Any]) -> None:
-        """Carry a message of the program to a member or a client, altered if it is to lie."""
+        """Forward a message from the program to a peer or client, applying the Byzantine behaviour."""
         if to in self._nodes:
             self._perform(self._liar.bend([Send(to, body)]))
         elif type(answered := body.get("in_reply_to")) is int:

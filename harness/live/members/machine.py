@@ -22,7 +22,9 @@ ERRNOS = {"full": errno.ENOSPC, "read-only": errno.EROFS, "failed-sync": errno.E
 
 
 class DiskReading(msgspec.Struct):
-    """The body of splitbrain_disk_ok: what the disk did since this incarnation began."""
+    """The body of a ``splitbrain_disk_ok`` reply: the active disk fault, and disk counters since the process
+    started.
+    """
 
     refuses: str = ""
     delay_us: int = 0
@@ -32,7 +34,7 @@ class DiskReading(msgspec.Struct):
 
 
 class MemberState(Protocol):
-    """The part of a member's state that its machine needs."""
+    """The subset of a node's state that ``Machine`` uses."""
 
     member: Member
     incarnation: int
@@ -47,7 +49,7 @@ Ask = Callable[[dict[str, Any]], Awaitable[dict[str, Any]]]
 
 
 class Machine:
-    """The machine of one node. Its faults stay in force when the node is started again."""
+    """The disk, CPU and memory faults of one node. They stay active across restarts."""
 
     def __init__(self, state: MemberState, ask: Ask) -> None:
         self._state = state
@@ -68,38 +70,38 @@ class Machine:
         self._headroom_kb: int | None = None
         self._held = 0
         """the number of the incarnation that is stopped to limit its processor time"""
-        self._throttle = Throttle(self._hold, self._let_go)
+        self._throttle = Throttle(self._hold, self._release)
         self.waited = 0
         """messages that came while the node was stopped to limit its processor time"""
 
     @property
     def short(self) -> int:
-        """1 if the node is stopped at the moment to limit its processor time, else 0. ``MemberState.holds`` counts
-        this stop among the node's pauses.
+        """1 if the CPU throttle has currently stopped the node, else 0. This stop is included in
+        ``MemberState.holds``.
         """
         return int(self._state.holds > 0 and self._held == self._state.incarnation)
 
     @property
     def fake_clock(self) -> FakeClock | None:
-        """The wall clock of a foreign node, if the harness has one for it."""
+        """The libfaketime clock of a third-party node, if it has one."""
         found = getattr(self._state.member, "fake_clock", None)
         return found if isinstance(found, FakeClock) else None
 
-    # --- life -----------------------------------------------------------------------------------------------
+    # --- lifecycle ------------------------------------------------------------------------------------------
 
     def starting(self) -> None:
         self._reading = DiskReading()
         self._shown = ""
 
     async def started(self) -> None:
-        """Apply the faults in force to a new incarnation, which has answered init."""
+        """Reapply the active disk and memory faults after the node has restarted."""
         if self._trouble != DiskTrouble():
-            await self._tell()
+            await self._send_disk_fault()
         if self._headroom_kb is not None:
             await self._breakable().limit_memory(self._headroom_kb)
 
     def exited(self) -> None:
-        """Note whether the node ended because its disk refused an operation. The last line of its log says so."""
+        """Record whether the node exited because of an injected disk error, judging by its last log line."""
         words = self._state.member.last_words()
         number = ERRNOS.get(self._shown)
         refused = number is not None and not self._state.killing and f"[Errno {number}]" in words
@@ -115,12 +117,12 @@ class Machine:
     # --- disk -----------------------------------------------------------------------------------------------
 
     async def set_disk(self, trouble: DiskTrouble) -> None:
-        """Tell the node how its disk is to behave, now or, if it cannot answer, in its next incarnation."""
+        """Set the node's disk fault: immediately if it responds, otherwise at its next start."""
         self._trouble = trouble
         if self._state.initialised:
-            await self._tell()
+            await self._send_disk_fault()
 
-    async def _tell(self) -> None:
+    async def _send_disk_fault(self) -> None:
         self._shown = self._trouble.refuses or self._shown
         await self.read({"refuses": self._trouble.refuses, "delay_us": self._trouble.delay_us})
 
@@ -130,7 +132,7 @@ class Machine:
             reply = await self._ask({"type": "splitbrain_disk", **(change or {})})
             self._reading = msgspec.convert(reply, DiskReading)
         except (CallTimeoutError, msgspec.ValidationError):
-            return  # it is dead, stands still, or is too busy
+            return  # the node is dead, paused or too busy
 
     async def damage(self, damage: Damage) -> int:
         state, member = self._state, self._breakable()
@@ -144,12 +146,11 @@ class Machine:
             return self._damaged
 
     async def mend(self) -> None:
-        """Undo the damage, unless the node has gone on with the damaged data.
+        """Restore the node's damaged data, unless it has already continued with them.
 
-        If the node runs, it has gone on with the damaged data. If it is down, this matters only after a lost disk:
-
-        - The node had to be killed: it was running on the empty disk, so its old data must never come back.
-        - The node ended by itself: it had refused to start on the empty disk, so it gets its old data back.
+        A running node keeps the damaged data. So does one that was killed after a disk wipe, since it had been
+        running on the empty disk. One that exited by itself after a wipe had refused to start, and gets its data
+        back.
         """
         member = self._breakable()
         async with self._state.changing:
@@ -180,7 +181,7 @@ class Machine:
                 await state.member.pause()
             return True
 
-    async def _let_go(self) -> None:
+    async def _release(self) -> None:
         state = self._state
         async with state.changing:
             if state.member.up and self.short:
@@ -193,16 +194,16 @@ class Machine:
         self._headroom_kb = headroom_kb
         await self._breakable().limit_memory(headroom_kb)
 
-    # --- what was seen --------------------------------------------------------------------------------------
+    # --- observation ----------------------------------------------------------------------------------------
 
     def fill(self, observed: NodeState) -> None:
-        """Fill in the fields of a node's state that concern its machine."""
+        """Fill in the disk, CPU and memory fields of ``observed``."""
         reading = self._reading
         observed.disk = reading.refuses or ("slow" if reading.delay_us else "")
         observed.refused = self._refused + reading.refused
         observed.syncs, observed.sync_ns = reading.syncs, reading.sync_ns
         observed.damaged = self._damaged
-        observed.throttled_ns = self._throttle.stood_ns
+        observed.throttled_ns = self._throttle.stopped_ns
         observed.waited = self.waited
         limited = (("cpu", self._throttle.limited), ("memory", self._headroom_kb is not None))
         observed.limits = ", ".join(name for name, so in limited if so)

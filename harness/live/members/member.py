@@ -1,4 +1,4 @@
-"""One node as the cluster sees it: how to start, stop and call it, wherever it runs."""
+"""The interface for starting, stopping and messaging a node, implemented by each real environment."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ OnExit = Callable[[str], None]
 
 
 class Member(Protocol):
-    """One node through all its incarnations.
+    """A handle to one node that stays valid across restarts.
 
-    ``up`` is true from a successful ``spawn`` to the end of the process. ``exit_status`` is that of the last
-    incarnation, negative for a signal's number.
+    ``up`` is true from a successful ``spawn`` until the process exits. ``exit_status`` is that of the last
+    process, or the negated signal number.
     """
 
     name: str
@@ -29,7 +29,7 @@ class Member(Protocol):
     exit_status: int | None
 
     async def spawn(self, incarnation: int) -> None:
-        """Start a new incarnation. Raises StartError."""
+        """Start the node's process. ``incarnation`` counts its starts from 1. Raises StartError."""
         ...
 
     def write(self, line: bytes) -> None:
@@ -37,7 +37,7 @@ class Member(Protocol):
         ...
 
     async def kill(self) -> None:
-        """Send SIGKILL and wait for the end."""
+        """Send SIGKILL and wait for the process to exit."""
         ...
 
     async def pause(self) -> None:
@@ -63,11 +63,11 @@ class Breakable(Protocol):
     """A member whose data can be damaged and whose memory can be limited. Methods raise RemoteError."""
 
     async def lose_power(self, draws: Stream) -> int:
-        """Do to the data of a node that is down what a power loss would do. Returns how many bytes are lost."""
+        """Discard unsynced data of the stopped node, as a power loss would. Return the number of bytes lost."""
         ...
 
     async def damage(self, damage: Damage) -> int:
-        """Change the data of a node that is down. Returns how many bytes differ."""
+        """Corrupt or wipe the stopped node's data. Return the number of bytes changed."""
         ...
 
     async def mend(self) -> None:
@@ -75,7 +75,7 @@ class Breakable(Protocol):
         ...
 
     async def keep(self) -> None:
-        """Make the damage final, because the node has gone on with the damaged data."""
+        """Make the damage permanent by deleting the backup."""
         ...
 
     async def limit_memory(self, headroom_kb: int | None) -> None:
@@ -84,7 +84,7 @@ class Breakable(Protocol):
 
 
 def last_line(path: Path) -> str:
-    """Return the last line of a log that has any text; empty if there is none."""
+    """Return the last non-blank line of a log, skipping trailing stack traces; "" if there is none."""
     try:
         lines = path.read_bytes()[-4096:].decode(errors="replace").splitlines()
     except OSError:
@@ -94,9 +94,9 @@ def last_line(path: Path) -> str:
 
 
 def last_error(path: Path, since: int = 0) -> str:
-    """Return the last line of a log that names an error, or else its last line. ``since``: the byte to begin at.
+    """Return the last log line after byte offset ``since`` that mentions an error, or else the log's last line.
 
-    Servers often log more after the reason why they end: they abort, and shut down.
+    Servers often log shutdown messages after the actual cause of their exit.
     """
     try:
         with path.open("rb") as log:

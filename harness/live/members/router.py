@@ -8,7 +8,7 @@ from typing import Any
 
 import msgspec
 
-from harness.live.members.liars import Misquoted
+from harness.live.members.liars import Interceptor
 from harness.live.members.services import Service
 from harness.live.members.state import MemberState
 from harness.live.runtime import line
@@ -26,14 +26,14 @@ _envelope = msgspec.json.Decoder(_Envelope).decode
 _body = msgspec.json.Decoder(dict[str, Any]).decode
 
 
-def _misquoted(state: MemberState) -> Misquoted | None:
+def _interceptor(state: MemberState) -> Interceptor | None:
     """Return the object that alters this program's messages to make it lie; None while it is honest."""
-    tongue = state.tongue
-    return tongue if isinstance(tongue, Misquoted) and tongue.way else None
+    byzantine = state.byzantine
+    return byzantine if isinstance(byzantine, Interceptor) and byzantine.way else None
 
 
-def wrong(data: bytes) -> str:
-    """Say why a line is no message."""
+def parse_error(data: bytes) -> str:
+    """Return why a line is not a valid Maelstrom message."""
     try:
         _envelope(data)
     except (msgspec.MsgspecError, UnicodeDecodeError) as e:
@@ -80,11 +80,11 @@ class Router:
         state = self._states[node]
         state.unanswered += 1
         if state.ready:
-            misquoted = _misquoted(state)
-            (state.member.write if misquoted is None else misquoted.hear)(data)
+            interceptor = _interceptor(state)
+            (state.member.write if interceptor is None else interceptor.hear)(data)
 
     def admit(self, node: str) -> None:
-        """Deliver what has waited for the node, which has now answered ``init``."""
+        """Mark the node as initialised and deliver the messages queued for it."""
         state = self._states[node]
         state.initialised = True
         early, state.early = state.early, []
@@ -100,8 +100,8 @@ class Router:
         state = self._states[node]
         state.spoke_ns, state.unanswered = time.monotonic_ns(), 0
         dest = envelope.dest
-        misquoted = _misquoted(state)
-        if dest in self._states and (misquoted is None or dest == node):
+        interceptor = _interceptor(state)
+        if dest in self._states and (interceptor is None or dest == node):
             if dest == node:
                 self.deliver(node, data + b"\n")
             else:
@@ -113,15 +113,16 @@ class Router:
             self._on_garbage(node, data)
             return
         service = self._services.get(dest)
-        if misquoted is not None and service is None:
-            misquoted.say(dest, body)
+        if interceptor is not None and service is None:
+            interceptor.say(dest, body)
         elif service is None:
             self._replied(node, dest, body)
         elif "in_reply_to" not in body:
             reply = service(node, body)
             if "msg_id" in body:
                 reply["in_reply_to"] = body["msg_id"]
-            self.hand(node, line(dest, node, reply))  # even before its init_ok: it waits for this answer
+            # Deliver even before init_ok: the node may need this reply to finish initialising.
+            self.hand(node, line(dest, node, reply))
 
     def _on_garbage(self, node: str, data: bytes) -> None:
         if not data.strip():

@@ -152,18 +152,18 @@ def _error(code: int, text: str) -> dict[str, Any]:
 
 
 def _no_key() -> dict[str, Any]:
-    """Make error 20 with Maelstrom's text: some nodes recognise the answer by it."""
+    """Return error 20 with Maelstrom's exact text, which some node implementations match on."""
     return _error(20, "key does not exist")
 
 
 class KeyValue:
-    """A key-value service on a store."""
+    """A Maelstrom key-value service (``read``, ``write``, ``cas``) backed by a ``Store``."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
 
     def __call__(self, client: str, body: dict[str, Any]) -> dict[str, Any]:
-        """Serve one request; errors are bodies too."""
+        """Handle one request and return the reply body, which may be an error."""
         kind = body.get("type")
         handler = _REQUESTS.get(kind) if isinstance(kind, str) else None
         if handler is None:
@@ -177,7 +177,7 @@ class KeyValue:
             self._store.view(client, update=False)
             refusal = _refusal(self._store, key, body)
             if refusal is not None:
-                # A refused request changes nothing, so it may have seen an old state of the store.
+                # A failed cas changes nothing, so like a read it may be answered from a stale state.
                 return refusal
         self._store.view(client, update=kind != "read")
         return serve(self._store, key, body)
@@ -235,7 +235,7 @@ Service = Callable[[str, dict[str, Any]], dict[str, Any]]
 
 
 def services(streams: Streams) -> dict[str, Service]:
-    """Make every service, by its address."""
+    """Create all Maelstrom services, keyed by the name that nodes send to."""
     return {
         "lin-kv": KeyValue(Linear()),
         "seq-kv": KeyValue(Sequential(streams.stream("service", "seq-kv"))),

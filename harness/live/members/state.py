@@ -1,11 +1,11 @@
-"""The state of a member that the harness keeps from one incarnation to the next."""
+"""The per-node state that the harness keeps across restarts."""
 
 from __future__ import annotations
 
 import asyncio
 
 from harness.live.members.clocks import Reading
-from harness.live.members.liars import Tongue
+from harness.live.members.liars import ByzantineControl
 from harness.live.members.machine import Machine
 from harness.live.members.member import Member
 
@@ -43,9 +43,9 @@ class MemberState:
         self.set_reading: Reading | None = None
         self.last_state = (0, 0)
         self.machine: Machine
-        self.tongue: Tongue
+        self.byzantine: ByzantineControl
 
     def gone(self) -> None:
-        """Note that the process has ended: it takes no messages."""
+        """Mark the process as exited and drop the messages queued for it."""
         self.ready = self.initialised = False
         self.early.clear()

@@ -1,7 +1,6 @@
-"""Limits a process to a share of a processor without the kernel's quotas: stops it for the rest of each period.
+"""Throttles a process's CPU without cgroups, by stopping it for part of every period.
 
-The kernel stops a process only when its quota is used up. This module stops it in every period, so it also delays a
-process that is mostly idle.
+Unlike a kernel quota, this also delays a process that is mostly idle.
 """
 
 from __future__ import annotations
@@ -15,11 +14,13 @@ FULL_PERCENT = 100
 
 
 class Throttle:
-    """A limit on one process. ``hold`` stops the process and returns whether it did; ``let_go`` continues it."""
+    """A CPU throttle for one process. ``hold`` stops the process and returns whether it did; ``release`` resumes
+    it.
+    """
 
-    def __init__(self, hold: Callable[[], Awaitable[bool]], let_go: Callable[[], Awaitable[None]]) -> None:
+    def __init__(self, hold: Callable[[], Awaitable[bool]], release: Callable[[], Awaitable[None]]) -> None:
         self._hold = hold
-        self._let_go = let_go
+        self._release = release
         self._percent = FULL_PERCENT
         self._task: asyncio.Task[None] | None = None
         self._lifted = asyncio.Event()
@@ -28,7 +29,7 @@ class Throttle:
         process
         """
         self._since_ns = 0
-        self._stood_ns = 0
+        self._stopped_ns = 0
 
     @property
     def limited(self) -> bool:
@@ -40,9 +41,9 @@ class Throttle:
         return self._since_ns > 0
 
     @property
-    def stood_ns(self) -> int:
+    def stopped_ns(self) -> int:
         """How long the limit has stopped the process so far."""
-        return self._stood_ns + (time.monotonic_ns() - self._since_ns if self._since_ns else 0)
+        return self._stopped_ns + (time.monotonic_ns() - self._since_ns if self._since_ns else 0)
 
     async def set(self, percent: int) -> None:
         """Set the limit. When it is lifted, returns after the process has been continued."""
@@ -64,8 +65,8 @@ class Throttle:
             try:
                 await self._wait(PERIOD_S * (FULL_PERCENT - self._percent) / FULL_PERCENT)
             finally:
-                self._stood_ns, self._since_ns = self.stood_ns, 0
-                await self._let_go()
+                self._stopped_ns, self._since_ns = self.stopped_ns, 0
+                await self._release()
 
     async def _wait(self, seconds: float) -> bool:
         """Wait, and return whether the limit was lifted meanwhile."""

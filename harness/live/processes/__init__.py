@@ -1,4 +1,4 @@
-"""Members as processes of this machine.
+"""Runs nodes as local processes.
 
 | module | what |
 |---|---|

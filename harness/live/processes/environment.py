@@ -43,7 +43,7 @@ def _fakes_clocks(spec: RunSpec) -> bool:
 
 
 def check(subject: Subject) -> None:
-    """Raise UsageError, one line, for a binary that cannot be run, and for links that these nodes cannot have."""
+    """Raise UsageError if the binary cannot be run, or the requested faults or transport are unsupported."""
     spec = subject.spec
     latency(spec)
     if spec.bin is not None:
@@ -67,7 +67,7 @@ def check(subject: Subject) -> None:
 
 @asynccontextmanager
 async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[LiveCluster]:
-    """Open a cluster of processes, which end with this context. Raises StartError if their binary cannot be run."""
+    """Yield a cluster of local processes and kill them on exit. Raises StartError if the binary cannot be run."""
     spec, streams = subject.spec, subject.streams
     if spec.bin is not None:
         find_binary(spec.bin)

@@ -36,7 +36,7 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def die_with_harness() -> None:
-    """Have the kernel kill this child process with the harness: a foreign binary may ignore the end of its input."""
+    """Ask the kernel to kill this child when the harness dies; a third-party binary might ignore EOF on stdin."""
     _libc.prctl(PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
 
 
@@ -58,7 +58,7 @@ def find_binary(name: str) -> str:
 
 
 def own_arguments(spec: RunSpec) -> list[str]:
-    """Make the arguments that follow ``python -m nodes`` for a node of the project, except its folder."""
+    """Return the ``python -m nodes`` arguments that select the system, bug, configuration and initial members."""
     arguments = [spec.system]
     if spec.bug is not None:
         arguments += ["--bug", spec.bug]
@@ -102,7 +102,7 @@ class ProcessMember(LocalData):
         raise NotImplementedError
 
     async def open(self, process: subprocess.Popen[bytes]) -> None:
-        """Open the channel, or return if the process has ended."""
+        """Open the message channel to the started process. Return early if it has exited."""
         raise NotImplementedError
 
     async def spawn(self, incarnation: int) -> None:
@@ -124,7 +124,6 @@ class ProcessMember(LocalData):
 
     @property
     def pid(self) -> int:
-        """The process id of the current incarnation."""
         assert self._process is not None
         return self._process.pid
 
@@ -171,7 +170,7 @@ class ProcessMember(LocalData):
             self._process = None
 
     def clear(self) -> None:
-        """Kill processes that a dead incarnation has started and that have left its process group."""
+        """Kill any children of the dead node that left its process group. A hook for subclasses."""
 
     def _line(self, line: bytes) -> None:
         self._on_line(self.name, line)
@@ -254,8 +253,8 @@ class StdioMember(ProcessMember):
 
 
 def own_command(spec: RunSpec, folder: Path, seed: int, incarnation: int) -> list[str]:
-    """Make the command that starts a node of the project. With -P Python ignores a folder ``nodes`` in the current
-    folder.
+    """Return the command that starts a built-in node. ``-P`` keeps a ``nodes`` folder in the working directory off
+    sys.path.
     """
     return [
         *(sys.executable, "-P", "-m", "nodes", *own_arguments(spec)),

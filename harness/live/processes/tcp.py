@@ -1,4 +1,4 @@
-"""The project's nodes as processes with TCP links of their own, which go through the harness's proxies."""
+"""Built-in nodes as local processes that talk to each other over TCP, through the harness's proxies."""
 
 from __future__ import annotations
 
@@ -26,8 +26,8 @@ LISTEN_S = 20.0
 ENDS = ("failed", "cannot_start")
 
 
-class LastWords(msgspec.Struct):
-    """The part of a log's line that says how a node ended."""
+class ExitLine(msgspec.Struct):
+    """The fields of a JSON log line that tell why a node exited."""
 
     event: str
     reason: str = ""
@@ -113,14 +113,14 @@ def peers(book: Mapping[str, tuple[str, int]]) -> str:
 
 
 def last_reason(log: Path) -> str:
-    """Return the reason for its end that a node logged last, or else the last line of its log."""
+    """Return the last exit reason in a node's JSON log, or else the log's last line."""
     try:
         lines = log.read_bytes()[-(1 << 16) :].splitlines()
     except OSError:
         return ""
     for line in reversed(lines):
         with suppress(msgspec.MsgspecError):
-            said = msgspec.json.decode(line, type=LastWords)
+            said = msgspec.json.decode(line, type=ExitLine)
             if said.event in ENDS:
                 return said.reason
     return last_line(log)

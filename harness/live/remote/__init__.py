@@ -1,8 +1,8 @@
-"""Other machines, where the harness runs scripts and copies files: one port, and three ways to get there.
+"""Remote execution and file transfer: one interface with local, container and SSH implementations.
 
 | module | what |
 |---|---|
-| port | ``Remote``, the port that faults and environments use, and its errors |
+| port | ``Remote``, the interface that faults and environments use, and its errors |
 | shell | one POSIX shell kept open, so that a command costs no connection of its own |
 | local | this machine, or namespaces of its processes |
 | container | a container, through the engine's API; through its namespaces where the engine is on this machine |

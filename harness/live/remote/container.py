@@ -51,11 +51,11 @@ T = TypeVar("T")
 
 
 class ExecChannel:
-    """The standard streams of a command that the engine runs in a container. Its output comes in frames.
+    """A channel to the stdin and stdout of a ``docker exec`` command.
 
-    The command waits for a first line of input before it begins. Without this wait, output that arrives together with
-    the engine's answer might be lost. The socket does not block, and threads take turns, because two threads must not
-    use a TLS connection at once.
+    The command waits for one line of input before starting, because output that arrives together with Docker's
+    HTTP response can be lost. The socket is non-blocking and guarded by a lock, since a TLS connection is not
+    thread-safe.
     """
 
     def __init__(self, container: Any, command: str, user: str, *, errors: bool) -> None:
@@ -67,7 +67,7 @@ class ExecChannel:
         self._socket: socket.socket = getattr(held, "_sock", held)
         self._socket.setblocking(False)
         self._number = self._socket.fileno()
-        self._turn = threading.Lock()
+        self._lock = threading.Lock()
         self._timeout_s: float | None = None
         self._raw = bytearray()
         self.sendall(b"\n")
@@ -78,10 +78,10 @@ class ExecChannel:
     def sendall(self, data: bytes) -> None:
         rest = memoryview(data)
         while rest:
-            rest = rest[self._now(partial(self._socket.send, rest), select.POLLOUT) :]
+            rest = rest[self._when_ready(partial(self._socket.send, rest), select.POLLOUT) :]
 
     def recv(self, nbytes: int) -> bytes:
-        """Return the next frame, however long."""
+        """Return the payload of the next Docker stream frame, even if longer than ``nbytes``; empty at EOF."""
         while True:
             if len(self._raw) >= HEADER_BYTES:
                 size = int.from_bytes(self._raw[4:HEADER_BYTES], "big")
@@ -89,18 +89,18 @@ class ExecChannel:
                     data = bytes(self._raw[HEADER_BYTES : HEADER_BYTES + size])
                     del self._raw[: HEADER_BYTES + size]
                     return data
-            more = self._now(partial(self._socket.recv, nbytes), select.POLLIN)
+            more = self._when_ready(partial(self._socket.recv, nbytes), select.POLLIN)
             if not more:
                 return b""
             self._raw += more
 
-    def _now(self, act: Callable[[], T], event: int) -> T:
-        """Call ``act`` and return its result. While the socket is not ready for that, wait for ``event``. Raises
-        TimeoutError, OSError.
+    def _when_ready(self, act: Callable[[], T], event: int) -> T:
+        """Run the non-blocking socket call ``act``, polling for ``event`` until it succeeds. Raises TimeoutError
+        or OSError.
         """
         timeout_s = self._timeout_s
         while True:
-            with self._turn, suppress(BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
+            with self._lock, suppress(BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
                 return act()
             ready = select.poll()
             ready.register(self._number, event)
@@ -116,23 +116,23 @@ class ExecChannel:
 
 
 class ContainerRemote:
-    """A running container (docker.models.containers.Container), used as ``user``."""
+    """A ``Remote`` that runs commands as ``user`` in a running Docker container."""
 
     def __init__(self, name: str, container: Any, user: str = "") -> None:
         self.name = name
         self._container = container
         self._user = user
-        self._shell = Shell(name, lambda: ChannelStream(self._begun("exec sh", errors=True)))
+        self._shell = Shell(name, lambda: ChannelStream(self._exec("exec sh", errors=True)))
 
     def session(self, command: str) -> ExecChannel:
-        return self._begun(command, errors=False)
+        return self._exec(command, errors=False)
 
     def dial(self, address: tuple[str, int]) -> ExecChannel:
         """Connect to an address from inside the container. The channel hangs up if nobody listens there."""
         host, port = address
         return self.session(f"exec python3 -c {quote(DIAL)} {quote(host)} {port}")
 
-    def _begun(self, command: str, *, errors: bool) -> ExecChannel:
+    def _exec(self, command: str, *, errors: bool) -> ExecChannel:
         try:
             return ExecChannel(self._container, command, self._user, errors=errors)
         except docker.errors.DockerException as e:
@@ -177,7 +177,7 @@ class ContainerRemote:
 
 
 def namespaces(name: str, container: Any, kinds: str = "--net") -> LocalRemote | None:
-    """Enter the container's namespaces from this machine; None if it is not root, or the engine is elsewhere.
+    """Return a shell in the container's namespaces, or None if we are not root or the container is remote.
 
     ``kinds``: flags of nsenter(1).
     """

@@ -1,4 +1,4 @@
-"""The hosts file: the machines that a user lends to runs over SSH.
+"""Parses the hosts file, which lists the machines available for runs over SSH.
 
     hosts:
       - {name: n0, host: 10.0.0.11}
@@ -6,7 +6,7 @@
     defaults: {user: root, key: ~/.ssh/id_ed25519, known_hosts: ~/.ssh/known_hosts, sudo: false}
     jump: {host: bastion, user: me, key: ~/.ssh/id_ed25519}
 
-Keys of machines are never taken on trust: each must stand in ``known_hosts``.
+Unknown host keys are rejected: each must be listed in ``known_hosts``.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ Port = Annotated[int, msgspec.Meta(ge=1, le=65535)]
 
 
 class Access(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The way to a machine. ``key`` and ``known_hosts`` are files on this one."""
+    """SSH connection parameters. ``key`` and ``known_hosts`` are local paths."""
 
     host: str
     port: Port = 22
@@ -75,7 +75,7 @@ class Hosts(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def read_hosts(path: Path) -> Hosts:
-    """Read a hosts file. Raises UsageError, one line: file, place, what was expected."""
+    """Read and validate a hosts file. Raises UsageError."""
     data: Any = load_yaml(path, WHAT)
     if not isinstance(data, dict) or not isinstance(data.get("hosts"), list) or not data["hosts"]:
         raise UsageError(f"{path}: expected {WHAT}")

@@ -49,8 +49,10 @@ class PipeStream:
 
 
 class LocalRemote:
-    """A shell on this machine. ``enter``: a command that starts ``sh``, such as ``nsenter -t PID -n``. ``root``: the
-    folder in which the paths of files begin.
+    """A ``Remote`` for the local machine.
+
+    ``enter`` is a command prefix for the shell, such as ``nsenter -t PID -n``. File transfers are relative to
+    ``root``.
     """
 
     def __init__(self, name: str, enter: Sequence[str] = (), root: Path = Path("/")) -> None:

@@ -48,10 +48,9 @@ BESIDE = (
 
 
 def sources() -> dict[str, Path]:
-    """Return the source files that a host needs: path in the host's folder of packages -> file on this machine.
+    """Return the source files to install on a host, as relative destination path -> local path.
 
-    They include modules of other packages that register ways to lie, and the package ``nemeses``, which such modules
-    may import.
+    This includes plug-in modules with Byzantine behaviours, and the ``nemeses`` package, which they may import.
     """
     roots = {
         m.__name__: Path(str(m.__file__)).absolute().parent.parent for m in (fleet, harness, nemeses, nodes)
@@ -70,14 +69,12 @@ def sources() -> dict[str, Path]:
 
 
 def _lies() -> list[EntryPoint]:
-    """List the ways to lie that other packages register."""
+    """Return the entry points of plug-in Byzantine behaviours."""
     return sorted(entry_points(group=LIES), key=lambda point: point.name)
 
 
 def _registered() -> str:
-    """Make the ``entry_points.txt`` that registers the ways to lie of other packages, and the systems of this
-    distribution.
-    """
+    """Return an ``entry_points.txt`` that lists the plug-in Byzantine behaviours and Splitbrain's own systems."""
     systems = distribution("splitbrain").entry_points.select(group=SYSTEMS)
     groups = {LIES: _lies(), SYSTEMS: sorted(systems, key=lambda point: point.name)}
     lines = (
@@ -97,10 +94,11 @@ def digest(*parts: str) -> str:
 
 
 def vendor(packages: Path, python: str, suffix: str, libraries: Iterable[str] = tuple(LIBRARIES)) -> None:
-    """Put sources and libraries into the folder ``packages``, for that Python. Raises OSError; ValueError, one line.
+    """Copy the node sources and libraries for a target interpreter into ``packages``. Raises OSError or
+    ValueError.
 
-    ``python``: its version, such as 3.11; ``suffix``: the ending of its extension modules, which also names the
-    processor, such as ``.cpython-311-x86_64-linux-gnu.so``.
+    ``python`` is the target's version, such as 3.11, and ``suffix`` its extension-module suffix, such as
+    ``.cpython-311-x86_64-linux-gnu.so``.
     """
     for name, file in sources().items():
         target = packages / name
@@ -132,7 +130,7 @@ def libraries_of(system: System) -> tuple[str, ...]:
 
 
 def _copy(module: str, packages: Path) -> None:
-    """Copy a module or package of this Python."""
+    """Copy a locally installed module or package into ``packages``."""
     spec = importlib.util.find_spec(module)
     assert spec is not None
     assert spec.origin is not None

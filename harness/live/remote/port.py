@@ -16,9 +16,7 @@ SECONDS = 20.0
 
 
 class RemoteError(UsageError):
-    """A machine could not be reached, or a command failed there. The message is one line: which machine, what,
-    why.
-    """
+    """A machine could not be reached, or a command failed on it."""
 
 
 class UnknownOutcomeError(RemoteError):
@@ -76,21 +74,21 @@ class Channel(Protocol):
     def settimeout(self, timeout: float | None, /) -> None: ...
     def sendall(self, data: bytes, /) -> None: ...
     def recv(self, nbytes: int, /) -> bytes:
-        """Return what has arrived, at least a byte; nothing at the end."""
+        """Block until data are available and return them; return empty bytes at EOF."""
         ...
 
     def close(self) -> None: ...
 
 
 class Station(Remote, Protocol):
-    """A machine to which lasting connections can be made."""
+    """A ``Remote`` that also supports long-running commands and TCP forwarding."""
 
     def session(self, command: str) -> Channel:
-        """Start a command and return its standard streams; its errors are discarded. Raises RemoteError."""
+        """Start a command and return a channel to its stdin and stdout; stderr is discarded. Raises RemoteError."""
         ...
 
     def dial(self, address: tuple[str, int]) -> Channel:
-        """Have the machine connect to ``address``, as it sees it. Raises RemoteError."""
+        """Open a TCP connection from the remote machine to ``address``. Raises RemoteError."""
         ...
 
 

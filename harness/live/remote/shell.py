@@ -52,11 +52,11 @@ class Shell:
         self.name = name
         self._connect = connect
         self._stream: Stream | None = None
-        self._turn = threading.Lock()
+        self._lock = threading.Lock()
 
     def run(self, script: str, *, timeout_s: float = SECONDS, repeatable: bool = False) -> Done:
         """Run a script as ``Remote.run`` describes."""
-        with self._turn:
+        with self._lock:
             fresh = self._stream is None
             try:
                 return self._run(script, timeout_s)
@@ -66,14 +66,14 @@ class Shell:
             return self._run(script, timeout_s)
 
     def close(self) -> None:
-        with self._turn:
+        with self._lock:
             self._drop()
 
     def _run(self, script: str, timeout_s: float) -> Done:
         deadline = time.monotonic() + timeout_s
         if self._stream is None:
             self._stream = self._connect()
-        # a new random word encloses the output, which cannot contain it
+        # Delimit the output with a random marker that cannot occur in it.
         word = f"splitbrain-{secrets.token_hex(12)}"
         lines = f"echo {word}\n(\n{script}\n) </dev/null 2>&1\nprintf '\\n%s %d\\n' {word} $?\n"
         try:
@@ -93,7 +93,7 @@ class Shell:
             if at >= 0:
                 end = got.find(b"\n", at + 1)
                 if end >= 0:
-                    # the account's profile may have printed something before the first word
+                    # Skip anything that the login profile printed before the opening marker.
                     start = got.index(word + b"\n") + len(word) + 1
                     return Done(int(got[at + len(word) + 2 : end]), bytes(got[start:at]))
             data = stream.read(max(deadline - time.monotonic(), 0.0))

@@ -1,7 +1,7 @@
-"""A host over SSH, by paramiko: one connection, one shell kept open in it, files by SFTP.
+"""A ``Remote`` over SSH, using paramiko: one connection, a persistent shell, and SFTP for files.
 
-A machine whose key is not in ``known_hosts``, or has changed, is refused. Connecting is repeated for a while, as
-machines are rebooted. Commands are repeated only if they are repeatable, as an interrupted one may have run.
+Unknown or changed host keys are rejected. Connection attempts are retried. An interrupted command is retried only
+if it is marked ``repeatable``, because it may already have run.
 """
 
 from __future__ import annotations
@@ -101,7 +101,7 @@ class SshRemote:
 
     def _hang_up(self) -> None:
         for client in reversed(self._clients):
-            with suppress(Exception):  # it is being closed in any case
+            with suppress(Exception):  # best effort
                 client.close()
         self._clients.clear()
 
@@ -126,7 +126,7 @@ class SshRemote:
         return ChannelStream(channel)
 
     def _transport(self) -> paramiko.Transport:
-        """Return the connection, a new one if it was lost."""
+        """Return the SSH transport, reconnecting if necessary."""
         with self._connecting:
             transport = self._clients[-1].get_transport() if self._clients else None
             if transport is None or not transport.is_active():
@@ -172,8 +172,10 @@ class SshRemote:
 
 
 def connected(access: Access, through: paramiko.Channel | None) -> paramiko.SSHClient:
-    """Log in and return the client. An error that will last, such as a wrong key, is raised as RemoteError. An error
-    that may pass is raised as paramiko's own, so that the caller can try again.
+    """Log in and return the client.
+
+    Permanent failures, such as a wrong key, raise RemoteError. Other errors propagate, so that the caller can
+    retry.
     """
     client = paramiko.SSHClient()
     where = f"{access.user}@{access.host}:{access.port}"
