@@ -118,6 +118,9 @@ class Leases(Running):
         self._drift = int(number(self.options, "drift_ppm", 0))
         self._grace = int(number(self.options, "grace_ms", 0) * MS)
         self._leases: dict[Hashable, _Lease] = {}
+        """lease id -> the latest lease granted under that id, for any key"""
+        self._leases_by_key: dict[tuple[Hashable, Hashable], _Lease] = {}
+        """(key, lease id) -> lease; needed for systems that number the leases of each key separately"""
         self._keys: dict[Hashable, _Key] = {}
         self._started: dict[int | str, _Write] = {}
         self._granted = self._judged = self._unknown = 0
@@ -146,11 +149,7 @@ class Leases(Running):
     def _bind(self, key: _Key, op: Op) -> _Binding | None:
         """Record a value that reads may return from now on."""
         value = op.value
-        lease = (
-            self._leases.get(identity(value["lease"]))
-            if isinstance(value, dict) and "lease" in value
-            else None
-        )
+        lease = self._lease(op) if isinstance(value, dict) and "lease" in value else None
         if lease is None:
             key.plain.add(identity(value.get("value") if isinstance(value, dict) else value))
             return None
@@ -188,7 +187,8 @@ class Leases(Running):
             raise MalformedHistoryError(
                 f"op {op.index}: the {op.f} names no lease: expected a map with lease, got {op.value!r}"
             )
-        return self._leases.get(identity(op.value["lease"]))
+        name = identity(op.value["lease"])
+        return self._leases_by_key.get((identity(op.key), name)) or self._leases.get(name)
 
     def _shortest(self, ttl: int) -> int:
         return ttl - ttl * self._drift // PPM
@@ -223,7 +223,7 @@ class Leases(Running):
             rivals=set(),
         )
         self._granted += 1
-        self._leases[lease.name] = lease
+        self._leases[lease.name] = self._leases_by_key[identity(invoke.key), lease.name] = lease
         key = self._key(invoke.key)
         key.leases = [
             other for other in key.leases if self._over(other) >= invoke.time or other.leaving is not None

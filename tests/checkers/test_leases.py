@@ -193,3 +193,12 @@ def test_two_holders_against_brute_force(drawn: list[tuple[int, int, int]]) -> N
         spans.append((now, begin + ttl))
     together = sum(max(a[0], b[0]) <= min(a[1], b[1]) for i, a in enumerate(spans) for b in spans[:i])
     assert h.judge(Leases()).coverage.get("anomalies") == together
+
+
+def test_each_key_may_number_its_leases_separately() -> None:
+    h = held()
+    grant(h, 1, "a", 20, 30, key="y")
+    do(h, 0, "release", {"lease": "a"}, 40, 50)
+    assert after(h, begin=60) == []
+    grant(h, 2, "b", 70, 80, key="y")
+    assert types(h.judge(Leases())) == ["two-holders"]
