@@ -7,6 +7,7 @@ A system whose name ends with ``.py`` is a file that has a ``Client`` of three f
 from __future__ import annotations
 
 import runpy
+import sys
 from functools import cache
 from importlib.metadata import entry_points
 from pathlib import Path
@@ -57,6 +58,9 @@ def _from_file(name: str) -> Adapter:
 @cache
 def _loaded(name: str, path: Path, version: int) -> Adapter:
     del version  # only part of the cache's key, so that a changed file is loaded again
+    # Let the file import modules beside it. Its folder goes last, so that a queue.py cannot shadow the standard one.
+    if str(path.parent) not in sys.path:
+        sys.path.append(str(path.parent))
     try:
         found = adapter_of(path, runpy.run_path(str(path)))
     except Exception as e:

@@ -36,6 +36,8 @@ ANSWERS = {
     "dequeue": "value",
     "txn": "txn",
     "generate": "id",
+    "echo": "echo",
+    "send": "offset",
     "acquire": "token",
     "campaign": "term",
     "grant": "lease",

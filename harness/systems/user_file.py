@@ -122,7 +122,7 @@ class Lean(Adapter):
         if not self.tells_clock():
             return None
         assert isinstance(client, LeanClient)
-        told = await apart(lambda: self._hooks["clock"](*client.door))
+        told = await self._run_hook("clock", *client.door)
         return int(float(told) * 10**9)
 
     def port(self) -> int:
@@ -144,8 +144,12 @@ class Lean(Adapter):
         place = next(iter(places.values()))
         folders = {name: one.folder for name, one in places.items()}
         told = {name: folders if name == "folders" else getattr(place, name) for name in self._wants[hook]}
+        return await self._run_hook(hook, *arguments, **told)
+
+    async def _run_hook(self, hook: str, *arguments: Any, **keywords: Any) -> Any:
+        """Run a function of the client file in a thread. Exceptions listed in ``unsure`` become UnknownError."""
         try:
-            return await apart(lambda: self._hooks[hook](*arguments, **told))
+            return await apart(lambda: self._hooks[hook](*arguments, **keywords))
         except self._unsure as e:
             raise UnknownError(f"{type(e).__name__}: {e}") from e
 

@@ -241,3 +241,18 @@ def test_a_register_without_compare_and_set_is_asked_none(tmp_path: Path) -> Non
     asks = msgspec.structs.replace(spec, options={"workload": {"cas_percent": 5}})
     with pytest.raises(UsageError, match="sends cas, which"):
         make_plan(asks)
+
+
+def test_a_file_may_import_modules_beside_it(tmp_path: Path) -> None:
+    (tmp_path / "driver_beside_the_client.py").write_text("PORT = 9123")
+    assert of(tmp_path, WHOLE + "from driver_beside_the_client import PORT as port").port() == 9123
+
+
+def test_an_error_of_the_driver_leaves_the_clock_unknown(tmp_path: Path) -> None:
+    found = of(tmp_path, WHOLE + "unsure = (KeyError,)\ndef clock(host, port): raise KeyError(host)")
+    with pytest.raises(UnknownError):
+        asyncio.run(found.clock(found.client(Place("n0", {"n0": "127.0.0.1"}, tmp_path, {}))))
+
+
+def test_offsets_and_echoes_may_be_returned_as_plain_values() -> None:
+    assert (reply("send", 0), reply("echo", "hi")) == ({"offset": 0}, {"echo": "hi"})

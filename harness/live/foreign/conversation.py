@@ -223,6 +223,9 @@ class Conversation:
                 told = await self._adapter.clock(self._client)
         except (RefusedError, UnknownError, *FAILURES):
             return None
+        except Exception as e:  # noqa: BLE001  a user's adapter may raise anything
+            self._broken(blame("clock", e))
+            return None
         return None if told is None else (asked, time.monotonic_ns(), told)
 
 

@@ -74,7 +74,9 @@ def _digest(base: str, packages: tuple[str, ...], files: Mapping[str, Path]) -> 
     for part in (base, QUIET, FETCHED, INSIDE, *packages):
         made.update(part.encode() + b"\0")
     for target, source in sorted(files.items()):
-        for path in [source] if source.is_file() else sorted(source.rglob("*.py")):
+        for path in [source] if source.is_file() else sorted(source.rglob("*")):
+            if not path.is_file() or "__pycache__" in path.parts:
+                continue
             made.update(f"{target}:{path.relative_to(source.parent)}".encode() + b"\0" + path.read_bytes())
     return made.hexdigest()
 
