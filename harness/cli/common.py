@@ -38,6 +38,7 @@ def console() -> Console:
 def say(text: str = "", style: str | None = None) -> None:
     if not (sys.stdout.isatty() or os.environ.get("FORCE_COLOR")):
         sys.stdout.write(f"{text}\n")
+        sys.stdout.flush()  # otherwise a pipe or a CI log shows no progress until the command exits
         return
     from rich.text import Text  # noqa: PLC0415
 

@@ -29,11 +29,11 @@ def origin() -> Origin:
     """Read what pip wrote down as it installed this Splitbrain (PEP 610)."""
     found = json.loads(distribution("splitbrain").read_text("direct_url.json") or "{}")
     url = found.get("url", "")
-    if not url:
-        return Origin(f"splitbrain=={version('splitbrain')}")
+    wheel = f"splitbrain-{version('splitbrain')}-py3-none-any.whl"
+    if not url:  # installed by name, as with --find-links; on a public index, anybody could own that name
+        return Origin(f"./{FOLDER}/{wheel}", "PATH_OF_SPLITBRAINS_FOLDER")
     if url.startswith("file:"):
         path = url2pathname(url.removeprefix("file://"))
-        wheel = f"splitbrain-{version('splitbrain')}-py3-none-any.whl"
         return Origin(f"./{FOLDER}/{Path(path).name if path.endswith('.whl') else wheel}", path)
     source = found.get("vcs_info")
     return Origin(f"{source['vcs']}+{url}@{source['commit_id']}" if source else url)

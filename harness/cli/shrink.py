@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -44,7 +43,6 @@ def shrink(
     if whole.env != "sim":
         tries = f"each try takes {whole.time_limit + whole.quiet:g} s and more, and up to {REPEATS} are made"
         say(f"a run on a real cluster: {tries} for whatever may be left out")
-        sys.stdout.flush()
     with telling() as told:
         smallest, outcome = make_small(folder, jobs or os.cpu_count() or 1, told)
     if smallest is None:
@@ -73,7 +71,6 @@ def shrink_failures(folder: Path, runs: Sequence[Entry], jobs: int, time_s: floa
     kinds = first_of_each_kind(runs)
     if kinds:
         say(f"making small what failed, for {time_s:g} s at most")
-        sys.stdout.flush()
     until = time.perf_counter() + time_s
     for number, run in enumerate(kinds):
         now = time.perf_counter()
@@ -122,7 +119,6 @@ def telling() -> Iterator[Callable[[RunSpec, int], None]]:
             if time.perf_counter() - said > NEWS_S:
                 said = time.perf_counter()
                 say(f"{size(spec)} still fail; {tried} runs tried")
-                sys.stdout.flush()
 
         yield tell
         return

@@ -48,7 +48,7 @@ GIT = {"url": "https://example.org/s.git", "vcs_info": {"vcs": "git", "commit_id
             "./splitbrain/s-1-any.whl",
             "cp /w/s-1-any.whl",
         ),
-        (None, f"splitbrain=={version('splitbrain')}", None),
+        (None, f"./splitbrain/splitbrain-{version('splitbrain')}-py3-none-any.whl", "pip wheel"),
     ],
 )
 def test_the_workflow_installs_what_the_user_has(
