@@ -31,7 +31,7 @@ it although nobody else has the task
 """
 AGAIN = 8
 """one in AGAIN workers sends its result twice"""
-PAUSE_NS = 100 * MS
+PAUSE_NS, PAUSE_NS_MAX = 100 * MS, 5_000 * MS
 LIST_AFTER, GIVE_UP_AFTER = 10, 80
 """in the final phase: after how many claims in a row without a task a worker reads the list of tasks, and gives up"""
 LEASE_MS_MAX = 3_600_000
@@ -235,7 +235,13 @@ class Finisher(msgspec.Struct, frozen=True):
         if op.type == "ok" and op.f not in ("claim", "tasks"):
             return Finisher(self.options, first, self.task if op.f == "renew" else None, late=late)
         over = op.type == "ok" and op.f == "tasks" and all(one.get("state") == "done" for one in op.value)
-        return Finisher(self.options, first, None, self.empty + 1, late, ctx.time + PAUSE_NS, over)
+        return Finisher(self.options, first, None, self.empty + 1, late, ctx.time + self._pause_ns, over)
+
+    @property
+    def _pause_ns(self) -> int:
+        """The delay between empty claims, long enough that abandoned leases expire before the worker gives up."""
+        attempts = GIVE_UP_AFTER if self.options["list_percent"] else LIST_AFTER
+        return min(max(PAUSE_NS, 2 * self.options["lease_ms"] * MS // attempts), PAUSE_NS_MAX)
 
     @property
     def _lease_ms(self) -> int:

@@ -137,3 +137,9 @@ def test_no_name_is_no_task() -> None:
     op = Op(0, 0, 0, "invoke", "claim", None, {"holder": "w", "lease_ms": 1})
     done = run(WORKLOAD.client().invoke(op, "n1", call))
     assert (done.type, done.value) == ("ok", None)
+
+
+@pytest.mark.parametrize("list_percent", [0, 15])
+def test_the_final_phase_outlasts_long_leases_of_dead_workers(list_percent: int) -> None:
+    _, result = judged(Board(), options={"lease_ms": 30_000, "list_percent": list_percent})
+    assert (result.verdict, result.why) == ("valid", "")
