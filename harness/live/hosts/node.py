@@ -11,7 +11,7 @@ from typing import Any, Protocol, TypeVar
 
 from harness.live.errors import OutOfReachError, StartError
 from harness.live.faults import disk, power, resources
-from harness.live.hosts.feed import End, Feed
+from harness.live.hosts.feed import Feed, NodeExit
 from harness.live.hosts.host import Machine, Process
 from harness.live.hosts.tunnel import tunnel
 from harness.live.members.connection import Connection
@@ -206,7 +206,7 @@ class HostMember:
         if feed is not None:
             await asyncio.to_thread(feed.close)
 
-    def _ends(self, end: End) -> None:
+    def _ends(self, end: NodeExit) -> None:
         self._connection.drain()
         # only the log's last part: the whole log is fetched after the run
         (self.folder / "stderr.log").write_text(end.words)
