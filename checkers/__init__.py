@@ -4,20 +4,20 @@
     result = check("history.jsonl", checker="linearizability", model="cas-register")
     result.verdict, result.anomalies, result.why
 
-| module or package | what |
+| module or package | contents |
 |---|---|
 | history, columns, npz | ops; a whole history as columns; the file format of these columns |
 | formats | formats of histories: JSON, EDN, logs, columns |
 | text_files | the text of files, in whatever encoding they were saved |
 | record, result | the input of a checker; verdicts and anomalies |
 | registry, catalogue | every checker by name, also those of other packages; the table of all checkers |
-| own, own_file | checkers in files of the users' own; how such files are run |
+| own, own_file | loading user-defined checkers from Python files |
 | options | the options of all checkers |
 | functions | renames the functions (``Op.f``) that clients called; refuses those that a checker does not know |
 | selftest, pairs | tries every checker on pairs of histories that differ in one op |
-| online, running, stepwise, following | judging while a run goes on: protocol, two base classes, repeated batches |
+| online, running, stepwise, following | online checking (during a run): its interface and three implementations |
 | operations, micro_ops, requests | invocations paired with completions; reads and writes in them; entries of logs |
-| words | text for people: names, times, lists |
+| words | formatting of names, times and lists for messages |
 | faults | faults and phases of a history |
 | memory | the memory that a process used |
 | models | sequential specifications |
@@ -28,7 +28,7 @@
 | coordination | locks, leases, watches |
 | replicas | agreement, divergence, Raft's invariants, convergence, CRDTs |
 | liveness | progress, elections, start-up, availability |
-| runs | whether a run was worth judging |
+| runs | sanity checks of the run: well-formed history, effective faults, enough operations |
 | kernels | inner loops, compiled where a compiler is at hand |
 """
 

@@ -17,7 +17,7 @@ END = "<!-- the end of the table -->"
 
 
 def markdown() -> str:
-    """Write the table: a row for each built-in checker."""
+    """Render the Markdown table of checkers, with one row per built-in checker."""
     lines = ["| checker | what it asks | step by step | anomalies |", "|---|---|---|---|"]
     for name in sorted(registry.BUILT_IN):
         checker = registry.create(name)
@@ -27,7 +27,9 @@ def markdown() -> str:
 
 
 def _kinds(anomalies: Sequence[str]) -> str:
-    """List the names of anomalies. The suffixes that names of cycles can have are listed once, at the end."""
+    """Format anomaly names as a table cell. Variants of cycle anomalies, such as ``G0-realtime``, are not listed
+    individually; their suffixes are named once at the end.
+    """
     ends = [end for end in VARIANTS[1:] if any(name + end in anomalies for name in anomalies)]
     variants = {name + end for name in anomalies for end in ends}
     text = ", ".join(name for name in anomalies if name not in variants) or "none"
@@ -38,16 +40,16 @@ def purpose(name: str) -> str:
     """Return the first sentence about a checker: from its module's docstring, or from its class's where one module
     holds several checkers.
     """
-    place = registry.BUILT_IN[name]
-    module, _, attribute = place.partition(":")
+    target = registry.BUILT_IN[name]
+    module, _, attribute = target.partition(":")
     found = import_module(module)
     texts = [found.__doc__ or ""]
     if sum(other.startswith(f"{module}:") for other in registry.BUILT_IN.values()) > 1:
         texts.insert(0, getattr(found, attribute).__doc__ or "")
     for text in texts:
-        told = " ".join(text.strip().split("\n\n")[0].split())
-        if told and not told.startswith(("Options:", "No options", "Takes no")):
-            sentence = re.split(r"(?<=[.?!])\s", told)[0].removesuffix(".")
+        paragraph = " ".join(text.strip().split("\n\n")[0].split())
+        if paragraph and not paragraph.startswith(("Options:", "No options", "Takes no")):
+            sentence = re.split(r"(?<=[.?!])\s", paragraph)[0].removesuffix(".")
             return _cell(re.sub(r"\s*\((\"[^\"]+\"(,| and)? ?)+\)", "", sentence).rstrip(":"))
     return ""
 

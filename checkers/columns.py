@@ -1,6 +1,7 @@
 """Histories as columns: one array for each field, so that millions of ops need no object each.
 
-A value is a pair (kind, word) of two arrays:
+Each JSON value is encoded as a type tag (``kind``) and a 64-bit payload (``word``), stored in two parallel arrays.
+The items of all lists and maps are stored the same way in one shared column, ``pool``.
 
 | kind | word |
 |---|---|
@@ -9,11 +10,11 @@ A value is a pair (kind, word) of two arrays:
 | INT | the integer |
 | FLOAT | the 64 bits of the double |
 | STR | its index in ``strings`` |
-| LIST, MAP | its index in ``pool``, where its length n stands as (LEN, n), followed by its entries |
+| LIST, MAP | the index in ``pool`` of a length header (LEN, n), which is followed by its entries |
 | OTHER | its index in ``others``: integers beyond 64 bits |
 
-A list has n entries. A map has 2n: each key and its value, sorted by key. A nested list stands before the list that
-contains it, so no list can contain itself.
+A list has n entries. A map has 2n: each key and its value, sorted by key. A nested list is stored before the list
+that contains it, so no list can contain itself.
 
 A ``History`` is also a sequence of ``Op``, which it creates on access. Its file format: checkers/npz.py.
 """
@@ -43,15 +44,15 @@ NEMESIS = -1
 """
 
 PLAIN = 1 << NIL | 1 << BOOL | 1 << INT | 1 << STR
-"""a bit for each kind of values for which ``codes`` can use a lookup table in place of a hash table"""
+"""bit mask of the type tags for which ``History.codes`` can use a lookup table instead of a hash table"""
 DENSE_SLACK = 4
 """values are numbered with a lookup table if it needs at most this many cells per row"""
 FAR = 1 << 62
-"""beyond this the arithmetic on integers would overflow 64 bits"""
+"""magnitude above which index arithmetic could overflow 64 bits"""
 
 INT_MIN, INT_MAX = -(1 << 63), (1 << 63) - 1
 BULK = 1 << 14
-"""how many ops are created at a time"""
+"""number of rows converted to ``Op`` objects per batch"""
 SHORT = 8
 """lists up to this length are not worth an array operation"""
 DEPTH_MAX = 200
@@ -63,7 +64,7 @@ Int64 = npt.NDArray[np.int64]
 
 
 class Column(NamedTuple):
-    """Values: ``kind`` uint8[n], ``word`` int64[n]."""
+    """A column of n encoded JSON values: a type tag (``kind``) and a 64-bit payload (``word``) for each."""
 
     kind: Int8
     word: Int64
@@ -78,7 +79,7 @@ class History(Sequence[Op]):
     """
 
     notes: tuple[str, ...] = ()
-    """what the reader of its file assumed or left out"""
+    """messages from the parser about what it assumed or skipped in the source file"""
 
     def __init__(
         self,
@@ -116,7 +117,7 @@ class History(Sequence[Op]):
     @classmethod
     def from_ops(cls, ops: Iterable[Op]) -> History:
         """Build the columns from ops. Raises MalformedHistoryError for a value that JSON cannot express."""
-        growing = Growing()
+        growing = HistoryBuilder()
         growing.take(ops)
         return growing.history()
 
@@ -145,23 +146,23 @@ class History(Sequence[Op]):
         )
 
     def __iter__(self) -> Iterator[Op]:
-        """Create the ops one by one, in about a microsecond each."""
+        """Yield an ``Op`` object for each row. Creating one takes about a microsecond."""
         decode = self.decoder()
         for start in range(0, len(self), BULK):
             yield from self._made(slice(start, start + BULK), decode)
 
     def rows(self, which: Any) -> History:
         """Select ops by their positions or by a mask, as a new history in that order."""
-        told = copy(self)
+        selected = copy(self)
         for name in ("index", "time", "process", "type", "f", "node"):
-            setattr(told, name, getattr(self, name)[which])
+            setattr(selected, name, getattr(self, name)[which])
         for name in ("key", "value", "error"):
             kind, word = getattr(self, name)
-            setattr(told, name, Column(kind[which], word[which]))
-        return told
+            setattr(selected, name, Column(kind[which], word[which]))
+        return selected
 
     def picked(self, positions: Int64) -> list[Op]:
-        """Return the ops at some positions."""
+        """Return the rows at ``positions`` as ``Op`` objects."""
         return list(self._made(positions, self.decoder()))
 
     def _made(self, part: slice | Int64, decode: Callable[[int, int], Any]) -> Iterator[Op]:
@@ -205,7 +206,7 @@ class History(Sequence[Op]):
         return decode
 
     def decode(self, kind: int | np.integer[Any], word: int | np.integer[Any]) -> Any:
-        """Return the JSON value of (kind, word)."""
+        """Decode a type tag (``kind``) and its 64-bit payload (``word``) into a JSON value."""
         if kind == NIL:
             return None
         if kind == INT:
@@ -227,15 +228,14 @@ class History(Sequence[Op]):
         return self.others[word]
 
     def code_of(self, f: str) -> int:
-        """Return the index of a function in ``fs``; -1 if it does not occur."""
+        """Return the integer that encodes the operation name ``f`` (its index in ``fs``), or -1 if it has none."""
         return self.fs.index(f) if f in self.fs else -1
 
     def codes(self, column: Column, positions: Int64 | None = None) -> tuple[Int64, Int64]:
-        """Number the distinct values of a column. Returns (codes int64[n], firsts int64[count]).
+        """Assign consecutive integer ids to the distinct values of a column, in order of first occurrence.
 
-        With ``positions`` only the values at these positions are numbered. Equal values have equal codes, in the
-        order of their first occurrence; ``firsts`` has the op position of each. Lists and maps are compared by
-        content; 1, 1.0, true and "1" are four values.
+        Returns the id of each row, and for each id the position of its first occurrence. If ``positions`` is given,
+        only those rows are considered. Lists and maps are compared by content; 1, 1.0, true and "1" are all distinct.
         """
         kind, word = column
         if positions is not None:
@@ -252,8 +252,10 @@ class History(Sequence[Op]):
         return codes, found if positions is None else positions[found]
 
     def _number_plain(self, kind: Int8, word: Int64, firsts: Int64, codes: Int64) -> int | None:
-        """Number plain values without hashing, and return how many there are; None if some are not plain, or integers
-        lie too far apart.
+        """Assign ids to distinct values with a lookup table; this is the fast path of ``History.codes``.
+
+        Fills ``codes`` and ``firsts`` and returns the number of distinct values. Returns None if a value is not null,
+        a boolean, an integer or a string, or if the table would be too large.
         """
         found = np.empty(3, np.int64)
         dense.survey(view(kind), view(word), view(found))
@@ -268,8 +270,8 @@ class History(Sequence[Op]):
         )
 
 
-class Growing:
-    """Columns of a history that is still growing."""
+class HistoryBuilder:
+    """A builder that appends ops to a columnar ``History``."""
 
     def __init__(self) -> None:
         self._taken = Packing()
@@ -311,7 +313,7 @@ class Growing:
 
 
 def pool_of(taken: Packing) -> Column:
-    """Return the entries of all lists and maps that were packed so far."""
+    """Return the column that stores the items of all lists and maps encoded so far (``History.pool``)."""
     used = taken.used
     return Column(np.array(taken.pool_kinds[:used], np.uint8), np.array(taken.pool_words[:used], np.int64))
 

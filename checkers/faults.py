@@ -14,9 +14,8 @@ from checkers.words import listing
 PHASE = "phase"
 MAIN, FINAL = "main", "final"
 
-# What a fault can take away from its targets. A killed node has no "life": its process does not run. A paused one has
-# no "motion". "perhaps life": the fault may end the process. Checkers know these words; a family (kind of faults) may
-# record others, see docs/formats.md.
+# Capabilities that a fault can take from its target nodes. "life": the process is killed. "perhaps life": it may
+# crash as a result. "motion": it is paused. Fault types may record further capabilities (docs/formats.md).
 LIFE, PERHAPS_LIFE = "life", "perhaps life"
 MOTION = "motion"
 MESSAGES, TIMELY_MESSAGES = "messages", "timely messages"
@@ -35,17 +34,17 @@ class Fault(msgspec.Struct):
 
     @property
     def detail(self) -> dict[str, Any]:
-        """The parameters requested; ``{}`` if none were recorded."""
+        """The parameters that the fault was scheduled with; ``{}`` if none were recorded."""
         return _mapping(self.start, "detail")
 
     @property
     def evidence(self) -> dict[str, Any]:
-        """What was observed on the affected side; ``{}`` if nothing was."""
+        """The measurements of the fault's effect, such as dropped messages; ``{}`` if none were recorded."""
         return _mapping(self.stop, "evidence")
 
     @property
     def bit(self) -> bool:
-        """Whether the fault "bit": whether the evidence shows that it had an effect."""
+        """Whether the fault had an observable effect on its targets ("bit" is the past tense of "bite")."""
         evidence = self.evidence
         if "bit" in evidence:
             return evidence["bit"] is True
@@ -53,13 +52,15 @@ class Fault(msgspec.Struct):
 
     @property
     def idle(self) -> str:
-        """Why the fault had no effect, if its family says so."""
+        """The recorded reason why the fault had no effect, or an empty string."""
         evidence = self.evidence
         return str(evidence.get("idle", "")) if "bit" in evidence else earlier.IDLE.get(self.family, "")
 
     @property
     def observed(self) -> dict[str, Any]:
-        """The evidence without the conclusions ``bit`` and ``idle``; with them if there is nothing else."""
+        """The raw measurements in ``evidence``, without the derived fields ``bit`` (had an effect) and ``idle`` (why
+        not). If there are no measurements, the whole evidence.
+        """
         evidence = self.evidence
         return {name: seen for name, seen in evidence.items() if name not in ("bit", "idle")} or evidence
 
@@ -69,14 +70,16 @@ class Fault(msgspec.Struct):
 
     @property
     def takes(self) -> tuple[str, ...]:
-        """What the fault takes away from its targets while it is in force: ``life``, ``messages``..."""
+        """The capabilities that the target nodes lose while the fault is active: for example, ``life`` for a kill and
+        ``messages`` for a partition.
+        """
         found = self._names("takes")
         return earlier.takes(self.family) if found is None else found
 
     @property
     def needs(self) -> tuple[str, ...]:
-        """What the targets must have for the fault's effect to be seen, in the words of ``takes``. For example, a
-        pause needs ``life``: nobody can see that a dead process is paused.
+        """The capabilities that the target nodes must have for the fault to be observable. For example, a pause needs
+        ``life`` (a running process), because pausing a dead node has no effect.
         """
         found = self._names("needs")
         return earlier.needs(self.family) if found is None else found
@@ -94,7 +97,7 @@ class Fault(msgspec.Struct):
         return min(value, self.start.time) if type(value) is int else self.start.time
 
     def severed(self, node: str) -> frozenset[str]:
-        """Return the nodes with which a partition let this one exchange no messages, in one direction at least."""
+        """Return the nodes that this partition cut off from ``node``, in at least one direction."""
         groups = [g for g in self.detail.get("groups") or () if isinstance(g, list)]
         if self.family != "partition" or not 2 <= len(groups) <= 3:
             return frozenset()
@@ -103,17 +106,17 @@ class Fault(msgspec.Struct):
 
     @property
     def kind(self) -> str:
-        """``partition:halves``; the family alone if no shape was recorded."""
+        """The fault's type and variant, such as ``partition:halves``; only the type if no variant was recorded."""
         shape = self.detail.get("shape")
         return f"{self.family}:{shape}" if isinstance(shape, str) else self.family
 
     def describe(self) -> str:
-        """``fault 3 (partition:halves on n0, n1)``."""
+        """Format the fault for a message, such as ``fault 3 (partition:halves on n0, n1)``."""
         return f"fault {self.number} ({self.kind}{' on ' if self.targets else ''}{listing(self.targets)})"
 
 
 def faults(history: Iterable[Op]) -> list[Fault]:
-    """Return the faults by number. Ignores nemesis ops that do not have the documented form."""
+    """Extract the faults from a history, sorted by fault number. Malformed nemesis ops are ignored."""
     found: dict[int, Fault] = {}
     for op in history:
         value = op.value

@@ -1,9 +1,8 @@
-"""Judging a run that goes on by repeating the batch judgement.
+"""Online checking by re-running a batch checker on the growing history.
 
-``Following`` keeps the ops in columns, and judges them all again each time the run has grown by half. All these
-judgements together cost at most as much as three judgements of the whole run, besides the one at its end. For a run
-in real time the caller passes a clock. Then a judgement that took t seconds is also repeated after 10 t seconds.
-Without a clock the ops are judged at the same points on any machine.
+``Following`` re-checks all ops each time the history has grown by 50%, which in total costs at most three times as
+much as the final check. If the caller passes a clock, a check that took t seconds is also repeated after 10 t
+seconds. Without a clock, checks happen at the same op counts on every machine.
 """
 
 from __future__ import annotations
@@ -11,24 +10,24 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
-from checkers.columns import Growing, History
+from checkers.columns import History, HistoryBuilder
 from checkers.history import Op
 from checkers.record import Checker, Record
 from checkers.result import Result, Verdict
 
 PATIENCE = 10
-"""after a judgement, the next one waits at most this many times as long as that one took"""
+"""the longest pause between two checks, as a multiple of the duration of the previous check"""
 EFFORT = 100
-"""how many configurations per op a checker may explore while the run still goes on"""
+"""search budget of an intermediate check, in search states per op"""
 PAGE = 1000
-"""how many ops may wait before they are put into columns"""
+"""number of ops to buffer before converting them to columns"""
 
 
 class Following:
-    """A judge of a run that goes on, for a checker that is ``lasting`` (checkers/record.py).
+    """An adapter that turns a batch checker into an online one by periodically re-running it on all ops so far.
 
-    It runs the checker, ``batch``, on the whole history so far, again and again. Memory: the ops in columns, and what
-    the checker needs while it runs.
+    The checker must declare ``lasting``, meaning that later ops cannot undo a violation (checkers/record.py). The
+    whole history is kept in memory.
     """
 
     def __init__(
@@ -37,7 +36,9 @@ class Following:
         options: Mapping[str, Any] | None = None,
         clock: Callable[[], float] | None = None,
     ) -> None:
-        """Start without ops. ``clock`` returns seconds. Raises ValueError for options that the checker rejects."""
+        """Wrap the checker ``batch``. ``clock`` returns the time in seconds. Raises ValueError for invalid
+        options.
+        """
         self.name = batch.name
         self._batch = batch
         self._options = dict(options or {})
@@ -48,42 +49,42 @@ class Following:
         self._count = 0
         self._whole: History | None = None
         """all ops so far, if they came at once and in columns; else None"""
-        self._columns = Growing()
+        self._columns = HistoryBuilder()
         self._new: list[Op] = []
         self._result: tuple[int, Result] | None = None
-        """how many ops the last result has judged, and that result"""
+        """the cached result, with the number of ops that it covers"""
         self._violated = False
-        self._ask_at = 1
+        self._next_check_count = 1
         """number of ops at which the checker runs again"""
-        self._ask_from = 0.0
+        self._next_check_time = 0.0
         """the time, by the clock, from which the checker runs again even if fewer ops have come"""
         self.result()
 
     # --- observing ------------------------------------------------------------------------------------------
 
     def observe(self, op: Op) -> None:
-        """Take an op. Raises MalformedHistoryError if an op does not fit; the error may come only some ops later."""
+        """Add the next op. An invalid op raises MalformedHistoryError, possibly only in a later call."""
         self._new.append(op)
         self._count += 1
         if len(self._new) >= PAGE:
             self._pack()
-        self._look()
+        self._check_if_due()
 
     def observe_all(self, ops: Sequence[Op]) -> None:
-        """Take ops, and run the checker at most once."""
+        """Add several ops, running the checker at most once."""
         if isinstance(ops, History) and not self._count:
             self._whole = ops
         else:
             self._new += ops
             self._pack()
         self._count += len(ops)
-        self._look()
+        self._check_if_due()
 
     def _pack(self) -> None:
-        """Move waiting ops into columns.
+        """Convert the buffered ops to columns.
 
-        Raises MalformedHistoryError for an op that does not fit there. The op stays, so each later call raises it
-        again.
+        Raises MalformedHistoryError for an op that cannot be encoded. That op stays buffered, so later calls fail
+        too.
         """
         if self._whole is not None:
             self._columns.take(self._whole)
@@ -93,12 +94,14 @@ class Following:
 
     # --- judging --------------------------------------------------------------------------------------------
 
-    def _look(self) -> None:
+    def _check_if_due(self) -> None:
         """Run the checker on all ops so far, if there are enough new ones or enough time has passed."""
         clock = self._clock
-        if self._violated or (self._count < self._ask_at and (clock is None or clock() < self._ask_from)):
+        if self._violated or (
+            self._count < self._next_check_count and (clock is None or clock() < self._next_check_time)
+        ):
             return
-        self._ask_at = self._count * 3 // 2 + 1
+        self._next_check_count = self._count * 3 // 2 + 1
         began = clock() if clock else 0.0
         result = self._judged({"effort": EFFORT * self._count})
         self._violated = self._lasts(result)
@@ -106,7 +109,7 @@ class Following:
             self._result = self._count, result
         if clock:
             ended = clock()
-            self._ask_from = ended + PATIENCE * (ended - began)
+            self._next_check_time = ended + PATIENCE * (ended - began)
 
     def _judged(self, more: Mapping[str, Any]) -> Result:
         if self._new:

@@ -1,14 +1,14 @@
-"""Translation of the clients' functions and answers into those that the checkers know.
+"""Normalization of operation names (``Op.f``, the "function") and values into the form that checkers expect.
 
 | in a history | what happens |
 |---|---|
 | functions with other names | the option ``names`` maps them; those mapped to null are left out |
-| functions that a checker does not know | refused: for example, reads cannot be judged without the writes |
+| functions that a checker does not know | rejected: for example, reads cannot be judged without the writes |
 | values that are lists of reads, writes and appends | they are transactions, whatever the function's name |
-| a value that only the answer has | it becomes the invocation's value |
-| reads and locks with a value that may be a key | refused, unless the option ``keys`` says what it is |
-| ``false`` as the answer to a change | the change counts as not done |
-| an answer that belongs to another operation | refused |
+| a value that only the completion has | it becomes the invocation's value |
+| reads and locks with a value that may be a key | rejected, unless the option ``keys`` says what it is |
+| an update that returns ``false`` | the update counts as failed |
+| a completion that does not match its invocation | rejected |
 
 A checker's class lists the functions that it knows in ``functions``; a class without this attribute takes all. If the
 class has ``bearing``, the name of a field, the checker also knows any function whose value is a map with that field.
@@ -40,7 +40,7 @@ PUTS = ("add", "append", "broadcast", "cas", "enqueue", "insert", "push", "put",
 """functions whose value is what they write; ``add`` only if it adds an element to a set, not a number to a counter"""
 REMOVE = "remove"
 """the function whose value is an element that it removes from a set"""
-ASKS = ("acquire", "get", "read")
+WITHOUT_ARGUMENT = ("acquire", "get", "read")
 """functions that need no value; if they have one, it may be a key"""
 OTHERS = {
     **dict.fromkeys(("lock", "trylock", "tryacquire"), "acquire"),
@@ -63,7 +63,10 @@ PLAIN = frozenset(MODELS) - {"multi-register", "versioned-register"}
 
 
 def renamed(history: History, names: Any) -> History:
-    """Rename the clients' functions. Raises ValueError, one line."""
+    """Rename client operations by the map ``names`` (old name -> new name, or None to drop those ops).
+
+    Raises ValueError if the map is malformed or names an operation that is not in the history.
+    """
     if not isinstance(names, Mapping) or not all(
         isinstance(one, str) and isinstance(other, str | None) for one, other in names.items()
     ):
@@ -81,9 +84,9 @@ def renamed(history: History, names: Any) -> History:
         if other not in fs:
             fs.append(other)
         codes[code] = fs.index(other)
-    told = copy(history)
-    told.fs, told.f = fs, np.where(client, codes[history.f], history.f)
-    return told.rows(~(client & np.isin(history.f, gone))) if gone else told
+    result = copy(history)
+    result.fs, result.f = fs, np.where(client, codes[history.f], history.f)
+    return result.rows(~(client & np.isin(history.f, gone))) if gone else result
 
 
 def fitted(
@@ -94,10 +97,10 @@ def fitted(
     *,
     keys: bool | None = None,
 ) -> History:
-    """Return the history in the form that these checkers expect. Raises ValueError, one line, for ops that a checker
-    would skip.
+    """Normalize operation names and values into the form that ``checkers`` expect.
 
-    ``keys``: the option of that name, if it was given.
+    Raises ValueError for operations that a checker would otherwise silently ignore. ``keys`` says whether op values
+    contain the key; it is None if the user did not specify this.
     """
     judges = list(checkers)
     seen = frozenset((options or {}).get("fs", ()))
@@ -111,31 +114,31 @@ def fitted(
     if model is not None and not (isinstance(model, str) and model in PLAIN):
         return history
     if keys is None:
-        _check_unnamed(history)
+        _check_ambiguous_keys(history)
     counted = model == "counter" or any("increment" in getattr(judge, "functions", ()) for judge in judges)
     puts = [name for name in PUTS if name in history.fs and not (counted and name == "add")]
     if REMOVE in history.fs and {"add", "broadcast"} & set(puts):
         puts.append(REMOVE)
     if TXN in history.fs:
-        history = _transacted(history, pair(history))
+        history = _fill_transaction_values(history, pair(history))
     if not puts and not set(DONE) & set(history.fs):
         return history
     pairs = pair(history)
-    history = _named(history, pairs, puts)
+    history = _fill_write_values(history, pairs, puts)
     _check_written(history, pairs, puts)
-    return _belonging(_refused(history, pairs), pairs, puts)
+    return _check_completions(_false_as_failure(history, pairs), pairs, puts)
 
 
 def as_transactions(history: History, besides: Collection[str] = ()) -> History:
-    """Rename functions to ``txn`` if all their values are lists of reads, writes and appends.
+    """Rename an operation type to ``txn`` if all its invocations carry a list of reads, writes and appends.
 
-    ``besides``: functions that keep their names.
+    The operation types in ``besides`` are never renamed.
     """
-    asked = (history.process != NEMESIS) & (history.type == INVOKE)
-    lists = asked & (history.value.kind == LIST)
+    invoked = (history.process != NEMESIS) & (history.type == INVOKE)
+    lists = invoked & (history.value.kind == LIST)
     names = {}
     for code in np.flatnonzero(np.bincount(history.f[lists], minlength=len(history.fs))).tolist():
-        those = asked & (history.f == code)
+        those = invoked & (history.f == code)
         if history.fs[code] in besides or history.fs[code] == TXN or not lists[those].all():
             continue
         if all(is_transaction(op.value) for op in history.picked(np.flatnonzero(those))):
@@ -143,15 +146,18 @@ def as_transactions(history: History, besides: Collection[str] = ()) -> History:
     return renamed(history, names) if names else history
 
 
-def _check_unnamed(history: History) -> None:
-    """Refuse reads and locks whose values may be keys: the verdict depends on it. Raises MalformedHistoryError."""
-    asked = (history.process != NEMESIS) & (history.type == INVOKE) & (history.key.kind == NIL)
-    for name in ASKS:
-        those = np.flatnonzero(asked & (history.f == history.code_of(name)))
+def _check_ambiguous_keys(history: History) -> None:
+    """Raise MalformedHistoryError if reads or lock acquisitions have no key, but have arguments that look like keys.
+
+    The verdict depends on whether they are keys, so the user must say so with the option ``keys``.
+    """
+    invoked = (history.process != NEMESIS) & (history.type == INVOKE) & (history.key.kind == NIL)
+    for name in WITHOUT_ARGUMENT:
+        those = np.flatnonzero(invoked & (history.f == history.code_of(name)))
         if not len(those) or not np.isin(history.value.kind[those], (INT, STR)).all():
             continue
         _, firsts = history.codes(history.value, those)
-        if len(firsts) > 1 and not _answered_alike(history, name):
+        if len(firsts) > 1 and not _echoes_argument(history, name):
             named = [str(op.value) for op in history.picked(firsts)]
             raise MalformedHistoryError(
                 f"op {history.index[firsts[0]]}: {name} has values, {listing(named, 3)}: are they keys? The option "
@@ -159,10 +165,10 @@ def _check_unnamed(history: History) -> None:
             )
 
 
-def _answered_alike(history: History, name: str) -> bool:
-    """Return whether each answer repeats the value of its invocation, or is a map from keys to values."""
+def _echoes_argument(history: History, name: str) -> bool:
+    """Return whether ``name`` succeeded at least once, and always returned either its own argument or a map."""
     pairs = pair(history)
-    done = _of(history, pairs, [name], OK)
+    done = _mask_of(history, pairs, [name], OK)
     kind, word = history.value
     begin, end = pairs.begin[done], pairs.end[done]
     same = (kind[begin] == kind[end]) & (word[begin] == word[end])
@@ -170,12 +176,12 @@ def _answered_alike(history: History, name: str) -> bool:
 
 
 def _check_known(history: History, judge: Any, known: Collection[str]) -> None:
-    asked = (history.process != NEMESIS) & (history.type == INVOKE)
-    for code in np.flatnonzero(np.bincount(history.f[asked], minlength=len(history.fs))).tolist():
+    invoked = (history.process != NEMESIS) & (history.type == INVOKE)
+    for code in np.flatnonzero(np.bincount(history.f[invoked], minlength=len(history.fs))).tolist():
         name = history.fs[code]
         if name in known:
             continue
-        op = history[int(np.argmax(asked & (history.f == code)))]
+        op = history[int(np.argmax(invoked & (history.f == code)))]
         if isinstance(op.value, dict) and getattr(judge, "bearing", None) in op.value:
             continue
         raise ValueError(
@@ -185,65 +191,68 @@ def _check_known(history: History, judge: Any, known: Collection[str]) -> None:
 
 
 def meant(name: str, known: Collection[str]) -> str | None:
-    """Return the known function that a history's function of this name probably is; None if none is similar."""
+    """Suggest the operation in ``known`` that ``name`` probably means ("acquire" for "tryLock"), or return None."""
     plain = re.sub(r"[\W_]", "", name).lower()
     same = [other for other in sorted(known) if re.sub(r"[\W_]", "", other).lower() == plain]
     other = same[0] if same else OTHERS.get(plain)
     return other if other in known else None
 
 
-def _of(history: History, pairs: Pairs, names: Iterable[str], outcome: int) -> Any:
-    """Mark the operations of these functions that ended with this outcome."""
+def _mask_of(history: History, pairs: Pairs, names: Iterable[str], outcome: int) -> Any:
+    """Return a boolean mask of the operations whose name is in ``names`` and that ended with ``outcome``."""
     codes = [code for name in names if (code := history.code_of(name)) >= 0]
     return np.isin(history.f[pairs.begin], codes) & (pairs.outcome == outcome)
 
 
-def _transacted(history: History, pairs: Pairs) -> History:
-    """If a transaction's invocation has no value, use its answer's. Drop failed transactions without a value."""
+def _fill_transaction_values(history: History, pairs: Pairs) -> History:
+    """Fill in missing values of ``txn`` invocations from their completions. Drop failed transactions that have a
+    value in neither op.
+    """
     kind, word = history.value
     silent = (history.f[pairs.begin] == history.code_of(TXN)) & (kind[pairs.begin] == NIL) & (pairs.end >= 0)
     if not silent.any():
         return history
-    told = copy(history)
-    told.value = Column(kind.copy(), word.copy())
+    result = copy(history)
+    result.value = Column(kind.copy(), word.copy())
     begin, end = pairs.begin[silent], pairs.end[silent]
-    told.value.kind[begin], told.value.word[begin] = kind[end], word[end]
+    result.value.kind[begin], result.value.word[begin] = kind[end], word[end]
     nothing = silent & (kind[pairs.end] == NIL) & (pairs.outcome == FAIL)
     kept = np.ones(len(history), bool)
     kept[pairs.begin[nothing]] = kept[pairs.end[nothing]] = False
-    return told.rows(kept) if nothing.any() else told
+    return result.rows(kept) if nothing.any() else result
 
 
-def _named(history: History, pairs: Pairs, puts: list[str]) -> History:
-    """If the invocation of a write or a remove has no value, use that of its answer."""
+def _fill_write_values(history: History, pairs: Pairs, puts: list[str]) -> History:
+    """Fill in missing values of write and remove invocations from their completions."""
     kind, word = history.value
-    done = _of(history, pairs, puts, OK)
+    done = _mask_of(history, pairs, puts, OK)
     silent = kind[pairs.begin] == NIL
     named = done & silent & ~np.isin(kind[pairs.end], (NIL, BOOL))
     if not named.any():
         return history
     unknown = (
-        _of(history, pairs, {history.fs[f] for f in history.f[pairs.begin[named]].tolist()}, INFO) & silent
+        _mask_of(history, pairs, {history.fs[f] for f in history.f[pairs.begin[named]].tolist()}, INFO)
+        & silent
     )
     if unknown.any():
         op = history[int(pairs.begin[np.argmax(unknown)])]
         raise MalformedHistoryError(
             f"op {op.index}: nobody knows the value of this {op.f}: it has none, and no answer that names one"
         )
-    told = copy(history)
+    result = copy(history)
     nothing = done & silent & (kind[pairs.end] == NIL) & (history.f[pairs.begin] == history.code_of(REMOVE))
     if nothing.any():  # these removes found no element, so they count as failed
-        told.type = history.type.copy()
-        told.type[pairs.end[nothing]] = FAIL
-    told.value = Column(kind.copy(), word.copy())
-    told.value.kind[pairs.begin[named]] = kind[pairs.end[named]]
-    told.value.word[pairs.begin[named]] = word[pairs.end[named]]
-    return told
+        result.type = history.type.copy()
+        result.type[pairs.end[nothing]] = FAIL
+    result.value = Column(kind.copy(), word.copy())
+    result.value.kind[pairs.begin[named]] = kind[pairs.end[named]]
+    result.value.word[pairs.begin[named]] = word[pairs.end[named]]
+    return result
 
 
 def _check_written(history: History, pairs: Pairs, puts: list[str]) -> None:
-    """Refuse writes if none of them has a value, and nothing was read: their values are not in the history."""
-    begin = pairs.begin[_of(history, pairs, puts, OK)]
+    """Raise MalformedHistoryError if writes succeeded but no client op has a value, so there is nothing to check."""
+    begin = pairs.begin[_mask_of(history, pairs, puts, OK)]
     if len(begin) and not history.value.kind[history.process != NEMESIS].any():
         op = history[int(begin[0])]
         raise MalformedHistoryError(
@@ -251,27 +260,31 @@ def _check_written(history: History, pairs: Pairs, puts: list[str]) -> None:
         )
 
 
-def _refused(history: History, pairs: Pairs) -> History:
-    """Mark changes that were answered with false as failed, unless false is the value that was written."""
+def _false_as_failure(history: History, pairs: Pairs) -> History:
+    """Mark updates that returned false as failed, unless their argument was itself a boolean."""
     kind, word = history.value
-    done = _of(history, pairs, DONE, OK) & (kind[pairs.begin] != BOOL)
+    done = _mask_of(history, pairs, DONE, OK) & (kind[pairs.begin] != BOOL)
     answered = done & (kind[pairs.end] == BOOL)
     if not answered.any():
         return history
     ends = pairs.end[answered]
-    told = copy(history)
-    told.type, told.value = history.type.copy(), Column(kind.copy(), word.copy())
-    told.type[ends[word[ends] == 0]] = FAIL
-    told.value.kind[ends], told.value.word[ends] = kind[pairs.begin[answered]], word[pairs.begin[answered]]
-    return told
+    result = copy(history)
+    result.type, result.value = history.type.copy(), Column(kind.copy(), word.copy())
+    result.type[ends[word[ends] == 0]] = FAIL
+    result.value.kind[ends], result.value.word[ends] = (
+        kind[pairs.begin[answered]],
+        word[pairs.begin[answered]],
+    )
+    return result
 
 
-def _belonging(history: History, pairs: Pairs, puts: list[str]) -> History:
-    """Raise MalformedHistoryError if an answer has another value than its request, though most answers repeat the
-    requested value.
+def _check_completions(history: History, pairs: Pairs, puts: list[str]) -> History:
+    """Check that write completions match their invocations, and return the history unchanged.
+
+    Raises MalformedHistoryError if at least half of the completions echo the written value, but some carry another.
     """
     kind, word = history.value
-    done = np.flatnonzero(_of(history, pairs, puts, OK))
+    done = np.flatnonzero(_mask_of(history, pairs, puts, OK))
     begin, end = pairs.begin[done], pairs.end[done]
     comparable = (kind[begin] == kind[end]) & (kind[end] != NIL)
     begin, end = begin[comparable], end[comparable]
@@ -280,9 +293,9 @@ def _belonging(history: History, pairs: Pairs, puts: list[str]) -> History:
         codes, _ = history.codes(history.value, np.concatenate((begin[other], end[other])))
         other = other[codes[: len(other)] != codes[len(other) :]]
     if 0 < 2 * len(other) <= len(begin):
-        asked, told = history[int(begin[other[0]])], history[int(end[other[0]])]
+        invocation, completion = history[int(begin[other[0]])], history[int(end[other[0]])]
         raise MalformedHistoryError(
-            f"op {told.index}: the answer to another {asked.f}: {told.value!r}, but op {asked.index} asked for "
-            f"{asked.value!r}; expected the same, or no value"
+            f"op {completion.index}: the answer to another {invocation.f}: {completion.value!r}, "
+            f"but op {invocation.index} asked for {invocation.value!r}; expected the same, or no value"
         )
     return history

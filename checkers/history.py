@@ -12,7 +12,7 @@ OpType = Literal["invoke", "ok", "fail", "info"]
 
 
 class MalformedHistoryError(ValueError):
-    """The file is not a history. The message is one line: file, line, column, what was expected."""
+    """The input is not a valid history. The one-line message gives the location and what was expected there."""
 
 
 class Op(msgspec.Struct, omit_defaults=True, gc=False):

@@ -1,6 +1,6 @@
-"""A check for keys that some ops have as a number and others as the same text.
+"""Detection of keys that appear both as a number and as a string, such as 1 and "1".
 
-A checker would take them for two keys, and find nothing on either.
+A checker would treat them as separate keys and could miss violations.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from checkers.history import MalformedHistoryError
 
 
 def check_keys(history: History, keys: Column, op_of: Callable[[int], Any] = int) -> None:
-    """Raise MalformedHistoryError, one line, if a key occurs both as a number and as its text.
+    """Raise MalformedHistoryError if a key appears both as a number and as a string, such as 1 and "1".
 
     ``op_of`` returns, for an index in ``keys``, the position of the op that has this key.
     """

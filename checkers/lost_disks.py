@@ -1,16 +1,15 @@
-"""What a lost disk excuses: no system can keep what only that disk held.
+"""Rewriting of histories so that checkers do not report data loss that a wiped disk made unavoidable.
 
-A member that lost its disk starts anew under its old name. Checkers must not blame the system for what no system can
-prevent. So they get a history in which
+A node that lost its disk restarts empty under its old name. In the rewritten history:
 
-- an update that no other member had yet has an unknown outcome, and so has a read that may have shown it;
-- a remove has an unknown outcome, too, if an earlier remove of the element was such a lost update: the later one
-  found nothing to remove and left no update of its own, so the element may come back;
-- clients of that member count as new clients from then on, since it cannot know what it had shown them before. The
-  requests that were open when the disk was lost have an unknown outcome.
+- An update that was stored only on that disk has an unknown outcome, as does any read that may have returned it.
+- A remove has an unknown outcome if an earlier remove of the same element was lost: the second one was a no-op and
+  was not replicated, so the element may reappear.
+- The node's clients get new process ids, because their sessions are gone. Requests that were in flight have an
+  unknown outcome.
 
-The trace shows which member had which update (``update`` and ``learned``, docs/formats.md); without it nothing is
-excused.
+The trace events ``update`` and ``learned`` show which node stored which update (docs/formats.md). Without a trace the
+history is left unchanged.
 """
 
 from __future__ import annotations
@@ -30,15 +29,15 @@ FAULT = "disk:lost"
 
 
 class _Holder(msgspec.Struct, gc=False):
-    """A member that had an update, and from when to when."""
+    """A node that stored an update, and the time interval during which it did."""
 
     node: str
     since: int
     until: int | None = None
 
 
-class _Account:
-    """Keeps account of which members have each update, and of when members lost their disks."""
+class _UpdateTracker:
+    """A record of which nodes stored each update, and of when nodes lost their disks."""
 
     def __init__(self) -> None:
         self.losses: dict[str, list[int]] = {}
@@ -61,8 +60,10 @@ class _Account:
                             holder.until = event.time
 
     def gone(self) -> list[tuple[list[_Holder], bytes | None]]:
-        """Return the holders of each update that no member has any more, the first holder first, and the element that
-        the update removed.
+        """Return the updates that no node stores any more.
+
+        Each is a pair: the nodes that once stored it (its origin first), and the element it removed, if it is a
+        remove.
         """
         return [
             (holders, self._removed.get(name))
@@ -72,28 +73,31 @@ class _Account:
 
 
 def _element(key: object, value: object) -> bytes:
-    """Name an element of the set under a key."""
+    """Return a hashable id for the element ``value`` of the set stored under ``key``."""
     return canonical([key, value])
 
 
 def excused(record: Record) -> Record:
-    """Return the record with a history that excuses what lost disks caused; unchanged if no disk was lost."""
+    """Return the record with the operations affected by a wiped disk marked as having an unknown outcome, so that
+    unavoidable data loss is not reported. If no disk was lost, the record is unchanged.
+    """
     if not any(fault.kind == FAULT for fault in faults(record.history)):
         return record
-    account = _Account()
+    account = _UpdateTracker()
     account.read(record.trace)
     if not account.losses:
         return record
-    history = _Excuses(account).apply(record.history)
+    history = _Rewriter(account).apply(record.history)
     return msgspec.structs.replace(record, history=history)
 
 
-class _Excuses:
-    """Rewrites a history. A client gets a new process number after an unknown outcome, and when its member starts
-    anew.
+class _Rewriter:
+    """A history rewriter that gives operations affected by a wiped disk an unknown outcome.
+
+    A client gets a new process id after such an operation, and after its node has lost its disk.
     """
 
-    def __init__(self, account: _Account) -> None:
+    def __init__(self, account: _UpdateTracker) -> None:
         self._losses = account.losses
         self._updates: dict[str, list[int]] = {}
         """member -> when it accepted an update that no member has any more"""

@@ -1,4 +1,4 @@
-"""The reads, writes and appends that an op consists of, in order, for transactions and plain operations."""
+"""Decomposition of transactions and single operations into micro-operations: reads, writes and appends."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ MicroOp = tuple[str, Any, Any]
 def micro_ops(op: Op) -> list[MicroOp]:
     """Return the micro-operations of an invocation or a completion; none for an operation of another kind.
 
-    A ``cas`` with the value [from, to] counts as a read of ``from`` and a write of ``to``. This is true only if it is
-    ok. Raises MalformedHistoryError for a malformed transaction.
+    A ``cas`` with the value [from, to] counts as a read of ``from`` and a write of ``to``. This is accurate only if
+    the cas succeeded. Raises MalformedHistoryError for a malformed transaction.
     """
     value = op.value
     if op.f == "cas":
@@ -35,26 +35,29 @@ def micro_ops(op: Op) -> list[MicroOp]:
 
 
 def outcome(invoke: Op, op: Op) -> list[MicroOp]:
-    """Return what an ok operation did: reads with the completion's value, plain writes with the invocation's, even if
-    the completion has another value.
+    """Return the micro-operations of a successful operation, given its invocation and its completion ``op``.
+
+    Reads take their value from the completion; non-transactional writes take it from the invocation.
     """
     plain = PLAIN.get(invoke.f)
     if invoke.f == "cas" or (plain not in (None, R) and not is_transaction(op.value)):
         return micro_ops(invoke)
     if plain == R and not is_transaction(op.value):
         return [(R, invoke.key, op.value)]
-    asked, told = micro_ops(invoke), micro_ops(op)
-    if is_transaction(invoke.value) and not (len(asked) == len(told) and all(map(_answers, told, asked))):
+    invoked, completed = micro_ops(invoke), micro_ops(op)
+    if is_transaction(invoke.value) and not (
+        len(invoked) == len(completed) and all(map(_matches, completed, invoked))
+    ):
         raise MalformedHistoryError(
             f"op {op.index} answers another {invoke.f} than op {invoke.index} asked for: {op.value!r}, not "
             f"{invoke.value!r}"
         )
-    return told
+    return completed
 
 
-def _answers(told: MicroOp, asked: MicroOp) -> bool:
-    """Return whether ``told`` is the answer to the micro-operation ``asked``."""
-    return bool(told[:2] == asked[:2] and (asked[0] == R or asked[2] in (None, told[2])))
+def _matches(completed: MicroOp, invoked: MicroOp) -> bool:
+    """Return whether a micro-operation of a completion matches the corresponding one of the invocation."""
+    return bool(completed[:2] == invoked[:2] and (invoked[0] == R or invoked[2] in (None, completed[2])))
 
 
 def is_transaction(value: Any) -> bool:

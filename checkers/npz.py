@@ -77,12 +77,12 @@ def _narrow(array: npt.NDArray[Any]) -> npt.NDArray[Any]:
 
 
 def load(path: Path) -> History:
-    """Read a history. Raises MalformedHistoryError, one line, and OSError."""
+    """Read a history from an .npz file. Raises MalformedHistoryError or OSError."""
     return _loaded(path)[0]
 
 
 def load_origin(path: Path) -> dict[str, Any]:
-    """Return the ``origin`` that ``save`` was given. Raises the same as ``load``."""
+    """Read only the ``origin`` metadata that was passed to ``save``. Raises MalformedHistoryError or OSError."""
     try:
         with np.load(path, allow_pickle=False) as file:
             return _meta(file["meta"]).origin
@@ -188,8 +188,9 @@ def _wrong(history: History) -> str:
 
 
 def _wrong_pool(pool: Column, columns: list[Column]) -> str:
-    """Describe what is wrong with the pool: lists and maps must begin at a length, lie inside the pool, and refer
-    only backwards, so that there is no cycle.
+    """Validate ``pool``, the column that stores the items of lists and maps. Return an error message, or "".
+
+    Each list or map must start with a length header, end within ``pool``, and refer only to earlier entries.
     """
     for column in columns:
         if bool((column.kind == LEN).any()):

@@ -1,4 +1,4 @@
-"""The protocol of judges that run while a run goes on. docs/checkers.md says when each reports a violation."""
+"""The interface of online checkers, which check a run while it is in progress."""
 
 from __future__ import annotations
 
@@ -10,18 +10,18 @@ from checkers.result import Result, Verdict
 
 
 class Online(Protocol):
-    """A judge that takes the ops of a run in order, including the nemesis'. ``name`` is the name of its checker.
+    """An online checker: it consumes the ops of a run in order, including those of the nemesis.
 
-    After any number of ops, ``verdict`` is what the checker would give for these ops.
+    At any point, ``verdict`` equals what the batch checker called ``name`` would return for the ops so far.
     """
 
     name: str
 
     def observe(self, op: Op) -> None:
-        """Take an op. Raises MalformedHistoryError if it does not fit the ops before it."""
+        """Process the next op. Raises MalformedHistoryError if it is inconsistent with the preceding ops."""
 
     def observe_all(self, ops: Sequence[Op]) -> None:
-        """Take ops in order. Some judges use a columnar history directly, if it comes first."""
+        """Process several ops in order. Passing a columnar ``History`` in the first call may avoid a conversion."""
 
     def violated(self) -> bool:
         """Return whether a violation was found that no later op can undo. Cheap."""

@@ -18,7 +18,7 @@ from checkers.kernels import pairing, view
 
 
 class Pairs(NamedTuple):
-    """m operations in the order of their invocations.
+    """The m operations of a history as parallel arrays, in invocation order.
 
     ``begin`` and ``end`` int64[m] are positions in the history (``end`` is -1 if there is no completion). ``outcome``
     uint8[m] is OK, FAIL or INFO, and INFO if there is no completion.
@@ -30,17 +30,17 @@ class Pairs(NamedTuple):
 
 
 def pair(history: History) -> Pairs:
-    """Pair the clients' operations, in O(n).
+    """Match each client invocation with its completion, in O(n).
 
-    Raises MalformedHistoryError, one line, if a process invokes while it waits, completes what it did not invoke, or
-    completes another function or key than it invoked. A completion without a key has the invocation's.
+    Raises MalformedHistoryError if a process invokes while it has an operation pending, completes without an
+    invocation, or completes with a different function or key. A completion may omit the key.
     """
-    size = len(history) - int(np.count_nonzero(history.type))  # invocations, whose type is 0
+    size = len(history) - int(np.count_nonzero(history.type))  # count the invocations (INVOKE == 0)
     begin, end, outcome = np.empty(size, np.int64), np.empty(size, np.int64), np.empty(size, np.uint8)
     process, high, places = _processes(history)
     shift = len(history.fs).bit_length()
-    # The kernel stores two pairs of numbers as one integer each: (operation, function) and (position, type). It uses
-    # 32 bits if both fit.
+    # pairing.pair bit-packs (operation, function) and (position, type) into one integer each. Use 32-bit arrays if
+    # both fit.
     small = max(size << shift, 4 * len(history)) < 1 << 31
     cells: type[np.signedinteger[Any]] = np.int32 if small else np.int64
     problem = np.empty(3, np.int64)
@@ -62,15 +62,16 @@ def pair(history: History) -> Pairs:
     pairs = Pairs(begin[:found], end[:found], outcome[:found])
     what, position, otherwise = problem.tolist()
     if what != pairing.FINE:
-        raise MalformedHistoryError(_misfit(history, pairs, what, position))
+        raise MalformedHistoryError(_pairing_error(history, pairs, what, position))
     if otherwise:
         _same_keys(history, pairs)
     return pairs
 
 
 def _processes(history: History) -> tuple[Int64, int, int]:
-    """Return each op's process as a number that can index a table, the greatest of these numbers (0 if processes had
-    to be renumbered), and the size of the table.
+    """Prepare process ids for use as table indexes, renumbering them if they are sparse.
+
+    Returns (the id for each op, the largest id or 0 if they were renumbered, the required table size).
     """
     process = history.process
     high = int(process.max()) if len(process) else 0
@@ -80,7 +81,7 @@ def _processes(history: History) -> tuple[Int64, int, int]:
     return np.where(process == NEMESIS_CODE, NEMESIS_CODE, codes), 0, len(process)
 
 
-def _misfit(history: History, pairs: Pairs, problem: int, position: int) -> str:
+def _pairing_error(history: History, pairs: Pairs, problem: int, position: int) -> str:
     op = history[position]
     here = f"op {op.index}: process {op.process}"
     if problem == pairing.NOTHING_OPEN:
@@ -152,10 +153,10 @@ class Operation(msgspec.Struct, gc=False):
 
 
 def operations(history: Iterable[Op]) -> list[Operation]:
-    """Pair the clients' operations, in the order of their invocations.
+    """Match each client invocation with its completion, and return the operations in invocation order.
 
-    Raises MalformedHistoryError if a process completes what it did not invoke, or invokes while it waits. A history
-    may end early: operations without a completion stay open.
+    Operations still pending at the end have no completion. Raises MalformedHistoryError if a process completes
+    without an invocation, or invokes while it has an operation pending.
     """
     found: list[Operation] = []
     pending: dict[int | str, Operation] = {}

@@ -1,7 +1,7 @@
 """The options of all checkers (``record.options``), and the values that each takes.
 
 The docstring of a checker explains its options. An option that is misspelt, or that the checker does not read, is
-refused: otherwise the default would apply, and the verdict would answer another question.
+rejected, so that a default never applies silently.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from checkers.registry import BUILT_IN
 
 
-class Wanted(NamedTuple):
+class OptionType(NamedTuple):
     what: str
     fits: Callable[[Any], bool]
 
@@ -26,18 +26,18 @@ def _texts(value: Any) -> bool:
     return isinstance(value, list | tuple) and all(isinstance(item, str) for item in value)
 
 
-NUMBER = Wanted("a number of at least 0", lambda value: _number(value) and value >= 0)
-FRACTION = Wanted("a number from 0 to 1", lambda value: _number(value) and 0 <= value <= 1)
-AMOUNT = Wanted("a number", _number)
-INDEX = Wanted("the index of an op", lambda value: type(value) is int and value >= 0)
-TRUTH = Wanted("true or false", lambda value: isinstance(value, bool))
-TEXT = Wanted("a name", lambda value: isinstance(value, str))
-TEXTS = Wanted("a list of names", _texts)
-LIST = Wanted("a list", lambda value: isinstance(value, list | tuple))
-DRAINED = Wanted("true, false or auto", lambda value: isinstance(value, bool) or value == "auto")
-ANYTHING = Wanted("a value", lambda _: True)
+NUMBER = OptionType("a number of at least 0", lambda value: _number(value) and value >= 0)
+FRACTION = OptionType("a number from 0 to 1", lambda value: _number(value) and 0 <= value <= 1)
+AMOUNT = OptionType("a number", _number)
+INDEX = OptionType("the index of an op", lambda value: type(value) is int and value >= 0)
+TRUTH = OptionType("true or false", lambda value: isinstance(value, bool))
+TEXT = OptionType("a name", lambda value: isinstance(value, str))
+TEXTS = OptionType("a list of names", _texts)
+LIST = OptionType("a list", lambda value: isinstance(value, list | tuple))
+DRAINED = OptionType("true, false or auto", lambda value: isinstance(value, bool) or value == "auto")
+ANYTHING = OptionType("a value", lambda _: True)
 
-OPTIONS: dict[str, Wanted] = {
+OPTIONS: dict[str, OptionType] = {
     **dict.fromkeys(("budget_mb", "budget_s", "effort"), NUMBER),
     **dict.fromkeys(("catch_up_s", "drift_ppm", "grace_ms", "lease_s", "skew_ms"), NUMBER),
     **dict.fromkeys(("max_convergence_s", "max_recovery_s", "patience_s", "settle_s", "startup_s"), NUMBER),
@@ -105,10 +105,9 @@ READ: dict[str, tuple[str, ...]] = {
 
 
 def check(options: Mapping[str, Any], checkers: Iterable[str]) -> None:
-    """Raise ValueError, ``name: what is wrong``, for an option that no built-in checker has, or that has a wrong
-    value.
+    """Raise ValueError for an unknown option or an invalid option value.
 
-    If a checker of another package is chosen, an unknown option may belong to it and is accepted.
+    Unknown options are accepted if ``checkers`` includes a third-party checker, which might use them.
     """
     ours = all(name in BUILT_IN for name in checkers)
     for name, value in options.items():
@@ -122,16 +121,15 @@ def check(options: Mapping[str, Any], checkers: Iterable[str]) -> None:
 
 
 def check_read(options: Iterable[str], checkers: Iterable[str]) -> None:
-    """Raise ValueError, ``name: what is wrong``, for an option that none of the chosen checkers reads.
+    """Raise ValueError for an option that none of ``checkers`` uses.
 
-    Nobody knows which options a checker of another package reads. So if such a checker is chosen, every option is
-    accepted.
+    The check is skipped if one of them is a third-party checker, whose options are not known.
     """
-    asked = list(checkers)
-    if not all(name in BUILT_IN for name in asked):
+    chosen = list(checkers)
+    if not all(name in BUILT_IN for name in chosen):
         return
-    known = {option for name in asked for option in READ.get(name, ())}
+    known = {option for name in chosen for option in READ.get(name, ())}
     for option in options:
         if option not in known and option not in BUDGETS:
             others = ", ".join(name for name, read in READ.items() if option in read)
-            raise ValueError(f"{option}: no option of {', '.join(asked)}, but of {others}")
+            raise ValueError(f"{option}: no option of {', '.join(chosen)}, but of {others}")

@@ -1,8 +1,7 @@
-"""The users' own checkers, in files that are named by their path: ``./seats.py``.
+"""User-defined checkers, loaded from a Python file such as ``./seats.py``.
 
-Such a file has a function ``check(operations)``, which yields what is wrong: a name for the anomaly, the operations
-that show it, and a sentence. Or it has a whole ``CHECKER``: a class, or whatever else makes a ``Checker``
-(checkers/record.py).
+The file defines either a function ``check(operations)`` that yields (anomaly name, operations involved, explanation)
+for each violation, or ``CHECKER``, a class or factory that creates a ``Checker`` (checkers/record.py).
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ from checkers.running import KEPT_MAX
 
 
 class OwnCheck:
-    """A checker made of a function ``check(operations)``."""
+    """A checker that wraps a user-defined function ``check(operations)``."""
 
     def __init__(self, path: str, function: Callable[[Sequence[Operation]], Iterable[Any] | None]) -> None:
         self.name = Path(path).stem
@@ -29,11 +28,11 @@ class OwnCheck:
         self._function = function
 
     def check(self, record: Record) -> Result:
-        asked = operations(record.history)
-        done = sum(operation.type == "ok" for operation in asked)
+        paired = operations(record.history)
+        done = sum(operation.type == "ok" for operation in paired)
         coverage = {"operations": done}
         try:
-            found = [self._anomaly(told) for told in self._function(asked) or ()]
+            found = [self._anomaly(finding) for finding in self._function(paired) or ()]
         except OwnFileError:
             raise
         except Exception as e:
@@ -51,24 +50,24 @@ class OwnCheck:
             coverage=coverage,
         )
 
-    def _anomaly(self, told: Any) -> Anomaly:
+    def _anomaly(self, finding: Any) -> Anomaly:
         try:
-            kind, shown, text = told
+            kind, shown, text = finding
             return Anomaly(
                 str(kind), sorted({i for one in shown for i in one.indexes()}), explanation=str(text)
             )
         except (TypeError, ValueError, AttributeError) as e:
             raise OwnFileError(
-                f"{self._path}: check yielded {told!r}; expected a name, a list of operations, and a sentence"
+                f"{self._path}: check yielded {finding!r}; expected a name, a list of operations, and a sentence"
             ) from e
 
 
 def checker(name: str) -> Callable[[], Checker]:
     """Return the class or function that creates the checker of a file. Raises OwnFileError if the file has none."""
-    held = load(name)
-    if "CHECKER" in held:
-        made: Callable[[], Checker] = held["CHECKER"]
+    namespace = load(name)
+    if "CHECKER" in namespace:
+        made: Callable[[], Checker] = namespace["CHECKER"]
         return made
-    if not callable(held.get("check")):
+    if not callable(namespace.get("check")):
         raise OwnFileError(f"{name}: expected a function check(operations), or a CHECKER")
-    return partial(OwnCheck, name, held["check"])
+    return partial(OwnCheck, name, namespace["check"])

@@ -1,4 +1,4 @@
-"""Files with code of the users' own, named by their path."""
+"""Loading of user-supplied Python files by path."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from typing import Any
 
 
 class OwnFileError(ValueError):
-    """A file that cannot be used, or whose code failed. The message is one line with the file and, if known, the
-    line.
+    """A user-supplied Python file is unusable or raised an exception. The message names the file and, if known, the
+    line number.
     """
 
 
@@ -42,7 +42,7 @@ def _run(name: str, path: Path, version: int) -> dict[str, Any]:
 
 
 def failure(name: str, error: BaseException) -> str:
-    """Say what was raised, and in which line of that file."""
+    """Format an exception as one line, with its line number in the file ``name`` if the traceback has one."""
     lines = [
         frame.lineno
         for frame in extract_tb(error.__traceback__)

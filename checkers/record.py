@@ -14,9 +14,9 @@ from checkers.result import Result
 class TraceEvent(msgspec.Struct, gc=False):
     """One line of trace.jsonl.
 
-    ``index`` is its line number from 0, ``step`` the world's event counter. ``hash`` is the rolling state hash of the
-    world (simulation only): two runs of one seed agree on it until they diverge. docs/formats.md documents the kinds
-    and their ``data``.
+    ``index`` is its line number from 0, ``step`` the run's event counter. ``hash`` is the rolling state hash of the
+    cluster (simulation only): two runs of one seed agree on it until they diverge. docs/formats.md documents the
+    kinds and their ``data``.
     """
 
     index: int
@@ -43,14 +43,14 @@ class Record(msgspec.Struct):
 
 
 class Checker(Protocol):
-    """A judge of records. Campaigns, results and the command line call it by its ``name``.
+    """The interface of a checker, which returns a verdict on a recorded run. It is selected by ``name``.
 
-    ``anomalies`` lists all types that it can report. Each has a pair of histories in ``checkers/pairs`` that differ
-    in one op (checkers/selftest.py).
+    ``anomalies`` lists every anomaly type that it can report. Each type has a self-test in ``checkers/pairs``: a
+    valid and an invalid history that differ in one op (checkers/selftest.py).
 
-    A class with ``lasting = True`` declares that no later op can undo a violation that it found, so it can also judge
-    while a run goes on (checkers/following.py). If only some violations last, ``lasting`` is a static method that
-    takes the options and returns the types of these anomalies.
+    A class may set ``lasting = True`` to declare that later ops cannot undo a violation, which allows online checking
+    (checkers/following.py). If that holds only for some anomaly types, ``lasting`` is a static method that takes the
+    options and returns those types.
     """
 
     name: str

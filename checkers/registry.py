@@ -73,18 +73,18 @@ BUILT_IN: dict[str, str] = {
 
 
 class UnknownCheckerError(LookupError):
-    """No checker has this name. The message is one line with the nearest name, or all of them."""
+    """No checker has the requested name. The message suggests the closest name, or lists all names."""
 
 
 def entry_points(*, group: str) -> Iterable[EntryPoint]:
-    """Return the checkers of other packages."""
+    """Return the entry points that installed packages register under ``group``."""
     from importlib import metadata  # noqa: PLC0415 (its import costs more than a small history's verdict)
 
     return metadata.entry_points(group=group)
 
 
 def names() -> list[str]:
-    """List all names, sorted. Another package cannot replace a built-in checker."""
+    """Return the sorted names of all built-in and third-party checkers."""
     return sorted(BUILT_IN.keys() | {e.name for e in entry_points(group=GROUP)})
 
 
@@ -100,18 +100,17 @@ def create(name: str) -> Checker:
 
 
 def is_online(name: str) -> bool:
-    """Return whether the checker can judge while a run goes on."""
+    """Return whether the checker can check a run that is still in progress."""
     factory = _factory(name)
     return _observes(factory) or bool(getattr(factory, "lasting", False))
 
 
 def online(name: str, options: Mapping[str, Any], clock: Callable[[], float] | None = None) -> Online | None:
-    """Create a judge for a run that goes on; None if the checker can only judge a finished run.
+    """Create an online checker, or return None if the named checker can only check finished runs.
 
-    A checker can judge a running run if its factory is a class that has ``observe`` and takes the options
-    (checkers/running.py, checkers/stepwise.py), or if it is ``lasting`` (checkers/record.py): then the batch is
-    repeated. ``clock`` returns seconds, for runs in real time (checkers/following.py). Raises ValueError for options
-    that the checker does not take.
+    A class with an ``observe`` method is instantiated directly. A batch checker that declares ``lasting`` (later ops
+    cannot undo its violations) is wrapped in ``Following``, which re-runs it periodically. ``clock`` returns the time
+    in seconds and is passed for real-time runs. Raises ValueError for invalid options.
     """
     factory = _factory(name)
     if _observes(factory):
@@ -134,11 +133,11 @@ def _factory(name: str) -> Any:
         from checkers.own import checker  # noqa: PLC0415 (it needs numpy, which names and help do not)
 
         return checker(name)
-    place = BUILT_IN.get(name)
-    if place is None:
+    target = BUILT_IN.get(name)
+    if target is None:
         others = (entry for entry in entry_points(group=GROUP) if entry.name == name)
-        place = min((f"{entry.module}:{entry.attr}" for entry in others), default=None)
-    if place is None:
+        target = min((f"{entry.module}:{entry.attr}" for entry in others), default=None)
+    if target is None:
         return None
-    module, _, attribute = place.partition(":")
+    module, _, attribute = target.partition(":")
     return getattr(import_module(module), attribute)

@@ -28,12 +28,14 @@ _SUFFIX = {1: "st", 2: "nd", 3: "rd"}
 
 
 def ordinal(n: int) -> str:
-    """``1st``, ``12th``, ``23rd``."""
+    """Format a number as an English ordinal: ``1st``, ``12th``, ``23rd``."""
     return f"{n}{'th' if n % 100 in (11, 12, 13) else _SUFFIX.get(n % 10, 'th')}"
 
 
 def parse(identity: str) -> tuple[int, int] | None:
-    """Split an identity into (process, number of its operation from 1); None if no client operation has it."""
+    """Parse a log entry id such as ``c4:12`` into (process, 1-based operation number). Return None if the id does not
+    belong to a client operation.
+    """
     client, _, number = identity.rpartition(":")
     if not client.startswith("c") or not client[1:].isdecimal() or not number.isdecimal():
         return None
@@ -41,7 +43,7 @@ def parse(identity: str) -> tuple[int, int] | None:
 
 
 def named(identity: str) -> str:
-    """Describe an entry: ``c4:12: process 4's 12th operation``, or that no client asked for it."""
+    """Describe a log entry id for a message, such as ``c4:12: process 4's 12th operation``."""
     if not identity:
         return "the empty entry of a new leader"
     found = parse(identity)
@@ -49,9 +51,10 @@ def named(identity: str) -> str:
 
 
 def resolve(anomalies: Sequence[Anomaly], history: Sequence[Op]) -> list[Anomaly]:
-    """Add to each anomaly the operations behind the entries that it names, as witnesses and in words.
+    """Link anomalies about log entries to the client operations that created those entries.
 
-    Leaves out identities that the history does not know. Raises MalformedHistoryError.
+    The operations are added to each anomaly's ``op_indexes`` and explanation. Entries without a matching operation
+    are skipped. Raises MalformedHistoryError.
     """
     wanted = {i for anomaly in anomalies for i in anomaly.data.get(ENTRIES, ())}
     if not wanted or not history:
@@ -61,7 +64,7 @@ def resolve(anomalies: Sequence[Anomaly], history: Sequence[Op]) -> list[Anomaly
 
 
 def resolved(result: Result, history: Sequence[Op]) -> Result:
-    """Return the result with the operations that ``resolve`` adds to its anomalies."""
+    """Return ``result`` with each anomaly linked to the client operations that created the log entries it names."""
     if not result.anomalies:
         return result
     return msgspec.structs.replace(result, anomalies=resolve(result.anomalies, history))
@@ -83,13 +86,13 @@ def _with_operations(anomaly: Anomaly, known: dict[str, Operation]) -> Anomaly:
     found = [(i, known[i]) for i in anomaly.data.get(ENTRIES, ()) if i in known]
     if not found:
         return anomaly
-    told = "".join(f". {_sentence(identity, operation)}" for identity, operation in found)
+    sentences = "".join(f". {_sentence(identity, operation)}" for identity, operation in found)
     indexes = sorted({*anomaly.op_indexes, *(index for _, o in found for index in o.indexes())})
     key = next((o.invoke.key for _, o in found if o.invoke.key is not None), None)
     return msgspec.structs.replace(
         anomaly,
         op_indexes=indexes,
-        explanation=f"{anomaly.explanation.removesuffix('.')}{told}",
+        explanation=f"{anomaly.explanation.removesuffix('.')}{sentences}",
         data=anomaly.data if key is None else {**anomaly.data, "key": key},
     )
 
@@ -102,11 +105,11 @@ _ENDS = {
 
 
 def _sentence(identity: str, operation: Operation) -> str:
-    """``Entry c4:12 is a write of 7 to key 3: process 4 at n1 asked for it at 1.2 s and was told ...``."""
+    """Describe in one sentence which client operation created a log entry, when, and with what outcome."""
     done = operation.completion
     end = _ENDS[operation.type].format(end=seconds(done.time) if done is not None else "")
-    asked = seconds(operation.invoke.time)
-    return f"Entry {identity} is {deed(operation.invoke)}: {who(operation.invoke)} asked for it at {asked}, {end}"
+    began = seconds(operation.invoke.time)
+    return f"Entry {identity} is {deed(operation.invoke)}: {who(operation.invoke)} asked for it at {began}, {end}"
 
 
 def _text(value: Any) -> str:

@@ -1,4 +1,4 @@
-"""The result of every checker."""
+"""The types that checkers return: verdicts, anomalies and results."""
 
 from __future__ import annotations
 

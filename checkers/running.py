@@ -1,4 +1,4 @@
-"""The base class of checkers that judge ops one by one, so that they can give a verdict while a run goes on.
+"""The base class of online checkers that process a history one op at a time.
 
 ``Running`` pairs the ops (checkers/kernels/paired.py), and calls ``began`` for each invocation and ``ended`` for each
 completion. ``check`` feeds a whole history to the same code, so both ways give the same verdict on every prefix. An
@@ -27,7 +27,9 @@ class Findings:
         self._kept: list[Anomaly] = []
 
     def room(self, kind: str) -> bool:
-        """Count an anomaly, and return whether to explain and ``keep`` it."""
+        """Count an anomaly of type ``kind``. Return True if the per-type limit still allows storing it with
+        ``keep``.
+        """
         count = self.counts[kind] = self.counts.get(kind, 0) + 1
         return count <= KEPT_MAX
 
@@ -45,14 +47,14 @@ class Findings:
         return sorted(self._kept, key=lambda a: order.index(a.type))
 
     def words(self, order: tuple[str, ...]) -> str:
-        """``found 2 lost, 1 stale``."""
+        """Summarize the anomaly counts, such as ``found 2 lost, 1 stale``."""
         return "found " + ", ".join(f"{self.counts[k]} {k}" for k in order if k in self.counts)
 
 
 def conclude(
     name: str, order: tuple[str, ...], found: Findings, coverage: dict[str, Any], unknown: str = ""
 ) -> Result:
-    """Build a result: invalid if anything was found, else unknown if there is a reason, else valid."""
+    """Build a result: invalid if ``found`` has anomalies, else unknown if ``unknown`` gives a reason, else valid."""
     coverage = {**coverage, "anomalies": sum(found.counts.values())}
     if len(found.counts) > 1:
         coverage["by_type"] = {kind: found.counts[kind] for kind in order if kind in found.counts}
@@ -62,10 +64,10 @@ def conclude(
 
 
 class Running(Paired):
-    """A checker that is judging one history. ``options`` are the checker's (``record.options``).
+    """The base class of checkers that process one op at a time. An instance holds the state for one history.
 
-    Raises MalformedHistoryError for an op that does not fit the ops before it, and for a value that does not have the
-    documented form.
+    Its methods raise MalformedHistoryError for an op that is inconsistent with the preceding ops or has a malformed
+    value.
     """
 
     name: str = ""

@@ -1,4 +1,4 @@
-"""A self-test of every checker: of two records that differ in one place it must accept one and reject the other.
+"""Self-tests for checkers: given two records that differ in one op or event, a checker must accept only one.
 
 The pairs are data, ``pairs/<checker>.yaml`` in the package of the checker, a list of cases. A case has a record,
 which is valid, and its *twin*, the record with some ops or events replaced, which is invalid::
@@ -40,11 +40,11 @@ MS = 1_000_000
 
 
 class PairsError(ValueError):
-    """A file of pairs is malformed. The message is one line."""
+    """A self-test file (``pairs/<checker>.yaml``) is malformed."""
 
 
 class Case(msgspec.Struct, forbid_unknown_fields=True):
-    """A valid record, and the changes that make its invalid twin. The module's docstring explains the fields."""
+    """A self-test case: a valid record, and the one change (``twin`` or ``twin_trace``) that makes it invalid."""
 
     ops: list[list[Any]]
     anomaly: str = ""
@@ -66,14 +66,14 @@ class Outcome(msgspec.Struct):
 
 
 def cases(name: str) -> list[Case]:
-    """Read the pairs of a checker; none if it has no file. Raises PairsError."""
+    """Load a checker's self-test cases, or return [] if it has none. Raises PairsError for a malformed file."""
     import yaml  # noqa: PLC0415 (only the self-test reads YAML)
 
-    place = _place(name)
-    if place is None or not place.is_file():
+    path = _cases_path(name)
+    if path is None or not path.is_file():
         return []
     try:
-        found = msgspec.convert(yaml.safe_load(place.read_text(encoding="utf-8")), list[Case], strict=False)
+        found = msgspec.convert(yaml.safe_load(path.read_text(encoding="utf-8")), list[Case], strict=False)
     except (yaml.YAMLError, msgspec.ValidationError) as e:
         raise PairsError(f"pairs/{name}.yaml: {' '.join(str(e).split())}") from e
     for number, case in enumerate(found):
@@ -84,15 +84,15 @@ def cases(name: str) -> list[Case]:
     return found
 
 
-def _place(name: str) -> Traversable | None:
-    """Return the file of pairs, in the checker's package."""
+def _cases_path(name: str) -> Traversable | None:
+    """Return the path of a checker's self-test file, or None if the checker is not in a package."""
     package = "checkers"
     if name not in registry.BUILT_IN:
         package = type(registry.create(name)).__module__.partition(".")[0]
     try:
         return files(package) / "pairs" / f"{name}.yaml"
     except TypeError:
-        return None  # the checker is a single module, not a package, and so has no files of pairs
+        return None  # a standalone module has no package directory for self-test files
 
 
 def records(case: Case) -> tuple[Record, Record]:
@@ -155,9 +155,7 @@ def _trace(rows: Sequence[list[Any] | None]) -> list[TraceEvent]:
 
 
 def judged(name: str, record: Record) -> Iterator[tuple[str, Result]]:
-    """Judge a record in each way that the checker offers, and yield (way, result): as a list of ops, as columns, and
-    step by step.
-    """
+    """Run a checker in each mode that it supports (op list, columnar, online), and yield (mode, result)."""
     yield "batch", registry.create(name).check(record)
     yield "columns", registry.create(name).check(replace(record, history=columnar(record.history)))
     online = registry.online(name, {"nodes": record.nodes, **record.options})
@@ -175,7 +173,7 @@ def judged(name: str, record: Record) -> Iterator[tuple[str, Result]]:
 
 
 def problem_of(name: str, case: Case) -> str:
-    """Describe what is wrong with a checker's judgement of a pair; empty if nothing is."""
+    """Run one self-test case against the checker ``name``. Return a failure message, or "" if it passes."""
     accepted, rejected = records(case)
     for how, result in judged(name, accepted):
         if result.verdict != "valid":
@@ -196,7 +194,7 @@ def problem_of(name: str, case: Case) -> str:
 
 
 def run(name: str) -> list[Outcome]:
-    """Try all cases of a checker, and report each of its anomalies that has no pair."""
+    """Run all self-test cases of a checker. A declared anomaly type without a case counts as a failure."""
     found = cases(name)
     outcomes = [
         Outcome(name, case.anomaly or f"unknown: {case.why}", problem_of(name, case)) for case in found

@@ -1,4 +1,4 @@
-"""The base class of checkers that judge a trace step by step: one class judges both a run that goes on and a record.
+"""The base class of checkers that consume ops and trace events one at a time, during a run or after it.
 
 For checkers that need only ops, paired to operations, see checkers/running.py. Ops and trace events may be
 interleaved in any way, as long as each keeps its own order: the verdict does not depend on how the two were mixed.
@@ -23,7 +23,7 @@ KEPT_MAX = 5
 
 
 class Stepwise:
-    """The base class. ``options`` are those of a record; the docstring of a subclass explains its own.
+    """The base class of incremental checkers of ops and trace events. Each subclass documents its ``options``.
 
     Subclasses override what they need: ``observe`` (ops), ``observe_trace`` (events), ``result``, and ``violated`` if
     a later op or event can undo a violation.
@@ -42,13 +42,12 @@ class Stepwise:
         self._counts: dict[str, int] = {}
 
     def observe(self, op: Op) -> None:
-        """Take one op."""
+        """Process the next op of the history."""
 
     def observe_trace(self, event: TraceEvent) -> None:
-        """Take one event of the trace. Ignores kinds that the checker does not use."""
+        """Process the next trace event, ignoring event kinds that the checker does not use."""
 
     def observe_all(self, ops: Iterable[Op]) -> None:
-        """Take ops, one after the other."""
         observe = self.observe
         for op in ops:
             observe(op)
@@ -71,7 +70,7 @@ class Stepwise:
         raise NotImplementedError
 
     def check(self, record: Record) -> Result:
-        """Judge a record with a fresh instance. Anomalies name the client operations behind entries of logs."""
+        """Check a whole record with a fresh instance, and link anomalies about log entries to client operations."""
         fresh = type(self)({"nodes": record.nodes, **record.options})
         fresh.observe_all(record.history)
         observe = fresh.observe_trace
@@ -89,8 +88,8 @@ class Stepwise:
             self._found.append(Anomaly(kind, list(ops), list(events), explanation, data))
 
     def _verdict(self, coverage: dict[str, Any], unknown: str, found: Sequence[Anomaly] = ()) -> Result:
-        """Build a result: invalid if anything was reported or ``found``, else unknown if there is a reason, else
-        valid.
+        """Build a result: invalid if there are anomalies (reported earlier or passed in ``found``), else unknown if
+        ``unknown`` gives a reason, else valid.
         """
         anomalies = [*self._found, *found]
         if anomalies:
@@ -99,27 +98,29 @@ class Stepwise:
 
 
 class Disturbances:
-    """The nemesis' ops so far. Keeping them all costs little memory, because even long runs have few."""
+    """The nemesis ops seen so far, with queries about which faults were active when."""
 
     def __init__(self) -> None:
         self.ops: list[Op] = []
 
     def observe(self, op: Op) -> bool:
-        """Keep the op if it is the nemesis', and return whether it is."""
+        """Store ``op`` and return True if it is a nemesis op; otherwise return False."""
         if op.process != NEMESIS:
             return False
         self.ops.append(op)
         return True
 
     def disables(self, node: str, time: int) -> bool:
-        """Return whether a fault was in force at that time, or being applied, that may force the node to give up."""
+        """Return whether a fault that may crash ``node``, such as a disk error, was active or starting at
+        ``time``.
+        """
         return any(
             PERHAPS_LIFE in f.takes and node in f.targets and f.since <= time <= span(f, time)[1]
             for f in self.faults()
         )
 
     def faults(self) -> list[Fault]:
-        """Return the faults that were applied, by number."""
+        """Return the faults that were actually injected, sorted by fault number."""
         return [f for f in faults(self.ops) if f.start is not None]
 
     def spans(self, end: int) -> list[tuple[int, int]]:
@@ -142,7 +143,7 @@ def span(fault: Fault, end: int) -> tuple[int, int]:
 
 
 def number(options: Mapping[str, Any], name: str, default: float) -> float:
-    """Return an option that is a number of at least 0. Raises ValueError, one line."""
+    """Return the option ``name``. Raises ValueError unless it is a non-negative number."""
     value = options.get(name, default)
     if isinstance(value, bool) or not isinstance(value, int | float) or not value >= 0:
         raise ValueError(f"option {name}: expected a number of at least 0, got {value!r}")
@@ -160,7 +161,7 @@ def integer(event: TraceEvent, name: str) -> int:
 
 
 def names(options: Mapping[str, Any], option: str) -> tuple[str, ...]:
-    """Return an option that is a list of names. Raises ValueError, one line."""
+    """Return a list-valued option as a tuple of strings. Raises ValueError if it is not a list."""
     value = options.get(option) or ()
     if not isinstance(value, list | tuple):
         raise ValueError(f"option {option}: expected a list of names, got {value!r}")  # noqa: TRY004  bad input

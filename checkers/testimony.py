@@ -1,7 +1,7 @@
-"""Which members' traces count.
+"""Filtering of trace events from Byzantine nodes.
 
-Nothing that a member traces after it was told to lie counts, to the end of the run: its own lies may have corrupted
-what it knows. Its event ``lying`` is the last one that counts.
+A node emits the event ``lying`` when the nemesis makes it Byzantine. All its later events are ignored for the rest of
+the run, because its misbehaviour may have corrupted its own state.
 """
 
 from __future__ import annotations
@@ -17,13 +17,13 @@ LYING = "lying"
 
 
 class Witnesses:
-    """The members whose events still count, at a point of a trace."""
+    """A trace filter that remembers which nodes have turned Byzantine, so that their later events can be ignored."""
 
     def __init__(self) -> None:
         self._liars: set[str] = set()
 
     def believes(self, node: str, kind: str) -> bool:
-        """Return whether the next event of the trace, of this kind, counts."""
+        """Process the next trace event, and return False if its node turned Byzantine before it."""
         if node in self._liars:
             return False
         if kind == LYING:
@@ -32,7 +32,7 @@ class Witnesses:
 
 
 class Testimony:
-    """The events of a trace that count. It can be iterated as often as the trace."""
+    """A re-iterable view of a trace that omits the events a node emitted after it turned Byzantine."""
 
     def __init__(self, trace: Iterable[TraceEvent]) -> None:
         self._trace = trace
@@ -43,5 +43,5 @@ class Testimony:
 
 
 def liars(history: Iterable[Op]) -> tuple[str, ...]:
-    """Return the members that a nemesis made lie, at any time."""
+    """Return the nodes that the nemesis made Byzantine at any point in the run."""
     return tuple(sorted({node for f in faults(history) if HONESTY in f.takes for node in f.targets}))

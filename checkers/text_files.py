@@ -1,4 +1,4 @@
-"""The text of files that people wrote or saved: UTF-8, or UTF-16 and UTF-32 as Windows writes them."""
+"""Encoding detection for text files: UTF-8, UTF-16 and UTF-32."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ begins with that of utf-16-le.
 
 
 def encoding_of(head: bytes) -> tuple[str, int]:
-    """Return the encoding of a text that begins so, and the length of its byte order mark.
+    """Detect the encoding from a file's first bytes. Return it with the length of the byte order mark.
 
-    Without a mark, UTF-16 shows by the zeros in its first two characters, which are ASCII in all files that we read.
+    Without a mark, UTF-16 is recognized by the zero bytes in the first two characters, which are assumed to be ASCII.
     """
     for mark, encoding in MARKS.items():
         if head.startswith(mark):

@@ -1,4 +1,4 @@
-"""The members of a cluster over time, by the events ``members`` of its nodes (docs/formats.md)."""
+"""Cluster membership over time, reconstructed from the nodes' ``members`` trace events (docs/formats.md)."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ class Configuration(msgspec.Struct, frozen=True):
 
 
 class Voters:
-    """Keeps the configurations (sets of voters and learners) that took effect.
+    """A timeline of the cluster configurations (sets of voters and learners) that took effect.
 
     A configuration took effect if a majority of its own voters used it. One that only a minority uses might never be
     committed.
@@ -30,7 +30,7 @@ class Voters:
         """configurations that a majority of their voters used, each with the time from which on it did"""
 
     def observe(self, event: TraceEvent) -> None:
-        """Take an event ``members``."""
+        """Process a ``members`` trace event, in which a node reports its current configuration."""
         voters, learners = (frozenset(event.data.get(way) or ()) for way in ("voters", "learners"))
         new = Configuration(integer(event, "index"), voters, learners)
         self._held[event.node] = new
@@ -40,11 +40,11 @@ class Voters:
             self._agreed.append((event.time, new))
 
     def at(self, time: int) -> frozenset[str]:
-        """Return the voters at that time; nobody if they are unknown."""
+        """Return the voting members at ``time``, or an empty set if they are unknown."""
         return next((c.voters for since, c in reversed(self._agreed) if since <= time), frozenset())
 
     def is_outside(self, node: str) -> bool:
-        """Return whether the node is no member in the end: a spare, or one that was removed."""
+        """Return whether ``node`` is outside the latest configuration: it was removed or never joined."""
         if self._agreed:
             last = self._agreed[-1][1]
             return node not in last.voters | last.learners

@@ -1,4 +1,4 @@
-"""Text and figures that checkers share: times for people, canonical JSON values, exact quantiles."""
+"""Helpers shared by checkers: message formatting, canonical JSON encoding and quantiles."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ QUANTILES = (("p50", 500), ("p95", 950), ("p99", 990), ("max", 1000))
 
 
 def seconds(time_ns: int) -> str:
-    """``1234567890`` -> ``1.234567 s``: whole microseconds, truncated so that times keep their order."""
+    """Format nanoseconds as seconds, truncated to microseconds: ``1234567890`` -> ``1.234567 s``."""
     sign = "-" if time_ns < 0 else ""
     micros = abs(time_ns) // 1000
     return f"{sign}{micros // 1_000_000}.{micros % 1_000_000:06d} s"
 
 
 def who(op: Op) -> str:
-    """``process 3 at n1``."""
+    """Format an op's process and node, such as ``process 3 at n1``."""
     process = f"process {op.process}"
     return f"{process} at {op.node}" if op.node is not None else process
 
@@ -42,7 +42,7 @@ def identity(value: Any) -> Hashable:
 
 
 def identities(values: Collection[Any]) -> frozenset[Hashable]:
-    """Return ``identity`` of each value."""
+    """Convert JSON values to a set of hashable keys (see ``identity``)."""
     return frozenset(values if PLAIN.issuperset(map(type, values)) else map(identity, values))
 
 
@@ -56,18 +56,20 @@ def quantiles_ms(durations_ns: Sequence[int]) -> dict[str, float]:
 
 
 def perhaps_initial(value: Any) -> str:
-    """Write a hint for a value that nobody wrote, if it may be the initial one: 0 or the empty text."""
+    """Return a hint to set the option ``initial`` if a value that was read but never written looks like a default (0
+    or the empty string). Otherwise return an empty string.
+    """
     if type(value) not in (int, str) or value not in (0, ""):
         return ""
     return f" If it was there from the beginning, the option initial={canonical(value).decode()} says so."
 
 
 def plural(count: int, noun: str) -> str:
-    """``2 faults``, ``1 fault``."""
+    """Format a count with its noun: ``1 fault``, ``2 faults``."""
     return f"{count} {noun}" if count == 1 else f"{count} {noun}s"
 
 
 def listing(items: Sequence[object], limit: int = 8) -> str:
-    """``1, 2, 3 and 5 more``."""
+    """Join at most ``limit`` items with commas, such as ``1, 2, 3 and 5 more``."""
     shown = ", ".join(str(item) for item in items[:limit])
     return f"{shown} and {len(items) - limit} more" if len(items) > limit else shown
