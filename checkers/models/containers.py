@@ -1,7 +1,7 @@
-"""Models of containers: queues, a stack, a priority queue.
+"""Models of containers: queues, a stack and a priority queue.
 
-A take returns an element, or nil if there was none; so nil cannot be an element. If a crashed take happened, it
-removed the element that was next, if there was one. In the queue without order it may have removed any element.
+A dequeue or pop returns nil if the container is empty, so nil cannot be an element. One with an unknown outcome
+("crashed") may have removed the next element or, in the unordered queue, any element.
 """
 
 from __future__ import annotations
@@ -67,10 +67,10 @@ PRIORITY_QUEUE = _container("priority-queue", "priority-queue", "enqueue", "dequ
 
 # --- a queue without order
 #
-# A crashed dequeue may have taken any element that was there. An example: 1 and 2 are put in, a dequeue crashes, 3 is
-# put in. The crashed dequeue took 1 or 2, but not 3. So the state is ((1, 2), (3,)): the elements in groups, with a
-# crashed dequeue between one group and the next. If later dequeues return 1 and 3, the crashed one must have taken 2,
-# and the queue is empty.
+# A crashed dequeue (one whose outcome is unknown) may have taken any element that was there. An example: 1 and 2 are
+# put in, a dequeue crashes, 3 is put in. The crashed dequeue took 1 or 2, but not 3. So the state is ((1, 2), (3,)):
+# the elements in groups, with a crashed dequeue between one group and the next. If later dequeues return 1 and 3, the
+# crashed one must have taken 2, and the queue is empty.
 #
 # Which states are possible? The n-th crashed dequeue took an element of the first n groups. So for every n, the first
 # n groups together must have at least n elements. This is also enough: each crashed dequeue can then have taken an
@@ -95,8 +95,8 @@ def _take_any(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
         return ((),) if sum(map(len, state)) == len(state) - 1 else INCONSISTENT
     found: Any = INCONSISTENT
     for at in range(len(state) - 1, -1, -1):
-        # Of equal elements, take the one put in last. The earlier ones should stay, because more of the crashed
-        # dequeues can have taken them.
+        # Among duplicates, remove the most recently enqueued. Keeping the older ones leaves more choices for the
+        # dequeues whose outcome is unknown.
         if completed in state[at]:
             group = list(state[at])
             group.remove(completed)
@@ -106,7 +106,11 @@ def _take_any(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
 
 
 def _settled(state: tuple[State, ...]) -> Any:
-    """Drop the groups whose elements were all taken; INCONSISTENT if more were taken than there were."""
+    """Normalize the state of an unordered queue: groups of elements, separated by dequeues whose result is unknown.
+
+    Drops the leading groups that those dequeues must have emptied. Returns INCONSISTENT if too few elements precede
+    one of the dequeues.
+    """
     elements = 0
     start = 0
     for at in range(len(state) - 1):

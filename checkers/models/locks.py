@@ -29,7 +29,7 @@ MUTEX = tabled("mutex", FREE, {"acquire": _acquire, "release": _release}, engine
 
 
 def semaphore(permits: int, name: str = "semaphore") -> Model:
-    """Build a semaphore with so many permits. Acquire and release take one, or the number in the op's value."""
+    """Build a model of a semaphore. The value of an acquire or release is a number of permits (default 1)."""
 
     def acquire(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
         del completed, known

@@ -1,9 +1,9 @@
-"""The class of models, and the models of registers.
+"""The ``Model`` class and the register models.
 
-A model is a value: a name, an initial state and a step. An example is in checkers/models/__init__.py.
-
-States are hashable, and values come frozen (``freeze``): lists are tuples. ``known`` is false for a crashed
-operation: it has no completion, ``completed`` is None and whatever it would have answered is acceptable.
+A model has a name, a hashable initial state and a function ``step(state, f, invoked, completed, known)`` that returns
+the next state; checkers/models/__init__.py has an example. The argument ``invoked`` and the result ``completed`` are
+made hashable by ``freeze``. If the outcome is unknown, ``known`` is false, ``completed`` is None, and any result is
+acceptable.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ Step = Callable[[Any, str, Any, Any, bool], Any]
 
 
 class Role(IntEnum):
-    """The part that an operation plays for a register: the state that it needs, and the state that it leaves."""
+    """The kind of a register operation, which determines the value that it expects and the value that it writes."""
 
     OTHER = 0
     """no role: only the model's step knows the effect"""
@@ -56,18 +56,18 @@ class Role(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Model:
-    """A sequential specification of an object.
+    """A sequential specification of an object: an initial state and a transition function, ``step``.
 
-    - ``reads``: functions that never change the state.
-    - ``roles``: the role of each function, if the object is a register. Only functions with a role go to the engines
-      of registers.
-    - ``engines``: the names of engines (engines.py), in the order in which they are tried.
-    - ``refusals``: function -> the name under which the step gets an operation that the object refused. An example: a
-      ``cas`` that failed because the state was another one shows something about the state. So the step gets it as a
-      completed operation ``refused cas``. An operation that failed for another reason did not happen.
-    - ``owned``: whether the step gets (process, invoked) as ``invoked``.
-    - ``puts``: functions whose answers show nothing of the object's state, because the client itself names the
-      element to add or remove. If no other function succeeded, nothing was checked.
+    - ``reads``: the operations that never change the state.
+    - ``roles``: for registers, whether each operation is a read, a write, a cas and so on. The specialized register
+      algorithms handle only operations with a role.
+    - ``engines``: the checking algorithms to try, in order (checkers/linearizability/engines.py).
+    - ``refusals``: operation -> the name under which ``step`` receives it if its precondition failed. For example, a
+      ``cas`` that found another value reveals something about the state, so it is passed as ``refused cas``.
+      Operations that failed for other reasons are dropped.
+    - ``owned``: whether ``step`` receives (process, argument) instead of just the argument.
+    - ``puts``: blind writes, whose results reveal nothing about the state. If only these succeeded, nothing was
+      checked.
     """
 
     name: str
@@ -81,7 +81,7 @@ class Model:
     puts: frozenset[str] = frozenset()
 
     def known(self) -> list[str]:
-        """List the functions that clients can invoke, for a model with roles."""
+        """Return the operations that clients can invoke on a register model; empty for other models."""
         return [f for f, role in (self.roles or {}).items() if role != Role.MISMATCH]
 
 
@@ -125,7 +125,9 @@ def freeze(value: Any) -> Any:
 
 
 def thaw(frozen: Any) -> Any:
-    """Turn a frozen value, or a state made of frozen values, into JSON: sets become lists, and named tuples maps."""
+    """Convert a hashable value or model state back to JSON, reversing ``freeze``. Sets become lists and named tuples
+    become maps.
+    """
     if isinstance(frozen, frozenset):
         return sorted((thaw(item) for item in frozen), key=repr)
     if not isinstance(frozen, tuple):
@@ -140,9 +142,10 @@ def thaw(frozen: Any) -> Any:
 
 
 def effect(model: Model, f: str, invoked: Any, completed: Any) -> tuple[Any, Any]:
-    """Return the state that an operation of a register needs, or ANY, and the state that it leaves, or KEEP.
+    """Return (expected value, written value) for a register operation.
 
-    Raises ModelError for an ``f`` without a role, and for a compare-and-set without two values.
+    The first is ANY if there is no precondition; the second is KEEP if nothing is written. Raises ModelError for an
+    unknown operation or a malformed compare-and-set.
     """
     role = (model.roles or {}).get(f, Role.OTHER)
     if role == Role.READ:
@@ -169,7 +172,7 @@ def register_model(
     engines: tuple[str, ...] = _ENGINES,
     refusals: Mapping[str, str] | None = None,
 ) -> Model:
-    """Build a register whose operations have these roles."""
+    """Build a register model. ``roles`` says which operation names are reads, writes, compare-and-sets and so on."""
 
     def step(state: Any, f: str, invoked: Any, completed: Any, known: bool) -> Any:
         need, put = effect(model, f, invoked, completed)
@@ -201,7 +204,10 @@ REGISTERS: dict[str, Model] = {model.name: model for model in (REGISTER, CAS_REG
 
 
 def beginning(model: Model, initial: Any) -> Model:
-    """Give a register another initial value. Raises ModelError for other objects and values."""
+    """Return a copy of a built-in register model with the given initial value.
+
+    Raises ModelError for any other model, or if the value is not an integer or a string.
+    """
     if type(initial) not in (int, str):
         raise ModelError(f"expected a number or a text as the option initial, got {initial!r:.40}")
     if REGISTERS.get(model.name) is not model or model.roles is None:

@@ -14,7 +14,7 @@ def is_in_file(name: str) -> bool:
 def from_file(name: str) -> Model:
     """Return the model that ``name`` means: ``FILE.py:NAME``, or ``FILE.py`` for the one called MODEL.
 
-    Runs the file. Raises ModelError, one line.
+    Runs the file. Raises ModelError if that fails or the file has no such model.
     """
     path, _, attribute = name.partition(":")
     attribute = attribute or "MODEL"

@@ -25,7 +25,7 @@ def tabled(
     owned: bool = False,
     puts: Iterable[str] = (),
 ) -> Model:
-    """Build a model from ``functions``: the name of each operation -> its function (see the module)."""
+    """Build a model from ``functions``, which maps each operation name to its state transition function."""
 
     def step(state: Any, f: str, invoked: Any, completed: Any, known: bool) -> Any:
         function = functions.get(f)
@@ -46,6 +46,6 @@ def tabled(
 
 
 def shown(frozen: Any) -> str:
-    """Format a frozen value for a message."""
+    """Format a model's value or state for an error message, truncated to 80 characters."""
     text = repr(thaw(frozen))
     return text if len(text) <= 80 else text[:77] + "..."

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 from checkers.models.model import INCONSISTENT, Model, ModelError, Role, freeze
 from checkers.models.tabled import shown, tabled
 
-# --- one key of a store
+# --- one key of a key-value store
 
 
 def _get(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
@@ -75,7 +75,7 @@ APPEND_KV = kv("append-kv", "")
 
 
 class Versioned(NamedTuple):
-    """The state of a versioned register. ``version``: the number of writes so far; 0: nothing is there."""
+    """The state of a versioned register. ``version`` is the number of writes so far."""
 
     version: int
     value: Any
@@ -88,8 +88,8 @@ def _versioned(value: Any) -> tuple[Any, Any]:
 
 
 def _put_version(state: Versioned, value: Any, completed: Any, known: bool) -> Any:
-    told = _versioned(completed)[0] if known else None
-    return Versioned(state.version + 1, value) if told in (None, state.version + 1) else INCONSISTENT
+    reported = _versioned(completed)[0] if known else None
+    return Versioned(state.version + 1, value) if reported in (None, state.version + 1) else INCONSISTENT
 
 
 def _write_version(state: Versioned, invoked: Any, completed: Any, known: bool) -> Any:
@@ -106,8 +106,8 @@ def _read_version(state: Versioned, invoked: Any, completed: Any, known: bool) -
     if not known:
         return state
     version, value = _versioned(completed)
-    told = 0 if (version, value) == (None, None) else version
-    return state if value == state.value and told in (None, state.version) else INCONSISTENT
+    reported = 0 if (version, value) == (None, None) else version
+    return state if value == state.value and reported in (None, state.version) else INCONSISTENT
 
 
 VERSIONED_REGISTER = tabled(
@@ -137,8 +137,10 @@ def multi_register(initial: Mapping[Any, Any] | None = None, name: str = "multi-
 
     def transact(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
         registers = dict(state)
-        asked, answered = _micro_ops(invoked), _micro_ops(completed if known else invoked)
-        if len(asked) != len(answered) or any(a[:2] != b[:2] for a, b in zip(asked, answered, strict=False)):
+        requested, answered = _micro_ops(invoked), _micro_ops(completed if known else invoked)
+        if len(requested) != len(answered) or any(
+            a[:2] != b[:2] for a, b in zip(requested, answered, strict=False)
+        ):
             raise ModelError(
                 f"{shown(completed)} is no answer to {shown(invoked)}: other operations or registers"
             )
@@ -176,7 +178,7 @@ def _micro_ops(value: Any) -> list[tuple[str, Any, Any]]:
 MULTI_REGISTER = multi_register()
 
 
-# --- a list that grows
+# --- append-only list
 
 
 def _append_to_list(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
@@ -204,7 +206,7 @@ APPEND_LIST = tabled(
 """append adds an element at the end; read returns the whole list (nil: the empty one)"""
 
 
-# --- a number
+# --- counter
 
 
 def _amount(invoked: Any, sign: int) -> int | float:
@@ -240,7 +242,10 @@ COUNTER = tabled(
 
 
 def _changes(completed: Any, invoked: Any, change: bool) -> bool:
-    """Return whether an answer fits: true and false say whether the set changed, anything else says nothing."""
+    """Return whether the result of an add or remove agrees with ``change``, which says whether the set changed.
+
+    Only a boolean result that is not an echo of the argument is checked.
+    """
     says = isinstance(completed, tuple) and completed[:1] == ("bool",) and completed != invoked
     return not says or completed[1] == change
 

@@ -1,10 +1,10 @@
-"""Checkers of the run itself: whether it was worth judging.
+"""Sanity checks on the test run itself, rather than on the system under test.
 
 | module | what |
 |---|---|
-| well_formed | is this a history? |
+| well_formed | is the history well-formed? |
 | bite | did the faults have an effect? |
 | hidden | which faults could show no effect because of another fault? |
 | earlier | the same two questions for records of earlier versions |
-| stats | was enough done? |
+| stats | did enough operations succeed? |
 """

@@ -1,10 +1,11 @@
 """Did the faults have an effect? ("bite")
 
-A fault counts only if the affected side shows it: frames refused on a cut link, an exit status, a clock reading. What
-the nemesis says it started is no evidence. Each family of faults knows how its faults show, and records with the
-evidence whether one did (``bit``). If no fault of a planned family had an effect, the run did not test what it was
-meant to test: the verdict is unknown, not valid. The same holds if more than half of a family's faults had no effect,
-not counting those that another fault hid (checkers/runs/hidden.py).
+A fault "bites" if its effect is observed on the target: dropped messages, an exit status, a changed clock reading.
+Each fault type (family) records this in the field ``bit`` of its evidence.
+
+The verdict is unknown if no fault of a planned type had an effect, because the run then did not test what it was
+meant to. It is also unknown if more than half of the faults of one type had no effect, not counting those masked by
+another fault (checkers/runs/hidden.py).
 """
 
 from __future__ import annotations
@@ -49,9 +50,10 @@ def outcomes(found: Sequence[Fault]) -> list[str]:
 
 
 class Bite:
-    """Checks that the faults of a run had an effect.
+    """A checker that verifies that the injected faults had an effect.
 
-    Options: ``nemesis``: the planned families, ``family`` or ``family:shape``; default: those in the history.
+    Options: ``nemesis``: the planned fault types, such as ``kill`` or ``partition:halves``; default: those in the
+    history.
     """
 
     name = "bite"
@@ -99,8 +101,8 @@ def _complaints(family: str, row: dict[str, int], planned: list[str], idle: str)
     return []
 
 
-def _told(name: str, evidence: Any) -> str:
-    """Describe one entry of the evidence of a fault that had no effect."""
+def _format_evidence(name: str, evidence: Any) -> str:
+    """Format one measurement of a fault that had no effect, such as the dropped messages per link."""
     if not isinstance(evidence, dict):
         return f"{name}: {evidence}"
     if all(not isinstance(v, dict) for v in evidence.values()):
@@ -116,7 +118,7 @@ def _told(name: str, evidence: Any) -> str:
 def _explain(fault: Fault) -> Anomaly:
     assert fault.start is not None
     assert fault.stop is not None
-    shown = listing([_told(k, v) for k, v in sorted(fault.observed.items())]) or "none"
+    shown = listing([_format_evidence(k, v) for k, v in sorted(fault.observed.items())]) or "none"
     return Anomaly(
         "did-not-bite",
         [fault.start.index, fault.stop.index],

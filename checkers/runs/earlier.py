@@ -1,9 +1,9 @@
-"""Reading records of earlier versions, whose faults do not say themselves whether they had an effect.
+"""Backward compatibility for histories recorded by older versions.
 
-Their evidence has no ``bit``. They also lack ``takes``, which says what targets lack while the fault is in force, and
-``needs``, which says what targets must have for its effect to be seen. The nine families of that time are known here
-by name, so that such records get the verdicts that they got then. Do not add new families: they record all of this
-themselves (docs/formats.md).
+Their faults lack three fields: ``bit`` (the fault had an effect), ``takes`` (the capabilities that its targets lose)
+and ``needs`` (the capabilities that they need for it to be observable). This module derives them for the nine fault
+types that existed then, so old records keep their verdicts. Do not add new types: they record these fields themselves
+(docs/formats.md).
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ def _number(value: Any) -> int:
 
 
 def _counted(field: str) -> Callable[[State, State], bool]:
-    """Return a test for evidence with a field that counts frames for each link: it passes if any count is above 0."""
+    """Return a predicate that is true if any of the per-link message counts in ``evidence[field]`` is positive."""
 
     def bit(evidence: State, detail: State) -> bool:  # noqa: ARG001  one shape of tests
         counts = evidence.get(field)
@@ -30,7 +30,7 @@ def _counted(field: str) -> Callable[[State, State], bool]:
 
 
 def _node(test: Callable[[State, State], bool]) -> Callable[[State, State], bool]:
-    """Return a test for evidence with a state for each node: it passes if ``test`` does for at least one node."""
+    """Return a predicate that is true if ``test`` holds for at least one node in ``evidence["nodes"]``."""
 
     def bit(evidence: State, detail: State) -> bool:
         nodes = evidence.get("nodes")
@@ -62,7 +62,7 @@ def _clock_moved(state: State, detail: State) -> bool:
             continue
         asked = detail.get(reading)
         if asked is None and detail.get("rate_ppm" if reading == "offset_ns" else "offset_ns"):
-            continue  # the fault was to change only the other one of offset and rate, and this one drifted by itself
+            continue  # the fault did not target this reading, so its change is incidental
         if abs(after - before) * 1000 >= abs(_number(asked)) and asked != 0:
             return True
     return False
@@ -85,9 +85,9 @@ def _disk_failed(state: State, detail: State) -> bool:
 
 
 def _starved(state: State, detail: State) -> bool:
-    """Return whether the node stood still while something waited for it, or died for lack of memory.
+    """Return whether a resource fault had an effect: the node was throttled with work pending, or it died.
 
-    If the evidence does not say how much waited, it is enough that the node stood still.
+    If pending work was not recorded, throttling alone counts.
     """
     if "throttled_ns" in state:
         return _number(state["throttled_ns"]) > 0 and state.get("waited") != 0
@@ -139,7 +139,7 @@ NEEDS: dict[str, tuple[str, ...]] = {
 
 
 def bit(family: str, evidence: State, detail: State) -> bool:
-    """Return whether a fault had an effect, judged by its evidence, because an earlier version did not record it."""
+    """Infer from its measurements whether a fault had an effect, for old records that do not state this."""
     judge = EVIDENCE.get(family)
     return judge is not None and judge(evidence, detail)
 

@@ -1,9 +1,8 @@
-"""Faults that another fault hid: their nodes were dead, stopped or cut off, so nothing could show.
+"""Detection of faults that had no effect because another fault masked ("hid") them.
 
-A hidden fault counts neither among the faults that had an effect nor among those that could have had one. Fault A
-hides fault B if A had an effect, if it was in force on B's targets at the same time, and if these targets then lacked
-something that B needs to show an effect: a dead node has no clock to move. Families record this as ``takes`` and
-``needs`` (docs/formats.md).
+For example, a clock fault cannot be observed on a node that has been killed. Fault A masks fault B if A had an
+effect, was active on B's targets at the same time, and removed a capability that B requires. Faults record these
+capabilities as ``takes`` and ``needs`` (docs/formats.md). Masked faults count as neither effective nor ineffective.
 """
 
 from __future__ import annotations
@@ -14,10 +13,9 @@ from checkers.faults import Fault
 
 
 def hidden(fault: Fault, others: Sequence[Fault]) -> bool:
-    """Return whether other faults hid this one: whether each of its targets was hit by one of them while it was in
-    force.
+    """Return whether ``fault`` was masked on all its targets by concurrent faults, as a pause is by a kill.
 
-    ``others``: the faults that had an effect.
+    ``others`` are the faults that had an effect.
     """
     if fault.start is None or fault.stop is None or not fault.targets:
         return False

@@ -22,19 +22,19 @@ PPM = 1_000_000
 
 
 def answered(operation: Operation) -> bool:
-    """Return whether the system did its work: ``ok``, or a refusal that is the right answer (a cas that does not
-    match).
-    """
+    """Return whether the operation succeeded or failed for a legitimate reason, such as a cas mismatch."""
     return operation.completion is not None and answers(operation.completion)
 
 
 def answers(done: Op) -> bool:
-    """Return whether a completion is ``ok``, or a refusal that is the right answer."""
+    """Return whether a completion is ``ok`` or a legitimate failure, such as a cas mismatch or a missing key."""
     return done.type == "ok" or (done.type == "fail" and error_code(done.error) in ANSWERS)
 
 
 def refused(error: Any) -> bool:
-    """Return whether the node itself refused, as a backup does that refers to its primary. Then it is alive."""
+    """Return whether the error came from a live node, such as a backup's redirect, and not from a timeout or
+    crash.
+    """
     return error_code(error) not in SILENCE
 
 
@@ -48,7 +48,7 @@ def error_code(error: Any) -> int | None:
 
 
 class Stats:
-    """Counts the clients' operations by outcome, and measures how long they took.
+    """A checker that counts the clients' operations by outcome, and measures how long they took.
 
     Options: ``min_ok_fraction`` (default 0.1): a run with a smaller fraction of answered operations is unknown.
     """
@@ -96,7 +96,7 @@ class Stats:
 
 
 def _reason(found: list[Operation]) -> str:
-    """Return the first error among some operations, in brackets."""
+    """Format the first error among the operations as a parenthesized message suffix; empty if there is none."""
     for operation in found:
         match operation.completion:
             case Op(error=[int() as code, str() as text]):
@@ -107,7 +107,7 @@ def _reason(found: list[Operation]) -> str:
 
 
 def _served(found: list[Operation]) -> list[Operation]:
-    """Drop the refused operations of nodes where no operation was ok: such nodes may be backups, which refuse all."""
+    """Filter out requests rejected by nodes that never served any, since a backup may reject everything by design."""
     serving = {operation.invoke.node for operation in found if operation.type == "ok"}
     return [
         operation

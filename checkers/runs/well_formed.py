@@ -30,7 +30,7 @@ KEPT_MAX = 20
 
 
 class WellFormed:
-    """Checks the rules that every history must follow before it can be judged.
+    """A checker that verifies the rules that every history must follow before it can be judged.
 
     Options: ``whole`` (default false): the run came to its end, so nothing may be left open.
     """
@@ -66,7 +66,9 @@ def _violations(history: Sequence[Op], *, whole: bool) -> Iterator[Anomaly]:
 
 
 class _Clients:
-    """The clients' ops. ``open``: process -> open invocation; ``retired``: process -> op of unknown outcome."""
+    """A validator of client ops. ``open`` maps each process to its pending invocation; ``retired`` holds the
+    processes that had an unknown outcome and must not invoke again.
+    """
 
     def __init__(self) -> None:
         self.open: dict[int | str, Op] = {}
@@ -97,7 +99,9 @@ class _Clients:
 
 
 class _Nemesis:
-    """The nemesis' ops. ``open``: number of a fault -> its start; ``over``: number -> the op that ended it."""
+    """A validator of nemesis ops. By fault number, ``open`` holds the start op of each active fault and ``over`` the
+    last op of each finished one.
+    """
 
     def __init__(self) -> None:
         self.open: dict[int, Op] = {}
