@@ -20,11 +20,11 @@ CODES = {**{name: NAMES.index(kind) for name, kind in PLAIN.items()}, "cas": CAS
 
 
 def accesses(history: History) -> Micro:
-    """Return the micro-operations of all operations: reads with the completion's value, plain writes with the
-    invocation's.
+    """Decompose every operation of a history into micro-operations (reads, writes and appends).
 
-    The reads of an operation that was not ok are unknown. Raises MalformedHistoryError, one line, for a malformed
-    transaction, or for one whose answer belongs to another transaction.
+    Reads take their value from the completion, so it is known only for successful operations. Non-transactional
+    writes take it from the invocation. Raises MalformedHistoryError for a malformed transaction or a completion that
+    does not match its invocation.
     """
     begin, end, result = pair(history)
     f = np.array([CODES.get(name, OTHER) for name in history.fs], np.uint8)[history.f[begin]]
@@ -52,7 +52,11 @@ def accesses(history: History) -> Micro:
 
 
 def items(pool: Column, lists: Int64) -> tuple[Int64, Int64]:
-    """Return the items of some lists of the pool, as (number of the list, index of the item in the pool)."""
+    """Locate the items of several encoded lists.
+
+    ``pool`` stores each list as a length followed by its items, and ``lists`` holds the start offsets. Returns two
+    arrays with one entry per item: the index of its list in ``lists``, and its own offset in ``pool``.
+    """
     sizes = pool.word[lists] if len(lists) else lists
     of = np.repeat(np.arange(len(lists)), sizes)
     return of, np.arange(len(of)) + (lists + 1 - np.cumsum(sizes) + sizes)[of]
@@ -68,8 +72,10 @@ class _Flat(NamedTuple):
 
 
 def _flat(history: History, f: Int8, begin: Int64, source: Int64, txn: Bools) -> _Flat:
-    """Return the micro-operations in order. ``source``: for each operation, the position of the op that has its
-    value, which is the invocation or the completion.
+    """Flatten operations into arrays of their reads, writes and appends, in order.
+
+    The arguments have one entry per operation: its function code (``f``), the position of its invocation (``begin``),
+    the position of the op that carries its value (``source``), and whether it is a transaction (``txn``).
     """
     plain, cas, txns = (np.flatnonzero(which) for which in (~txn & (f != CAS), f == CAS, txn))
     old = history.value.word[source[cas]] + 1
@@ -94,7 +100,7 @@ def _at(column: Column, places: Int64) -> Column:
 
 
 def _equal(one: Column, other: Column) -> Bools:
-    """Compare kinds and words. Equal lists and maps at two places of the pool count as different."""
+    """Compare two columns element-wise. Lists and maps are compared by reference, not by content."""
     same: Bools = (one.kind == other.kind) & (one.word == other.word)
     return same
 
@@ -105,7 +111,8 @@ def _transactions(history: History, sizes: Int64) -> Bools:
     """
     pool, word = history.pool, history.value.word
     found = sizes > 0
-    found[found] = pool.kind[word[found] + 1] == LIST  # the first item rules out most lists
+    # cheap filter: the first item of a transaction is itself a list
+    found[found] = pool.kind[word[found] + 1] == LIST
     ops = np.flatnonzero(found)
     of, at = items(pool, word[ops])
     right = pool.kind[at] == LIST
@@ -128,13 +135,14 @@ def _micro_ops(history: History, ops: Int64) -> _Flat:
 
 
 def _check_answers(history: History, begin: Int64, end: Int64, txns: Bools) -> None:
-    """Raise MalformedHistoryError if the answer to a transaction belongs to another one."""
+    """Raise MalformedHistoryError if a transaction's completion does not match its invocation."""
     if txns[end].all():
-        asked, told = _micro_ops(history, begin), _micro_ops(history, end)
-        if np.array_equal(asked.of, told.of):
-            same = (asked.did == told.did) & _equal(asked.key, told.key)
-            same &= (asked.did == R) | _equal(asked.value, told.value)
+        invoked, completed = _micro_ops(history, begin), _micro_ops(history, end)
+        if np.array_equal(invoked.of, completed.of):
+            same = (invoked.did == completed.did) & _equal(invoked.key, completed.key)
+            same &= (invoked.did == R) | _equal(invoked.value, completed.value)
             if same.all():
                 return
     for one, other in zip(begin.tolist(), end.tolist(), strict=True):
-        outcome(history[one], history[other])  # raises for the first wrong answer
+        # raises at the first completion that does not match its invocation
+        outcome(history[one], history[other])

@@ -1,4 +1,4 @@
-"""The balances that a bank must show after the last transfer, by the transfers that clients made."""
+"""Detection of lost bank transfers, by comparing final reads with the balances that the transfers imply."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from checkers.history import Op
 
 
 class Missed(NamedTuple):
-    """A read of all accounts that contradicts the transfers before it in one account."""
+    """A final read in which one account's balance lies outside the range that the transfers allow."""
 
     invoke: Op
     op: Op
@@ -20,7 +20,7 @@ class Missed(NamedTuple):
     """the lowest and the highest balance that the account may have had"""
 
 
-class Statement:
+class ExpectedBalances:
     """The balances that acknowledged transfers lead to, and whether reads after the last transfer agree.
 
     A transfer with an unknown outcome may have been done or not, so each account has a lowest and a highest balance.
@@ -42,19 +42,19 @@ class Statement:
 
     @property
     def missed(self) -> Missed | None:
-        """Return a read after the last transfer that lacks some, if there was no such read that has them all.
+        """A final read that contradicts the transfers, or None.
 
-        One is enough, as the others may have asked replicas that lag.
+        It is None as soon as one final read agrees with them, because the others may have hit lagging replicas.
         """
         return None if self._agrees else self._missed
 
     def begin(self, op: Op, position: int) -> None:
-        """Take the invocation of a transfer."""
+        """Record the invocation of a transfer."""
         self._open[op.process] = op.value
         self._forget_reads(position)
 
     def end(self, op: Op, position: int) -> None:
-        """Take the completion of a transfer."""
+        """Record the completion of a transfer and update the expected balances."""
         transfer = self._open.pop(op.process)
         self._forget_reads(position)
         for account, amount in (
@@ -68,7 +68,9 @@ class Statement:
                 self._unsure[str(account)] = low + min(amount, 0), high + max(amount, 0)
 
     def read(self, invoke: Op, begin: int, op: Op, balances: dict[str, Any]) -> None:
-        """Take a read of all accounts. Only one that began after the last transfer says something."""
+        """Compare a read of all accounts with the expected balances, unless it began before the last transfer
+        ended.
+        """
         if begin < self._last or self._open or self._agrees:
             return
         for account, balance in balances.items():

@@ -17,7 +17,8 @@ from checkers.words import canonical, seconds, who
 
 
 class AdyaG2(Running):
-    """Finds keys of which two inserts succeeded, though each had to find first that the key has no row.
+    """A checker that finds keys of which two inserts succeeded, though each had to find first that the key has no
+    row.
 
     No options. Memory grows with the inserted keys, as each may be inserted again.
     """

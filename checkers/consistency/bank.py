@@ -22,7 +22,7 @@ from __future__ import annotations
 import math
 from typing import Any
 
-from checkers.consistency.accounts import Statement
+from checkers.consistency.accounts import ExpectedBalances
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
 from checkers.running import Findings, Running, conclude
@@ -34,7 +34,7 @@ ROUNDING = 1e-12
 
 
 class Bank(Running):
-    """Checks that the balances in every read of all accounts add up to the same total.
+    """A check that the balances in every read of all accounts add up to the same total.
 
     Options: ``accounts`` (a list; default: any), ``total`` (default: the total of the first complete read),
     ``negative_balances`` (default false: an account may not be overdrawn), ``balance`` (the first balance of every
@@ -56,19 +56,19 @@ class Bank(Running):
         self._given = self._total is not None
         self._negative = self.flag("negative_balances", default=False)
         opening = self.options.get("balance")
-        self._statement = None if opening is None else Statement(opening)
+        self._expected = None if opening is None else ExpectedBalances(opening)
         self._reads = 0
         self._transfers = 0
         self._lowest: Any = None
         self._highest: Any = None
 
     def began(self, op: Op, position: int) -> None:
-        if self._statement is not None and op.f == "transfer":
-            self._statement.begin(op, position)
+        if self._expected is not None and op.f == "transfer":
+            self._expected.begin(op, position)
 
     def ended(self, invoke: Op, begin: int, op: Op, end: int) -> None:
-        if self._statement is not None and invoke.f == "transfer":
-            self._statement.end(op, end)
+        if self._expected is not None and invoke.f == "transfer":
+            self._expected.end(op, end)
         if op.type != "ok":
             return
         if invoke.f not in READS or (balances := _balances(op, self._order)) is None:
@@ -76,8 +76,8 @@ class Bank(Running):
             return
         self._reads += 1
         wrong = self._wrong(balances)
-        if wrong is None and self._statement is not None:
-            self._statement.read(invoke, begin, op, balances)
+        if wrong is None and self._expected is not None:
+            self._expected.read(invoke, begin, op, balances)
         if wrong is not None and self.found.room(wrong[0]):
             kind, text, data = wrong
             at = f"{who(op)} read at {seconds(op.time)}"
@@ -117,8 +117,10 @@ class Bank(Running):
         return conclude(self.name, self.anomalies, self._all_found(), coverage, unknown)
 
     def _all_found(self) -> Findings:
-        """Return what was found, with lost transfers: a later read may still show those."""
-        missed = self._statement.missed if self._statement is not None else None
+        """Return the anomalies so far plus any lost transfer, which is not stored because a later read may refute
+        it.
+        """
+        missed = self._expected.missed if self._expected is not None else None
         if missed is None:
             return self.found
         found = self.found.copy()

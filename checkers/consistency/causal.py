@@ -40,7 +40,7 @@ def level_of(options: Mapping[str, Any]) -> str:
 
 
 class Causal:
-    """Checks that whoever sees a write also sees what came before it.
+    """A check that whoever sees a write also sees what came before it.
 
     Options: ``level``: ``ccv`` (default: causal convergence) or ``cc`` (causal consistency); ``initial``: the
     value of a register that nobody wrote (default: nil).
@@ -69,8 +69,8 @@ class Causal:
 def _forget_unseen(micro: Micro) -> None:
     """Mark operations of unknown outcome as failed if nobody read what they wrote.
 
-    Each value may be written only once, not counting failed writes. So a client that repeats a write of unknown
-    outcome does not break this rule.
+    The checker requires unique written values, ignoring failed writes. This step keeps the retry of a timed-out write
+    from counting as a duplicate.
     """
     unknown = micro.outcome == INFO
     if not unknown.any():

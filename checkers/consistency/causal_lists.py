@@ -18,12 +18,12 @@ from checkers.txn import isolation
 from checkers.txn.cycles import search
 from checkers.txn.graph import WR, WW, build
 from checkers.txn.kinds import Edge
-from checkers.txn.list_append import Others, unknown_lists
+from checkers.txn.list_append import NonCycleAnomalies, unknown_lists
 from checkers.txn.lists import Lists, versions
 from checkers.txn.micro import APPEND, Micro, scratch
-from checkers.txn.past import Past, Sights
-from checkers.txn.tell import Teller, named, shown
-from checkers.txn.verdict import Gathered, conclude
+from checkers.txn.past import Past, ReadsFrom
+from checkers.txn.tell import AnomalyBuilder, named, shown
+from checkers.txn.verdict import AnomalyCollector, conclude
 from checkers.words import who
 
 MODEL = "causal-consistency"
@@ -32,31 +32,34 @@ FORBIDDEN = isolation.FORBIDDEN[MODEL] - {"incompatible-order", "dirty-update"}
 
 
 def judge(checker: str, micro: Micro, *, converging: bool) -> Result:
-    """Judge reads and appends on behalf of a checker."""
+    """Check list reads and appends for causal consistency, and report the result under the name ``checker``.
+
+    With ``converging``, all reads must also agree on one order of the appends.
+    """
     found = versions(micro)
-    sights = _sights(found)
-    reader = np.repeat(micro.txn[sights.reads], sights.high - sights.low)
-    other = sights.by != reader
-    edges = sights.by[other], reader[other], np.full(np.count_nonzero(other), WR, np.int8)
+    reads_from = _reads_from(found)
+    reader = np.repeat(micro.txn[reads_from.reads], reads_from.high - reads_from.low)
+    other = reads_from.by != reader
+    edges = reads_from.by[other], reader[other], np.full(np.count_nonzero(other), WR, np.int8)
     graph = build(micro, *edges, len(micro), process=True)
     cycles = search(graph, FORBIDDEN)
-    gathered = Gathered(Teller(micro, _Reasons(micro, sights)), FORBIDDEN)
-    Others(found, gathered).judge()
+    collector = AnomalyCollector(AnomalyBuilder(micro, _Reasons(micro, reads_from)), FORBIDDEN)
+    NonCycleAnomalies(found, collector).judge()
     why = unknown_lists(found)
-    if not gathered.counts and not cycles.counts:
-        past = Past.of(sights, graph.slot)
+    if not collector.counts and not cycles.counts:
+        past = Past.of(reads_from, graph.slot)
         if past is None:
             why = "too many operations of too many processes to tell what each had seen"
         else:
-            _judge_reads(micro, past, gathered)
-            if converging and not gathered.counts:
-                at = _successive(sights)
-                orders = np.stack((sights.by[at], sights.by[at + 1], np.full(len(at), WW)), axis=1)
+            _judge_reads(micro, past, collector)
+            if converging and not collector.counts:
+                at = _successive(reads_from)
+                orders = np.stack((reads_from.by[at], reads_from.by[at + 1], np.full(len(at), WW)), axis=1)
                 cycles = search(graph.plus(orders.astype(np.int32)), FORBIDDEN)
-    return conclude(checker, MODEL, micro, graph, gathered, cycles, why, {"reads": len(sights.reads)})
+    return conclude(checker, MODEL, micro, graph, collector, cycles, why, {"reads": len(reads_from.reads)})
 
 
-def _sights(found: Lists) -> Sights:
+def _reads_from(found: Lists) -> ReadsFrom:
     """Find the transaction that appended each element of each read."""
     micro = found.micro
     clear = found.ambiguous[micro.key] < 0
@@ -66,7 +69,8 @@ def _sights(found: Lists) -> Sights:
     at = np.arange(len(read)) + np.repeat(found.places[reads] + 1 - np.cumsum(sizes) + sizes, sizes)
     by = _writers(found, micro.key[reads][read], found.elements[at])
     kept = by >= 0
-    if found.later.any():  # only the first append of a transaction counts
+    if found.later.any():
+        # if a transaction appended to a key several times, keep only its first element in each read
         first = np.zeros(len(by), np.bool_)
         first[np.unique(read * np.int64(len(micro)) + by, return_index=True)[1]] = True
         kept &= first
@@ -74,7 +78,7 @@ def _sights(found: Lists) -> Sights:
     writes = np.flatnonzero(
         (micro.f == APPEND) & (found.later == 0) & (found.committed[micro.txn] == 1) & clear
     )
-    return Sights(
+    return ReadsFrom(
         reads,
         starts=np.searchsorted(micro.txn[reads], np.arange(len(micro) + 1)).astype(np.int64),
         low=ends[:-1],
@@ -87,7 +91,9 @@ def _sights(found: Lists) -> Sights:
 
 
 def _writers(found: Lists, key: Int32, word: Int64) -> Int32:
-    """Find the transaction that appended each of these elements to its key; -1 if there is none, or it failed."""
+    """Return, for each i, the transaction that appended the encoded element ``word[i]`` to ``key[i]``, or -1 if no
+    committed transaction did.
+    """
     micro = found.micro
     appends = np.flatnonzero((micro.f == APPEND) & (found.committed[micro.txn] == 1))
     if not len(appends):
@@ -102,24 +108,24 @@ def _writers(found: Lists, key: Int32, word: Int64) -> Int32:
     return np.where((words[code] == word) & (numbers[place] == wanted), by[place], -1).astype(np.int32)
 
 
-def _judge_reads(micro: Micro, past: Past, gathered: Gathered) -> None:
-    sights = past.sights
-    order = sights.writes[np.argsort(micro.key[sights.writes], kind="stable")]
+def _judge_reads(micro: Micro, past: Past, collector: AnomalyCollector) -> None:
+    reads_from = past.reads_from
+    order = reads_from.writes[np.argsort(micro.key[reads_from.writes], kind="stable")]
     starts = np.searchsorted(micro.key[order], np.arange(micro.keys + 1))
     met = np.zeros(len(micro), np.bool_)
     wrong = []
-    for read, m in enumerate(sights.reads.tolist()):
+    for read, m in enumerate(reads_from.reads.tolist()):
         key, reader = micro.key[m], int(micro.txn[m])
-        seen = sights.by[sights.low[read] : sights.high[read]]
+        seen = reads_from.by[reads_from.low[read] : reads_from.high[read]]
         appended = micro.txn[order[starts[key] : starts[key + 1]]]
         met[seen] = met[reader] = True
         missing = appended[past.knows(reader, appended) & ~met[appended]]
         met[seen] = met[reader] = False
         if len(missing):
             wrong.append((m, int(missing[-1]), reader))
-        elif (turned := _turned(past, seen)) is not None:
+        elif (turned := _inversion(past, seen)) is not None:
             wrong.append((m, *turned))
-    for m, first, then in gathered.add("causality-violation", wrong):
+    for m, first, then in collector.add("causality-violation", wrong):
         path = [first, *(edge[1] for edge in past.path(first, then))]
         reader, known = int(micro.txn[m]), " < ".join(f"T{at + 1}" for at in range(len(path)))
         name = f"T{len(path)}" if then == reader else f"T{len(path) + 1}"
@@ -130,11 +136,16 @@ def _judge_reads(micro: Micro, past: Past, gathered: Gathered) -> None:
             else f"with what T1 appended after what T{len(path)} did"
         )
         sentence = f"{said}, {lacks}; but {known}, by what each had read or its process had done."
-        gathered.tell("causality-violation", [*path, *[reader] * (then != reader)], sentence, micro.key_of(m))
+        collector.report(
+            "causality-violation", [*path, *[reader] * (then != reader)], sentence, micro.key_of(m)
+        )
 
 
-def _turned(past: Past, seen: Int32) -> tuple[int, int] | None:
-    """Find two appends that a read shows in the wrong order: whoever made the first already knew the second."""
+def _inversion(past: Past, seen: Int32) -> tuple[int, int] | None:
+    """Find two appends that a read returned against causal order.
+
+    ``seen`` holds the transaction that appended each element. Returns (cause, effect), or None.
+    """
     clock, slot = past.clock.reshape(-1, past.width), past.slot[seen[1:]]
     known: Int64 = np.maximum.accumulate(clock[seen[:-1]])[np.arange(len(slot)), slot]
     late = np.flatnonzero(known >= clock[seen[1:], slot])
@@ -144,40 +155,44 @@ def _turned(past: Past, seen: Int32) -> tuple[int, int] | None:
     return first, int(seen[np.argmax(past.knows(seen, first))])
 
 
-def _successive(sights: Sights) -> Int64:
-    """Return the indexes i for which ``by[i]`` and ``by[i + 1]`` belong to neighbouring elements of one read."""
-    read = np.repeat(np.arange(len(sights.reads)), sights.high - sights.low)
+def _successive(reads_from: ReadsFrom) -> Int64:
+    """Return each index i at which ``reads_from.by`` holds, at i and i + 1, the writers of adjacent elements in
+    the same read.
+    """
+    read = np.repeat(np.arange(len(reads_from.reads)), reads_from.high - reads_from.low)
     return np.flatnonzero(read[1:] == read[:-1])
 
 
 class _Reasons:
-    """Explains why operation A precedes operation B: B has read an element that A had appended, or a third operation
-    has read a list in which A's element stands before B's.
+    """An explainer of why operation A precedes operation B: B has read an element that A had appended, or a third
+    operation has read a list in which A's element stands before B's.
     """
 
-    def __init__(self, micro: Micro, sights: Sights) -> None:
+    def __init__(self, micro: Micro, reads_from: ReadsFrom) -> None:
         self._micro = micro
-        self._sights = sights
+        self._reads_from = reads_from
 
     def because(self, edge: Edge, first: str, second: str) -> tuple[str, Any]:
-        sights, micro = self._sights, self._micro
+        reads_from, micro = self._reads_from, self._micro
         if edge[2] == WR:
-            m = int(sights.reads[sights.read(edge[1], edge[0])])
+            m = int(reads_from.reads[reads_from.read(edge[1], edge[0])])
             key = micro.key_of(m)
             return (
                 f"{first} appended to {named(key)}, and {second} read it as {self._shown(m, edge)}",
                 key,
             )
-        at = _successive(sights)
-        at = at[(sights.by[at] == edge[0]) & (sights.by[at + 1] == edge[1])]
-        m = int(sights.reads[np.searchsorted(sights.high, at[0], "right")])
+        at = _successive(reads_from)
+        at = at[(reads_from.by[at] == edge[0]) & (reads_from.by[at + 1] == edge[1])]
+        m = int(reads_from.reads[np.searchsorted(reads_from.high, at[0], "right")])
         reader = micro.operation(int(micro.txn[m]))
         seen = f"{who(reader.invoke)} (op {reader.indexes()[-1]}) read {named(micro.key_of(m))}"
         order = f"with what {first} appended before what {second} did"
         return f"{seen} as {self._shown(m, edge)}, {order}", micro.key_of(m)
 
     def _shown(self, m: int, edge: Edge) -> str:
-        """Show the end of a list that was read, and the appends of the two operations."""
+        """Format the list returned by read ``m``, shortened to its tail and the elements that the two transactions of
+        ``edge`` appended.
+        """
         micro = self._micro
         own = (
             o

@@ -34,7 +34,8 @@ class _Register(msgspec.Struct):
 
 
 class CausalRegister(Running):
-    """Checks that the five operations of a site on a register appear to execute in order.
+    """A checker of Jepsen's causal register test: one client's read, write 1, read, write 2, read must execute in
+    order.
 
     Options: ``initial``: the value before any write (default 0). Memory: one value per key.
     """
@@ -61,20 +62,20 @@ class CausalRegister(Running):
             link = op.value.get("link")
             if link not in ("init", register.position):
                 text = f"links to {link!r}, but the last position seen is {register.position!r}"
-                self._tell("broken-link", register, invoke, op, text)
+                self._report("broken-link", register, invoke, op, text)
             register.position = op.value.get("position")
         if invoke.f == "write":
             register.counter += 1
             if value != register.counter:
                 text = f"wrote {canonical(value).decode()} where {register.counter} was due"
-                self._tell("unexpected-write", register, invoke, op, text)
+                self._report("unexpected-write", register, invoke, op, text)
             register.value = value
         elif value is not None and value != register.value:
             text = f"read {canonical(value).decode()}, but the value is {canonical(register.value).decode()}"
-            self._tell("unexpected-read", register, invoke, op, text)
+            self._report("unexpected-read", register, invoke, op, text)
         register.last = op
 
-    def _tell(self, kind: str, register: _Register, invoke: Op, op: Op, what: str) -> None:
+    def _report(self, kind: str, register: _Register, invoke: Op, op: Op, what: str) -> None:
         if self.found.room(kind):
             key = "" if invoke.key is None else f"key {canonical(invoke.key).decode()}: "
             before = [] if register.last is None else [register.last.index]

@@ -33,11 +33,11 @@ class _Key:
         # value -> how many writes had been acknowledged when its first write began, and the invocation of that write
         self.writes: dict[Hashable, tuple[int, Op]] = {}
         self.rank: dict[Hashable, int] = {}  # value -> its rank among the acknowledged writes
-        self.order: list[tuple[Hashable, Op]] = []  # acknowledged writes, in the order of their ends
+        self.order: list[tuple[Hashable, Op]] = []  # acknowledged writes, in completion order
 
 
 class CausalReverse(Running):
-    """Finds reads that see a write, and miss another one that had ended before that write began.
+    """A checker that finds reads that see a write, and miss another one that had ended before that write began.
 
     No options. Memory grows with the values, as a read returns all of them.
     """
@@ -50,7 +50,7 @@ class CausalReverse(Running):
         super().__init__(options)
         self._keys: dict[Hashable, _Key] = {}
         self._reads = 0
-        self._told = 0
+        self._checked_reads = 0
 
     def _key(self, op: Op) -> _Key:
         name = identity(op.key)
@@ -85,7 +85,7 @@ class CausalReverse(Running):
         if not known:
             return
         due, last = max(known, key=lambda pair: pair[0])
-        self._told += due > 0
+        self._checked_reads += due > 0
         ranks = key.rank
         if sum(1 for v in seen if ranks.get(v, due) < due) == due:
             return
@@ -106,7 +106,7 @@ class CausalReverse(Running):
             "keys": len(self._keys),
             "writes": sum(len(key.order) for key in self._keys.values()),
             "reads": self._reads,
-            "reads_with_a_past": self._told,
+            "reads_with_a_past": self._checked_reads,
         }
-        unknown = "" if self._told else "no read saw a write that followed another"
+        unknown = "" if self._checked_reads else "no read saw a write that followed another"
         return conclude(self.name, self.anomalies, self.found, coverage, unknown)

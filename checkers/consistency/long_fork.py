@@ -34,7 +34,7 @@ class _Read(NamedTuple):
 
 
 class LongFork(Running):
-    """Finds two reads that see two independent writes in opposite orders.
+    """A checker that finds two reads that see two independent writes in opposite orders.
 
     Options: ``initial``: the value of a key that nobody wrote (default: nil).
 
@@ -49,7 +49,8 @@ class LongFork(Running):
     def __init__(self, options: Any = None) -> None:
         super().__init__(options)
         self._initial = identity(self.options.get("initial"))
-        self._writes: dict[Hashable, tuple[Hashable, Op, bool]] = {}  # key -> value, invocation, failed
+        # key -> (written value, invocation, whether the write failed)
+        self._writes: dict[Hashable, tuple[Hashable, Op, bool]] = {}
         self._unsettled: dict[Hashable, list[tuple[Op, Op, Any, Any]]] = {}
         """key -> reads that returned the value of its write before the write had ended"""
         self._twice: dict[Hashable, Any] = {}  # keys written more than once

@@ -30,7 +30,7 @@ Seen = tuple[Any, Op, Op]
 """(number, invocation, completion)"""
 
 
-class Sight(NamedTuple):
+class Observation(NamedTuple):
     """The values of several keys that an operation saw together."""
 
     values: dict[Hashable, Any]
@@ -39,13 +39,13 @@ class Sight(NamedTuple):
 
 
 class Monotonic(Running):
-    """Finds values that went back, though they can only grow, such as sequences and revisions.
+    """A checker that finds values that went back, though they can only grow, such as sequences and revisions.
 
     Options: ``realtime`` (default false: compare only within a process), ``fs`` (default ["read"]: the functions
     that see values).
 
     Memory: one number per key, and one per process and key; those of a process that died are forgotten. Operations
-    that saw several keys are all kept, and only the verdict says whether they have an order.
+    that saw several keys are all kept, and are checked for cycles only when a result is requested.
     """
 
     name = "monotonic"
@@ -59,7 +59,7 @@ class Monotonic(Running):
         self._by_process: dict[int | str, dict[Hashable, Seen]] = {}
         self._greatest: dict[Hashable, Seen] = {}
         self._at_start: dict[int | str, dict[Hashable, Seen]] = {}
-        self._several: list[Sight] = []
+        self._several: list[Observation] = []
         self._seen = 0
         self._compared = 0
 
@@ -81,22 +81,22 @@ class Monotonic(Running):
         self._seen += 1
         values = _values(invoke, op)
         if len(values) > 1:
-            self._several.append(Sight(values, invoke, op))
+            self._several.append(Observation(values, invoke, op))
         own = self._by_process.setdefault(op.process, {})
         for key, value in values.items():
             last, greatest = own.get(key), self._greatest.get(key)
             earlier = before.get(key)
             self._compared += last is not None or earlier is not None
             if last is not None and value < last[0]:
-                self._tell("nonmonotonic-process", last, (value, invoke, op), key)
+                self._report("nonmonotonic-process", last, (value, invoke, op), key)
             elif earlier is not None and value < earlier[0]:
-                self._tell("nonmonotonic-realtime", earlier, (value, invoke, op), key)
+                self._report("nonmonotonic-realtime", earlier, (value, invoke, op), key)
             if last is None or value >= last[0]:
                 own[key] = value, invoke, op
             if greatest is None or value > greatest[0]:
                 self._greatest[key] = value, invoke, op
 
-    def _tell(self, kind: str, before: Seen, now: Seen, key: Hashable) -> None:
+    def _report(self, kind: str, before: Seen, now: Seen, key: Hashable) -> None:
         if self.found.room(kind):
             value, invoke, op = now
             first = before[2]
@@ -147,11 +147,10 @@ def _values(invoke: Op, op: Op) -> dict[Hashable, Any]:
 
 
 def contrary(seen: Sequence[Mapping[Any, Any]]) -> list[tuple[int, Any]]:
-    """Find operations on several keys that no order explains.
+    """Find multi-key reads that cannot be ordered without some key's value decreasing.
 
-    Returns a cycle of such operations as pairs (operation, key): each operation saw a smaller number of this key than
-    the next one in the cycle did. Empty if some order explains all operations. O(n log n) in the number of values
-    seen.
+    ``seen`` has a map of key to value for each read. Returns a cycle of (read index, key), in which each read saw a
+    smaller value of that key than the next read did, or [] if there is none. O(n log n) in the number of values.
     """
     after: list[list[int]] = [[] for _ in seen]
     keys: list[Hashable] = [None] * len(seen)
@@ -174,11 +173,13 @@ def contrary(seen: Sequence[Mapping[Any, Any]]) -> list[tuple[int, Any]]:
             for at in by_value[value]:
                 after[at].append(fence)
     left = _without_order(after)
-    return _round(after, left, len(seen), keys) if left else []
+    return _shortest_cycle(after, left, len(seen), keys) if left else []
 
 
 def _without_order(after: Sequence[Sequence[int]]) -> set[int]:
-    """Remove, again and again, every node that nothing precedes; return the rest."""
+    """Return the nodes that a topological sort cannot remove, which are those on or after a cycle. ``after`` holds
+    the successors of each node.
+    """
     before = [0] * len(after)
     for others in after:
         for other in others:
@@ -195,7 +196,7 @@ def _without_order(after: Sequence[Sequence[int]]) -> set[int]:
     return left
 
 
-def _round(
+def _shortest_cycle(
     after: Sequence[Sequence[int]], left: set[int], sights: int, keys: Sequence[Hashable]
 ) -> list[tuple[int, Hashable]]:
     """Find an operation that lies on a cycle, and return the shortest cycle through it."""

@@ -25,8 +25,8 @@ order is transitive.
 The order is maintained while ops come (checkers/kernels/ordering.py). An op takes about constant time where versions
 are read in about the order in which they were written; a read that contradicts the known order costs a rearrangement.
 
-Each value may be written to a key only once, and never nil. A key is left out from the op on that deletes it, or that
-may write a value a second time. A transaction counts as its reads and writes, in order.
+Each value may be written to a key only once, and never nil. A key is no longer checked once it is deleted or a value
+may have been written to it twice. A transaction counts as its reads and writes, in order.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ from checkers.words import canonical, identity, seconds
 
 SHOWN, MONOTONIC_WRITES, FOLLOW_READS, READ_WRITES, MONOTONIC_READS = range(5)
 GUARANTEES = ("monotonic-writes", "writes-follow-reads", "read-your-writes", "monotonic-reads")
-DEEDS = {
+VERBS = {
     MONOTONIC_WRITES: ("wrote", "wrote"),
     FOLLOW_READS: ("read", "wrote"),
     READ_WRITES: ("wrote", "read"),
@@ -64,11 +64,11 @@ Access = tuple[int, int, int]
 """(number of a version, index and time of the op that read or wrote it)"""
 
 
-class Demand(NamedTuple):
-    """The constraint that ``first`` is not newer than ``then``.
+class Constraint(NamedTuple):
+    """An ordering constraint: the version accessed by ``first`` is not newer than the one accessed by ``then``.
 
-    ``rank`` is the reason: a guarantee (MONOTONIC_WRITES to MONOTONIC_READS), or SHOWN if the history shows this
-    order.
+    ``rank`` says where it comes from: one of the four session guarantees, or SHOWN if a list read or a cas revealed
+    it.
     """
 
     rank: int
@@ -78,7 +78,9 @@ class Demand(NamedTuple):
 
 
 class _Key(msgspec.Struct):
-    """One key. ``initial``: the number of its initial version."""
+    """The checker's state for one key. ``initial`` is the id of its initial version; ``left_out`` is the reason why
+    the key is no longer checked, or empty.
+    """
 
     key: Any
     number: int
@@ -90,18 +92,18 @@ class _Key(msgspec.Struct):
 
 
 class _Names:
-    """Gives each name a number, in the order of first use. A name in two groups gets two numbers."""
+    """An interning table that maps (group, name) pairs to consecutive integer ids."""
 
     def __init__(self) -> None:
         self._numbers: dict[tuple[int, Hashable], int] = {}
         self._names: list[Hashable] = []
 
     def find(self, group: int, name: Hashable) -> int:
-        """Return the number of a name, or NONE."""
+        """Return the id of ``name`` in ``group``, or NONE if it has none."""
         return self._numbers.get((group, name), NONE)
 
     def number(self, group: int, name: Hashable) -> int:
-        """Return the number of a name, a new one for a new name."""
+        """Return the id of ``name`` in ``group``, assigning one on first use."""
         number = self._numbers.setdefault((group, name), len(self._names))
         if number == len(self._names):
             self._names.append(name)
@@ -167,7 +169,7 @@ class _Sessions:
 
 
 class Sessions(Running):
-    """Checks that each session sees its own writes, and versions that never go back.
+    """A check that each session sees its own writes, and versions that never go back.
 
     Options: ``guarantees`` (a list of the anomalies' names; default all), ``version_order`` (``unknown``, the
     default, or ``value``), ``initial`` (the value of a register that nobody wrote; default: nil).
@@ -198,8 +200,8 @@ class Sessions(Running):
         self._writers: list[int] = []
         """version -> index of the write's invocation, or NONE if it failed"""
         self._order = Order()
-        self._demands: list[Demand] = []
-        """the demand behind each constraint of the order"""
+        self._constraints: list[Constraint] = []
+        """the origin of each constraint in ``_order``, for explanations"""
         self._sessions = _Sessions()
         self._counts = dict.fromkeys(("reads", "writes", "demands", "unexplained_reads"), 0)
 
@@ -236,7 +238,9 @@ class Sessions(Running):
         key.left_out = key.left_out or why
 
     def _written(self, key: _Key, name: Hashable) -> int:
-        """Return the version with this name; NONE if every write of it failed."""
+        """Return the id of the version with value ``name``, or NONE if it was never written or all its writes
+        failed.
+        """
         version = self._versions.find(key.number, name)
         return version if version != NONE and self._writers[version] != NONE else NONE
 
@@ -264,7 +268,9 @@ class Sessions(Running):
                 self._sessions.forget(self._sessions.number(self._key(raw), op.process))
 
     def _version_read(self, key: _Key, value: Any) -> int:
-        """Return the version that a read returned; NONE if nobody wrote it, or its list contradicts another."""
+        """Return the id of the version that a read returned, or NONE if the value was never written or is a list that
+        conflicts with another read.
+        """
         if value is None or identity(value) == self._initial:
             return key.initial
         if isinstance(value, list | tuple):
@@ -274,7 +280,7 @@ class Sessions(Running):
     def _list_read(self, key: _Key, value: Sequence[Any]) -> int:
         whole = self._versions.find(key.number, identity(value))
         if whole != NONE:
-            return whole  # a register whose values are lists
+            return whole  # the list was written as a single register value, not built by appends
         names = [identity(v) for v in value]
         shared = min(len(names), len(key.log))
         if names[:shared] != key.log[:shared]:
@@ -289,7 +295,7 @@ class Sessions(Running):
             key.log.append(name)
         return self._versions.find(key.number, names[-1])
 
-    # --- demands --------------------------------------------------------------------------------------------
+    # --- ordering constraints
 
     def _write(self, key: _Key, version: int, op: Op) -> None:
         self._counts["writes"] += 1
@@ -297,9 +303,9 @@ class Sessions(Running):
         read, write = self._sessions.last(session)
         it = version, op.index, op.time
         if write[0] != NONE:
-            self._demand(key, MONOTONIC_WRITES, session, write, it)
+            self._constrain(key, MONOTONIC_WRITES, session, write, it)
         if read[0] != NONE:
-            self._demand(key, FOLLOW_READS, session, read, it)
+            self._constrain(key, FOLLOW_READS, session, read, it)
         self._sessions.wrote(session, it)
 
     def _read(self, key: _Key, value: Any, op: Op) -> None:
@@ -318,17 +324,17 @@ class Sessions(Running):
             length = len(value) if isinstance(value, list | tuple) and version in key.places else NOWHERE
             for wrote in self._sessions.writes(session):
                 if key.places.get(wrote[0], NOWHERE - 1) >= length:
-                    self._demand(key, SHOWN, session, it, wrote)
-                self._demand(key, READ_WRITES, session, wrote, it)
+                    self._constrain(key, SHOWN, session, it, wrote)
+                self._constrain(key, READ_WRITES, session, wrote, it)
         if read[0] != NONE:
-            self._demand(key, MONOTONIC_READS, session, read, it)
+            self._constrain(key, MONOTONIC_READS, session, read, it)
         self._sessions.read(session, it)
 
     def _show_list(self, key: _Key, before: int, session: int, it: Access) -> None:
-        """Record the order of those elements of a list that no earlier read has shown."""
+        """Add ordering constraints for the list elements from index ``before`` on, which no earlier read returned."""
         versions = [self._versions.find(key.number, name) for name in key.log[max(before, 1) - 1 :]]
         for first, then in pairwise(versions):
-            self._demand(key, SHOWN, session, (first, *it[1:]), (then, *it[1:]))
+            self._constrain(key, SHOWN, session, (first, *it[1:]), (then, *it[1:]))
 
     def _replaced(self, invoke: Op, op: Op) -> None:
         key = self._key(invoke.key)
@@ -337,9 +343,9 @@ class Sessions(Running):
         if version != NONE and not key.left_out:
             then = self._versions.find(key.number, identity(new))
             session = self._sessions.number(key, op.process)
-            self._demand(key, SHOWN, session, (version, op.index, op.time), (then, op.index, op.time))
+            self._constrain(key, SHOWN, session, (version, op.index, op.time), (then, op.index, op.time))
 
-    def _demand(self, key: _Key, rank: int, session: int, first: Access, then: Access) -> None:
+    def _constrain(self, key: _Key, rank: int, session: int, first: Access, then: Access) -> None:
         if rank not in self._demanded or key.left_out:
             return
         if rank != SHOWN:
@@ -349,16 +355,16 @@ class Sessions(Running):
             return
         if self._by_value:
             if not self._in_order(key, one, two) and rank != SHOWN:
-                self._tell(key, [Demand(rank, session, first, then)])
+                self._report(key, [Constraint(rank, session, first, then)])
         elif two == key.initial:
-            self._tell(key, [Demand(rank, session, first, then)])
+            self._report(key, [Constraint(rank, session, first, then)])
         elif one != key.initial:
             constraint = self._order.put(one, two)
             if constraint > 0:
-                self._demands.append(Demand(rank, session, first, then))
+                self._constraints.append(Constraint(rank, session, first, then))
             elif constraint == AGAINST:
-                path = [self._demands[by - 1] for by in self._order.against]
-                self._tell(key, [Demand(rank, session, first, then), *path])
+                path = [self._constraints[by - 1] for by in self._order.against]
+                self._report(key, [Constraint(rank, session, first, then), *path])
 
     def _in_order(self, key: _Key, first: int, then: int) -> bool:
         if key.initial in (first, then):
@@ -370,9 +376,9 @@ class Sessions(Running):
         name = self._versions.name(version)
         return msgspec.json.decode(name) if isinstance(name, bytes) else name
 
-    # --- telling --------------------------------------------------------------------------------------------
+    # --- reporting
 
-    def _tell(self, key: _Key, cycle: list[Demand]) -> None:
+    def _report(self, key: _Key, cycle: list[Constraint]) -> None:
         rank = max(demand.rank for demand in cycle)
         if rank == SHOWN:
             key.left_out = "what its lists and compare-and-sets show has no order"
@@ -382,7 +388,7 @@ class Sessions(Running):
             return
         cycle.sort(key=lambda d: -d.rank)
         name = "" if key.key is None else f"key {canonical(key.key).decode()}: "
-        said = [self._words(key, demand) for demand in cycle[:4]]
+        said = [self._describe(key, demand) for demand in cycle[:4]]
         if len(cycle) > 1:
             rest = f", and {len(cycle) - 4} more such" if len(cycle) > 4 else ""
             text = f"{said[0]}, but {'; '.join(said[1:])}{rest}. No order of the versions allows all of this"
@@ -393,7 +399,7 @@ class Sessions(Running):
         ops = {at for version, index, _ in accesses for at in (index, self._writers[version]) if at != NONE}
         self.found.keep(kind, ops, f"{name}{text}")
 
-    def _words(self, key: _Key, demand: Demand) -> str:
+    def _describe(self, key: _Key, demand: Constraint) -> str:
         (first, _, time), (then, index, later_time) = demand.first, demand.then
         one, two = (
             "nil" if version == key.initial else canonical(self._value(version)).decode()
@@ -401,7 +407,7 @@ class Sessions(Running):
         )
         if demand.rank == SHOWN:
             return f"op {index} shows {one} before {two}"
-        verb, later = DEEDS[demand.rank]
+        verb, later = VERBS[demand.rank]
         return (
             f"process {self._sessions.process(demand.session)} {verb} {one} (by {seconds(time)}) "
             f"and then {later} {two} (by {seconds(later_time)})"

@@ -10,7 +10,7 @@ objects.
 | micro | transactions and their micro-operations as flat arrays |
 | lists | the order of versions of lists that only grow: the longest read shows it |
 | registers, evidence | the order of versions of registers: what can be inferred, and from what |
-| weighing | registers: what else must hold about the order of versions if the transactions have any order |
+| weighing | registers: further inference of the version order, by constraint propagation |
 | visibility, past | what each transaction must see of others, under models that allow some read skew |
 | snapshots | which of two transactions wrote a key first if no read shows it, under models of snapshots |
 | graph | edges ww, wr, rw, process and real time; strongly connected components |

@@ -1,14 +1,14 @@
-"""The search for short cycles of the dependency graph: the shortest of each kind, in each component that has one.
+"""The search for the shortest cycle of each anomaly type in each strongly connected component of the dependency
+graph.
 
-Not every cycle is reported (this mostly follows Elle):
+Redundant cycles are not reported (mostly as in Elle):
 
-- A kind is reported in its weakest variant: -process and -realtime only if a component has it in no other way.
-- An edge may lead from a transaction T2 back to T1, which had ended before T2 began, or came earlier in the same
-  process. Then the two form a cycle with real time or process order. Each such cycle is reported, unless T1 and T2
-  are in one component in which a weaker variant has already found the kind.
-- G0 makes G1c redundant; G-single makes cycles of several rw edges redundant; G-nonadjacent makes G2-item redundant.
+- The -process and -realtime variants of a type are reported only if the component lacks a weaker variant.
+- A dependency that directly contradicts process order or real time forms a two-transaction cycle. These are all
+  reported, unless both transactions are in a component that has a weaker variant of that type.
+- G0 suppresses G1c, G-single suppresses cycles with several rw edges, and G-nonadjacent suppresses G2-item.
 
-The work is limited by a number of steps, not by time, so the same history always gives the same anomalies.
+The search is limited by a step count, not by time, so its results are deterministic.
 """
 
 from __future__ import annotations
@@ -43,12 +43,12 @@ class Cycle(NamedTuple):
 
 
 class Found(NamedTuple):
-    """The cycles found.
+    """The result of a cycle search.
 
-    - ``counts``: for each kind the number of components that have it. Edges that go against process order or real
-      time are counted one by one.
-    - ``cyclic``: the number of components with cycles.
-    - ``complete``: whether all components were searched to the end.
+    - ``counts``: per anomaly type, the number of strongly connected components that contain it. Dependencies that
+      directly contradict process order or real time are counted individually.
+    - ``cyclic``: the number of components that have cycles.
+    - ``complete``: whether the search finished within its step limit.
     """
 
     cycles: list[Cycle]
@@ -58,8 +58,10 @@ class Found(NamedTuple):
 
 
 class Part(NamedTuple):
-    """The components of the graph in one variant of the kinds (``Level``). ``have`` is a mask for each
-    component: the kinds that were found in it, in this variant or in a weaker one, whose components are smaller.
+    """The strongly connected components of the dependency graph.
+
+    ``label`` gives each node's component, or -1. Component c has the nodes ``members[spans[c]:spans[c + 1]]``, and
+    ``have[c]`` is a bit mask of the anomaly types already found in it.
     """
 
     label: Int32
@@ -78,7 +80,7 @@ class Part(NamedTuple):
 
 
 def search(graph: Graph, forbidden: frozenset[str]) -> Found:
-    """Find cycles of the forbidden kinds, weaker variants first.
+    """Find cycles of the ``forbidden`` anomaly types, preferring those that need no process or real-time edges.
 
     If the model forbids all cycles, every component with a cycle is reported.
     """
@@ -92,7 +94,7 @@ class _Search:
         """the number that each node of ``graph`` has in the whole graph: ``graph`` has only the nodes in cycles"""
         self.forbidden = forbidden
         self.levels = [v for v in LEVELS if any(k.name + v.suffix in forbidden for k in KINDS)]
-        # the classes of edges that can be part of a forbidden cycle
+        # bit mask of the edge types that can be part of a forbidden cycle
         self.usable = mask(WW) | WWS
         if any(k.wr and k.name + v.suffix in forbidden for k in KINDS for v in self.levels):
             self.usable |= mask(WR)
@@ -124,7 +126,7 @@ class _Search:
                 self._direct(level, part)
             for number, kind in enumerate(KINDS):
                 self._kind(level, part, number, kind)
-            self._rest(level, part)
+            self._any_cycle(level, part)
             self.weaker.append(part)
         cycles = [self._named(cycle) for name in self.kept for cycle in self.kept[name]]
         return Found(cycles, self.counts, int(top.max()) + 1, self.complete)
@@ -137,14 +139,12 @@ class _Search:
         del kept[KEPT_MAX:]
 
     def _named(self, cycle: Cycle) -> Cycle:
-        """Translate a cycle to the nodes of the whole graph."""
+        """Map a cycle's node ids from the searched subgraph back to the full graph."""
         edges = [(int(self.names[a]), int(self.names[b]), cls) for a, b, cls in cycle.edges]
         return cycle._replace(edges=edges)
 
     def _direct(self, level: Level, part: Part) -> None:
-        """Report the edges that lead to an earlier transaction of the same process, or to one that had ended before.
-        Each is a cycle of two transactions.
-        """
+        """Report two-transaction cycles, in which one dependency directly contradicts process order or real time."""
         graph = self.graph
         src, dst, of = graph.sources(), graph.to, graph.of
         txns = graph.txns
@@ -155,7 +155,7 @@ class _Search:
         if level is LEVELS[-1]:
             backward = ~backward & (ends[dst] >= 0) & (ends[dst] < begins[src])
         at = np.flatnonzero(backward & (part.label[src] >= 0) & (part.label[src] == part.label[dst]))
-        told = np.zeros(0, np.int64)
+        reported = np.zeros(0, np.int64)
         for number, kind in enumerate(KINDS[:3]):
             name = kind.name + level.suffix
             if name not in self.forbidden:
@@ -169,8 +169,8 @@ class _Search:
             # a pair of transactions that was reported as G0 is not reported again as G1c
             code = src[some].astype(np.int64) * graph.nodes + dst[some]
             if kind.covered:
-                some = some[~np.isin(code, told)]
-            told = np.append(told, code)
+                some = some[~np.isin(code, reported)]
+            reported = np.append(reported, code)
             if not len(some):
                 continue
             _, first = np.unique(part.label[src[some]], return_index=True)
@@ -198,7 +198,7 @@ class _Search:
         self.complete = self.complete and len(doubtful) <= self.detours
         for component in doubtful[: self.detours].tolist():
             self.detours -= 1
-            self._detour(level, part, kind, component, lengths, nodes, classes)
+            self._search_exhaustively(level, part, kind, component, lengths, nodes, classes)
         found = np.flatnonzero(lengths)
         self.complete = self.complete and not self._unsettled(part, lengths, states)
         if not len(found):
@@ -210,15 +210,17 @@ class _Search:
 
     @staticmethod
     def _unsettled(part: Part, lengths: Int32, states: np.ndarray[tuple[int], np.dtype[np.uint8]]) -> bool:
-        """Return whether a component without any finding was not searched to the end."""
+        """Return whether the search hit its step limit in a component where no anomaly has been found."""
         return bool(((lengths == 0) & (states & 1 != 0) & (part.have == 0)).any())
 
-    def _rest(self, level: Level, part: Part) -> None:
-        """Find any cycle in each component that has none reported yet, and name its kind by its edges."""
+    def _any_cycle(self, level: Level, part: Part) -> None:
+        """As a fallback, find an arbitrary cycle in each component that has no anomaly yet, and classify it by its
+        edges.
+        """
         skip = part.have != 0
         if skip.all():
             return
-        told = False
+        reported = False
         for first in ("ww", "wr", "rw"):
             kind = Kind("", first, wr=True, rw=True)
             lengths, _, nodes, classes = self._call(level, part, skip, kind, part.label, 10, plain=True)
@@ -230,10 +232,10 @@ class _Search:
                     self._keep(name, [cycle._replace(name=name)], 1)
                     base = name.removesuffix(level.suffix) if level.suffix else name
                     part.have[c] |= sum(1 << n for n, k in enumerate(KINDS) if k.name == base)
-                    told = True
+                    reported = True
             if skip.all():
                 break
-        self.complete = self.complete or told
+        self.complete = self.complete or reported
 
     def _call(
         self,
@@ -283,7 +285,7 @@ class _Search:
         walk, kinds = nodes[span].tolist(), classes[span].tolist()
         return Cycle(name, short(list(zip(walk, [*walk[1:], walk[0]], kinds, strict=True))))
 
-    def _detour(
+    def _search_exhaustively(
         self,
         level: Level,
         part: Part,
@@ -293,8 +295,8 @@ class _Search:
         nodes: Int32,
         classes: Int32,
     ) -> None:
-        """Try all paths of a component, if it is small. The breadth-first search found only cycles that visit a
-        transaction twice.
+        """Search a small component exhaustively for a simple cycle, after breadth-first search found only non-simple
+        ones.
         """
         low, high = int(part.spans[component]), int(part.spans[component + 1])
         found = simple_cycle(
@@ -314,7 +316,7 @@ class _Search:
 
 
 class _Scratch:
-    """Working memory of the kernel, allocated once."""
+    """Reusable scratch arrays for the compiled cycle search."""
 
     def __init__(self, nodes: int) -> None:
         self.states = nodes * FLAGS
@@ -329,7 +331,7 @@ class _Scratch:
         self.passed = np.empty(FLAGS, np.int64)
 
     def views(self) -> list[Any]:
-        """Return all arrays in the form that the kernel takes."""
+        """Return the scratch arrays in the order that ``kernel.Search`` expects."""
         by_state = self.visited, self.parent, self.via, self.expanded, self.queue, self.fans
         return [*map(view, (*by_state, self.walked, self.path, self.passed))]
 
@@ -342,7 +344,9 @@ class _Scratch:
 
 
 def _after(graph: Graph, part: Part) -> Int32:
-    """Return for each transaction of a component the next one there of its process, or -1."""
+    """For each transaction, return the next one of the same process in the same strongly connected component, or
+    -1.
+    """
     members = part.members[part.members < graph.txns]
     slot, label = graph.slot[members], part.label[members]
     order = np.lexsort((members, slot, label))

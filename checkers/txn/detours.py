@@ -1,5 +1,6 @@
-"""The search for cycles in small components by trying every path, for cases that the breadth-first search cannot
-settle.
+"""Exhaustive search for simple cycles in small components of the dependency graph.
+
+It is the fallback when breadth-first search finds only cycles that visit a transaction twice.
 """
 
 from __future__ import annotations
@@ -14,13 +15,16 @@ STEPS_MAX = 20_000
 def simple_cycle(
     graph: Graph, members: list[int], first: int, rest: int, needed: int, kind: Kind
 ) -> list[Edge] | None:
-    """Find the shortest cycle of this kind that visits no transaction twice; [] if there is none, None if the search
-    gave up.
+    """Return the shortest simple cycle of anomaly type ``kind`` among ``members``; [] if there is none, None if the
+    search hit its limit.
+
+    The bit masks ``first`` and ``rest`` give the edge types allowed for the first edge and for the others. If
+    ``needed`` is nonzero, one edge must have a type in it.
     """
     txns = [m for m in members if m < graph.txns]
     if len(txns) > TRANSACTIONS_MAX:
         return None
-    ways = {t: _ways(graph, t, txns, first | rest) for t in txns}
+    ways = {t: _direct_edges(graph, t, txns, first | rest) for t in txns}
     steps = [STEPS_MAX]
     for length in range(2, len(txns) + 1):
         for source in txns:
@@ -34,10 +38,10 @@ def simple_cycle(
     return []
 
 
-def _ways(graph: Graph, txn: int, txns: list[int], allowed: int) -> list[Edge]:
-    """Return the edges from a transaction to others of ``txns``.
+def _direct_edges(graph: Graph, txn: int, txns: list[int], allowed: int) -> list[Edge]:
+    """Return the edges from ``txn`` to ``txns`` whose type is in the bit mask ``allowed``.
 
-    Fans (checkers/txn/graph.py), process order and real time are replaced by the edges that they stand for.
+    Paths through auxiliary nodes, process order and real-time order are all expanded into direct edges.
     """
     inside = set(txns)
     out: list[Edge] = []

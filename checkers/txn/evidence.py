@@ -9,7 +9,7 @@
 
 Under these models each row is a theorem, not an assumption: any other order of the versions would make a cycle that
 the model forbids. So each kind of evidence is used if the model implies it, and edges that rely on process order or
-on real time have classes of their own. If pairs of versions contradict one another, those found first are used. The
+on real time have separate edge types. If pairs of versions contradict one another, those found first are used. The
 others are left out, and show up as forbidden cycles of transactions.
 
 The options ``wfr_keys``, ``sequential_keys`` and ``linearizable_keys`` *assume* the last three rows under any model,
@@ -40,8 +40,9 @@ SETTLED_MAX = 1_000_000
 
 
 class Source(NamedTuple):
-    """A kind of evidence for the order of versions. ``name``: the option for it. ``assumed``: whether the user set
-    this option; if not, the model implies the evidence.
+    """A rule for inferring version order, identified by its option ``name``, such as ``wfr_keys``.
+
+    ``assumed`` is true if the user enabled it, and false if the consistency model implies it.
     """
 
     name: str
@@ -49,11 +50,11 @@ class Source(NamedTuple):
 
 
 class Pairs(NamedTuple):
-    """Pairs of versions of one key, of which the ``earlier`` one comes before the ``later`` one.
+    """The inferred version order: version ``earlier[i]`` precedes version ``later[i]`` of the same key.
 
-    - ``ww``, ``rw``: the classes of the edges that follow from each pair.
-    - ``contradictions``: (versions, source) for versions that an assumption put into a cycle.
-    - ``complete``: whether all evidence was used.
+    - ``ww``, ``rw``: the types of the write-write and read-write edges that each pair produces.
+    - ``contradictions``: (versions, option name) for each version cycle caused by an option that the user enabled.
+    - ``complete``: false if a step limit stopped the inference early.
     """
 
     earlier: Int32
@@ -67,8 +68,8 @@ class Pairs(NamedTuple):
 class Touches(NamedTuple):
     """The ``first`` and the ``last`` version that each transaction read or wrote of a key.
 
-    The entries are sorted by key and then by ``begin``. ``offsets`` (int64[keys + 1]) has the beginning of each key's
-    entries.
+    The entries are sorted by key and then by invocation time. ``offsets`` (int64[keys + 1]) has the beginning of each
+    key's entries.
     """
 
     txn: Int32
@@ -79,7 +80,10 @@ class Touches(NamedTuple):
 
 
 def sources(options: Mapping[str, Any], forbidden: frozenset[str]) -> list[Source]:
-    """Return the kinds of evidence to use. Raises ValueError for an option that is neither true nor false."""
+    """Return the rules for inferring version order that the options enable or the consistency model implies.
+
+    Raises ValueError if one of those options is not a boolean.
+    """
     implied = {
         WFR: "G1c" in forbidden,
         SEQUENTIAL: "G-single-process" in forbidden and "G-single-realtime" not in forbidden,
@@ -96,7 +100,9 @@ def sources(options: Mapping[str, Any], forbidden: frozenset[str]) -> list[Sourc
 
 
 def touches(found: Registers) -> Touches:
-    """Collect the versions that committed transactions read or wrote, as far as these can be ordered."""
+    """Collect the first and last version of each key that each committed transaction accessed. Aborted, intermediate
+    and ambiguous versions are ignored.
+    """
     micro = found.micro
     usable = (found.committed[micro.txn] == 1) & (found.version >= 0)
     usable &= found.ordered[np.maximum(found.version, 0)]
@@ -125,7 +131,9 @@ def touches(found: Registers) -> Touches:
 
 
 def in_time(found: Registers, met: Touches) -> tuple[Int32, Int32]:
-    """Return the pairs of versions that real time orders."""
+    """Return (earlier, later) version pairs, where a transaction that accessed the first completed before one that
+    accessed the second began.
+    """
     micro = found.micro
     begin = micro.begin[met.txn]
     end = np.where(micro.outcome[met.txn] == OK, micro.end[met.txn], -1)
@@ -173,7 +181,7 @@ CLASSES = {WFR: (WW, RW), SEQUENTIAL: (WW_PROCESS, RW_PROCESS), LINEARIZABLE: (W
 
 
 def order(found: Registers, used: list[Source]) -> Pairs:
-    """Return all pairs that the evidence gives, each once. Those that the options assume come first."""
+    """Infer the version order by applying the rules in ``used``, starting with those that the user enabled."""
     keys = found.micro.keys
     met = touches(found) if any(s.name != WFR for s in used) else None
     earlier, later = np.zeros(0, np.int32), np.zeros(0, np.int32)
@@ -182,8 +190,8 @@ def order(found: Registers, used: list[Source]) -> Pairs:
     complete = True
     for source in sorted(used, key=lambda s: not s.assumed):
         a, b = _pairs(found, met, source)
-        # Every version follows the initial state anyway, so pairs that say this are left out. But with an assumption
-        # they are needed: a contradiction to them shows that it is wrong.
+        # Skip pairs that start at an initial state (version id < keys), as they are trivially true. Keep them for a
+        # user-enabled rule, where they can expose a contradiction.
         new = np.flatnonzero(a >= keys) if not source.assumed else np.arange(len(a))
         a, b = _unique(a[new], b[new], earlier, later)
         label = _cyclic(np.concatenate([earlier, a]), np.concatenate([later, b]), found, source.assumed)
@@ -211,7 +219,7 @@ def _pairs(found: Registers, met: Touches | None, source: Source) -> tuple[Int32
 
 
 def _unique(a: Int32, b: Int32, earlier: Int32, later: Int32) -> tuple[Int32, Int32]:
-    """Return the new pairs, each once, in the order of their discovery."""
+    """Return the distinct pairs (a[i], b[i]) that are not already among (earlier[j], later[j]), in input order."""
     keep = np.zeros(len(earlier) + len(a), np.uint8)
     kernel.distinct(
         view(np.concatenate([earlier, a])),
@@ -224,9 +232,11 @@ def _unique(a: Int32, b: Int32, earlier: Int32, later: Int32) -> tuple[Int32, In
 
 
 def _cyclic(earlier: Int32, later: Int32, found: Registers, assumed: bool) -> Int32:
-    """Label the versions that are in cycles, and so would come before themselves, by component; -1 for all others."""
+    """Label each version with its strongly connected component in the graph ``earlier -> later``, or -1 if in no
+    cycle.
+    """
     keys, versions = found.micro.keys, found.versions
-    if assumed:  # a version before the initial state is a contradiction
+    if assumed:  # Add edges from the initial state, so that ordering a version before it forms a cycle.
         others = np.unique(np.concatenate([earlier, later]))
         others = others[others >= keys]
         earlier = np.concatenate([earlier, found.key[others]])
@@ -246,10 +256,10 @@ def _groups(label: Int32) -> list[list[int]]:
 
 
 def _settle(earlier: Int32, later: Int32, a: Int32, b: Int32, label: Int32) -> tuple[Bools, bool]:
-    """Choose which of the pairs (a, b) to keep so that no version comes before itself. Earlier pairs take precedence.
+    """Greedily choose the new edges ``a -> b`` that keep the version order ``earlier -> later`` acyclic.
 
-    A dropped pair contradicts the kept ones, so it shows up as a cycle of transactions. Returns also whether all
-    pairs were examined.
+    Returns a mask of the edges to keep, and whether all were examined within the step limit. A dropped edge surfaces
+    later as a cycle of transactions.
     """
     keep = np.ones(len(a), np.bool_)
     doubtful = np.flatnonzero((label[a] >= 0) & (label[a] == label[b]))
@@ -287,8 +297,9 @@ def _leads(after: dict[int, list[int]], start: int, goal: int, steps: list[int])
 
 
 def edges(found: Registers, pairs: Pairs) -> tuple[Int32, Int32, Classes, int]:
-    """Return the ww, wr and rw edges as (src, dst, class, number of nodes).
-    Some lead through *fans*, nodes that stand for many edges (graph.py).
+    """Build the ww, wr and rw dependency edges. Return (sources, targets, edge types, node count).
+
+    The count includes auxiliary nodes that compress many-to-many edges (see graph.py).
     """
     micro = found.micro
     keys = micro.keys
@@ -297,35 +308,37 @@ def edges(found: Registers, pairs: Pairs) -> tuple[Int32, Int32, Classes, int]:
     wrote = found.writer[found.version[read]]
     good = (wrote >= 0) & (found.committed[micro.txn[wrote]] == 1) & (micro.txn[wrote] != micro.txn[read])
     plain = micro.txn[wrote[good]], micro.txn[read[good]], np.full(np.count_nonzero(good), WR, np.int8)
-    # rw from the initial state
+    # rw: from readers of a key's initial state to the writers of that key
     final = np.flatnonzero(found.ordered[keys:]).astype(np.int32) + keys
     final = final[np.argsort(found.key[final], kind="stable")]
     spans = np.searchsorted(found.key[final], np.arange(keys + 1)).astype(np.int64)
     sizes = np.zeros(2, np.int64)
     readers = found.starts, found.readers, found.updates, found.updated
-    begun = _room(0)
+    begun = _edge_arrays(0)
     for _ in range(2):
         given = map(view, (micro.txn, found.version, spans, found.writer[final], *readers))
         kernel.beginnings(*(*given, len(micro), *map(view, (sizes, *begun))))
         if len(begun[0]) == sizes[0]:
             break
-        begun = _room(int(sizes[0]))
-    ordered = _room(0)
+        begun = _edge_arrays(int(sizes[0]))
+    ordered = _edge_arrays(0)
     versions = *pairs[:4], micro.txn, found.version, found.writer
     while (count := kernel.expand(*map(view, (*versions, *readers, *ordered)))) != len(ordered[0]):
-        ordered = _room(count)
+        ordered = _edge_arrays(count)
     parts = plain, begun, ordered
     src, dst = (np.concatenate([part[end] for part in parts]) for end in (0, 1))
     return src, dst, np.concatenate([part[2] for part in parts]), int(sizes[1])
 
 
-def _room(edges: int) -> tuple[Int32, Int32, Classes]:
-    """Allocate (src, dst, class) for so many edges."""
+def _edge_arrays(edges: int) -> tuple[Int32, Int32, Classes]:
+    """Allocate the source, target and type arrays for ``edges`` edges."""
     return np.empty(edges, np.int32), np.empty(edges, np.int32), np.empty(edges, np.int8)
 
 
 def used_pairs(pairs: Pairs, versions: int) -> tuple[Int64, Int64]:
-    """Return the codes of all pairs, sorted, with their positions, to look pairs up."""
+    """Index the version pairs for binary search: return the sorted keys ``earlier * versions + later``, and the
+    original index of each.
+    """
     codes = pairs.earlier.astype(np.int64) * versions + pairs.later
     places = np.argsort(codes, kind="stable")
     return codes[places], places

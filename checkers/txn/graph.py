@@ -1,8 +1,9 @@
 """The dependency graph of transactions, in arrays, and its strongly connected components.
 
-Nodes 0..n-1 are the transactions, in order of invocation. Further nodes, *fans*, keep the graph linear in the length
-of the history. A fan stands for edges from several transactions to many others: a transaction with an edge to a fan
-has an edge of the same class to every transaction that the fan leads to.
+Nodes 0..n-1 are the transactions, in order of invocation. Each edge has a type, its *class*: ww, wr, rw and so on.
+Auxiliary nodes, called *fans*, keep the graph linear in the length of the history. A fan stands for edges from
+several transactions to many others: a transaction with an edge to a fan has an edge of the same class to every
+transaction that the fan leads to.
 
 Real time has no edges of its own, because each completion would need one to every later invocation. *Barriers*
 replace them. All transactions that were completed between the same two invocations have the same barrier:
@@ -39,7 +40,7 @@ Bools = npt.NDArray[np.bool_]
 
 
 def mask(*classes: int) -> int:
-    """Return a bit mask of classes."""
+    """Return a bit mask with one bit set for each given edge type."""
     return sum(1 << c for c in classes)
 
 
@@ -47,7 +48,7 @@ WWS, RWS = mask(WW, WW_PROCESS, WW_RT), mask(RW, RW_PROCESS, RW_RT)
 
 
 class Spans(Protocol):
-    """Transactions in order of invocation, as in checkers/txn/micro.py."""
+    """The per-transaction arrays needed to build a graph: interval, outcome and process, in invocation order."""
 
     @property
     def begin(self) -> Int64: ...
@@ -61,13 +62,13 @@ class Spans(Protocol):
 
 
 class Graph(NamedTuple):
-    """The edges, sorted by source. Node n has the targets ``to[start[n]:start[n + 1]]``, and ``of`` has their
-    classes.
+    """A dependency graph in compressed sparse row form. Node n has the targets ``to[start[n]:start[n + 1]]``, and
+    ``of`` holds the edge types. Real-time order is represented by auxiliary *barrier* nodes.
 
     - ``begin``: positions of the invocations, ascending.
     - ``end``: positions of ok completions, or -1.
     - ``slot``: a number for each transaction's process, or -1 for a failed transaction.
-    - ``barrier``: the barrier of each transaction, or -1.
+    - ``barrier``: the barrier that follows each transaction's completion, or -1.
     - ``spans``: barrier b precedes the transactions ``spans[b]:spans[b + 1]``.
     """
 
@@ -83,7 +84,7 @@ class Graph(NamedTuple):
     spans: Int32
 
     def counts(self) -> dict[str, int]:
-        """Count the edges by the names of their classes."""
+        """Count the edges by type: ww, wr, rw and process."""
         names: dict[str, int] = {}
         for number, name in enumerate(CLASS_NAMES):
             if name not in ("fan", "realtime"):
@@ -95,7 +96,7 @@ class Graph(NamedTuple):
         return np.repeat(np.arange(self.nodes, dtype=np.int32), np.diff(self.start))
 
     def plus(self, edges: Sequence[tuple[int, int, int]] | Int32) -> Graph:
-        """Return a graph with more edges: (source, target, class), or these as columns."""
+        """Return a copy of the graph with additional edges, given as rows of (source, target, edge type)."""
         more = np.array(edges, np.int32).reshape(-1, 3)
         src = np.concatenate((self.sources(), more[:, 0]))
         dst, cls = (
@@ -105,10 +106,10 @@ class Graph(NamedTuple):
         return self._replace(**_by_source(src, dst, cls, self.nodes))
 
     def inside(self, label: Int32) -> tuple[Graph, Int64]:
-        """Return the graph of the labelled nodes, with the edges between nodes of one label, and the nodes' old
-        numbers.
+        """Return the subgraph of nodes with ``label >= 0`` and edges between equal labels, and each node's original
+        id.
 
-        It has every cycle within a label, also those that need the order of a process or real time.
+        All cycles within one label are preserved, including those that use process order or real time.
         """
         nodes = np.flatnonzero(label >= 0)
         counts = self.start[nodes + 1] - self.start[nodes]
@@ -127,13 +128,15 @@ class Graph(NamedTuple):
         return Graph(len(txns), len(nodes), start, to, of, begin, end, self.slot[txns], *barriers), nodes
 
     def out(self, node: int) -> list[tuple[int, int]]:
-        """Return (target, class) of each edge of a node."""
+        """Return (target, edge type) for each outgoing edge of ``node``."""
         low, high = int(self.start[node]), int(self.start[node + 1])
         return list(zip(self.to[low:high].tolist(), self.of[low:high].tolist(), strict=True))
 
 
 def build(txns: Spans, src: Int32, dst: Int32, cls: Classes, nodes: int, *, process: bool) -> Graph:
-    """Build the graph from these edges, from real time, and with ``process`` from the order of each process."""
+    """Build the dependency graph from the edges ``src -> dst`` of type ``cls``. Real-time order is always added, and
+    process order if ``process`` is true.
+    """
     slot = _slots(txns)
     if process:
         earlier, later = successive(slot)
@@ -154,7 +157,7 @@ def build(txns: Spans, src: Int32, dst: Int32, cls: Classes, nodes: int, *, proc
 
 
 def _by_source(src: Int32, dst: Int32, cls: Classes, nodes: int) -> dict[str, Any]:
-    """Sort edges by source, into the arrays of a graph."""
+    """Convert an edge list to compressed sparse row form: the ``Graph`` fields ``start``, ``to`` and ``of``."""
     start = np.zeros(nodes + 1, np.int64)
     to, of = np.empty(len(src), np.int32), np.empty(len(src), np.int8)
     kernel.by_source(view(src), view(dst), view(cls), view(start), view(to), view(of))
@@ -171,7 +174,9 @@ def _slots(txns: Spans) -> Int32:
 
 
 def successive(slot: Int32) -> tuple[Int32, Int32]:
-    """Return (earlier, later): neighbours in the order of each process."""
+    """Return (earlier, later) for all consecutive transactions of one process. ``slot`` holds each transaction's
+    process id, or -1 to skip it.
+    """
     # numpy sorts small integers by radix, in linear time
     narrow = slot.astype(np.int16) if len(slot) and int(slot.max()) < 1 << 15 else slot
     order = np.argsort(narrow, kind="stable").astype(np.int32)
@@ -181,7 +186,12 @@ def successive(slot: Int32) -> tuple[Int32, Int32]:
 
 
 def _barriers(begin: Int64, end: Int64) -> tuple[Int32, Int32]:
-    """Make the barriers, nodes that stand for real-time edges: one for all completions between two invocations."""
+    """Represent real-time order in linear space, with one auxiliary node ("barrier") per run of consecutive
+    completions.
+
+    Returns the barrier after each transaction (or -1), and the offsets of the transactions invoked after each
+    barrier.
+    """
     n = len(begin)
     done = np.flatnonzero(end >= 0)
     # for each completion the first transaction that was invoked after it
@@ -198,13 +208,13 @@ def _barriers(begin: Int64, end: Int64) -> tuple[Int32, Int32]:
 def components(graph: Graph, classes: int, inside: Bools | None = None) -> Int32:
     """Label nodes by strongly connected component, or with -1 if they are in no cycle.
 
-    ``classes`` is the mask of the edges that count. With ``inside`` only those nodes count. Components are numbered
-    by their first transaction.
+    ``classes`` is a bit mask of the edge types to follow, and ``inside`` optionally restricts the nodes. Components
+    are numbered by their first transaction.
     """
     timed = bool(classes >> RT & 1)
     barriers = len(graph.spans) - 1 if timed else 0
     total = graph.nodes + barriers
-    # edges that leave a fan always count, because they have the class of the edge that entered it
+    # Always follow FAN edges: they only continue a dependency that passes through an auxiliary node.
     classes = classes & ~mask(RT) | mask(FAN)
     rindex = scratch(total, 0)
     kernel.components(

@@ -173,7 +173,9 @@ ANOMALIES = (
 
 
 def known(model: str) -> str:
-    """Return a model's main name, given any of its names. Raises ValueError, one line, if there is no such model."""
+    """Resolve an alias such as ``PL-3`` to the consistency model's canonical name. Raises ValueError if it is
+    unknown.
+    """
     name = ALIASES.get(model, model)
     if name in FORBIDDEN:
         return name

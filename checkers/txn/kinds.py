@@ -1,4 +1,4 @@
-"""The anomalies that are cycles, as a table."""
+"""Definitions of the cycle anomalies (G0, G1c, G-single, ...) in terms of the edge types that they contain."""
 
 from __future__ import annotations
 
@@ -29,10 +29,10 @@ through it counts as one edge.
 
 
 class Level(NamedTuple):
-    """A variant of the kinds of cycles: plain, -process or -realtime, from the weakest to the strongest level.
+    """The edge types allowed in one variant of the cycle anomalies: plain, ``-process`` or ``-realtime``.
 
-    ``ww`` and ``rw`` are masks of the classes of ww and rw edges that count. ``order`` is the mask of a further class
-    that cycles may have: PROCESS in the variant -process, RT (real time) in -realtime, none in the plain one.
+    ``ww`` and ``rw`` are bit masks of the write-write and read-write edge types. ``order`` is the mask for process
+    order or real-time edges, and 0 in the plain variant.
     """
 
     suffix: str
@@ -42,7 +42,9 @@ class Level(NamedTuple):
 
     @property
     def needed(self) -> int:
-        """The classes of edges that this variant requires: a cycle must have an edge of one of them."""
+        """The bit mask of edge types that set this variant apart from the plain one. A cycle must contain at least
+        one.
+        """
         return (self.ww | self.rw | self.order) & ~mask(WW, RW)
 
     @property
@@ -58,14 +60,13 @@ LEVELS = (
 
 
 class Kind(NamedTuple):
-    """A kind of cycle.
+    """A type of cycle anomaly, such as G1c, defined by its edges.
 
-    - ``first``: the class of its first edge.
-    - ``wr``, ``rw``: whether the other edges may have these classes.
-    - ``second``: whether it must have a second rw edge, besides the first edge.
-    - ``apart``: whether no two rw edges may be adjacent.
-    - ``covered``: a bit for each kind that makes this one redundant. If a component has one of them, this one is not
-      reported for it.
+    - ``first``: the type of its first edge.
+    - ``wr``, ``rw``: whether the other edges may be write-read or read-write dependencies.
+    - ``second``: whether a second rw edge is required.
+    - ``apart``: whether adjacent rw edges are disallowed.
+    - ``covered``: a bit mask over ``KINDS`` of the anomalies that suppress this one in the same component.
     """
 
     name: str
@@ -95,7 +96,7 @@ def rest_of(kind: Kind, level: Level) -> int:
 
 
 def classify(classes: Sequence[int]) -> str:
-    """Name a cycle by the classes of its edges."""
+    """Return the anomaly name, such as ``G-single-realtime``, of a cycle with the given edge types."""
     rws = [bool(RWS >> c & 1) for c in classes]
     if not any(rws):
         name = "G1c" if WR in classes else "G0"

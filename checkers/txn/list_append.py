@@ -29,11 +29,11 @@ from checkers.txn.cycles import search
 from checkers.txn.graph import build
 from checkers.txn.isolation import ANOMALIES, DEFAULT, FORBIDDEN, known
 from checkers.txn.list_reasons import ListReasons
-from checkers.txn.lists import CONTRADICTS, GARBAGE, NOTHING, TWICE, Lists, edges, sights, versions
+from checkers.txn.lists import CONTRADICTS, GARBAGE, NOTHING, TWICE, Lists, edges, reads_from, versions
 from checkers.txn.micro import APPEND, Bools, Micro, extract, scratch
 from checkers.txn.snapshots import Snapshots
-from checkers.txn.tell import Teller, named, shown, text
-from checkers.txn.verdict import Gathered, conclude
+from checkers.txn.tell import AnomalyBuilder, named, shown, text
+from checkers.txn.verdict import AnomalyCollector, conclude
 from checkers.txn.visibility import Visibility
 
 ABORTED = 4
@@ -41,9 +41,10 @@ ABORTED = 4
 
 
 class ListAppend:
-    """Checks that transactions that append to lists and read them keep an isolation level.
+    """A check that transactions that append to lists and read them keep an isolation level.
 
-    Any anomaly that the model forbids makes the history invalid. Keys with ambiguous appends make it unknown.
+    Any anomaly that the model forbids makes the history invalid. Otherwise, appending the same element to a key twice
+    makes the verdict unknown.
 
     Raises MalformedHistoryError for a malformed transaction, ValueError for an unknown model.
     """
@@ -58,7 +59,9 @@ class ListAppend:
 
 
 def judge(checker: str, micro: Micro, options: Mapping[str, Any]) -> Result:
-    """Judge transactions on behalf of a checker, by the model in the options."""
+    """Check list-append transactions against ``options["model"]``, and report the result under the name
+    ``checker``.
+    """
     model = known(str(options.get("model") or DEFAULT))
     forbidden = FORBIDDEN[model]
     found = versions(micro, contradictions="internal" not in forbidden, dirty="G1a" not in forbidden)
@@ -67,19 +70,19 @@ def judge(checker: str, micro: Micro, options: Mapping[str, Any]) -> Result:
     cycles = search(graph, forbidden)
     visibility = Visibility(micro, ListReasons(found))
     snapshots = Snapshots(micro, visibility)
-    gathered = Gathered(Teller(micro, snapshots), forbidden)
-    Others(found, gathered).judge()
-    if not gathered.counts and not cycles.counts and "G-single" not in forbidden:
-        cycles = visibility.search(graph, forbidden, lambda: sights(found)) or cycles
-    if not gathered.counts and not cycles.counts:
+    collector = AnomalyCollector(AnomalyBuilder(micro, snapshots), forbidden)
+    NonCycleAnomalies(found, collector).judge()
+    if not collector.counts and not cycles.counts and "G-single" not in forbidden:
+        cycles = visibility.search(graph, forbidden, lambda: reads_from(found)) or cycles
+    if not collector.counts and not cycles.counts:
         cycles = snapshots.search(graph, forbidden) or cycles
     why = unknown_lists(found) or visibility.unknown
     more = {"keys": len(np.unique(micro.key)), "reads": int(np.count_nonzero(found.base != NOTHING))}
-    return conclude(checker, model, micro, graph, gathered, cycles, why, more)
+    return conclude(checker, model, micro, graph, collector, cycles, why, more)
 
 
 def unknown_lists(found: Lists) -> str:
-    """Explain why a history without anomalies is unknown; empty if it is valid."""
+    """Return why the history is inconclusive even without anomalies (for example, nothing was read), or ""."""
     micro = found.micro
     if not micro.known.any():
         return "no transaction was ok"
@@ -93,10 +96,12 @@ def unknown_lists(found: Lists) -> str:
     return ""
 
 
-class Others:
-    """Reports all anomalies that are no cycles of transactions."""
+class NonCycleAnomalies:
+    """A detector of the list-append anomalies that are not dependency cycles, such as aborted reads and lost
+    updates.
+    """
 
-    def __init__(self, found: Lists, out: Gathered) -> None:
+    def __init__(self, found: Lists, out: AnomalyCollector) -> None:
         self.found = found
         self.micro = found.micro
         self.out = out
@@ -112,8 +117,8 @@ class Others:
         self._future()
         self._unwritten()
         self._dirty()
-        self._strange()
-        self._turned()
+        self._non_prefix_reads()
+        self._report_reordered()
         self._intermediate()
         self._lost()
         self._cursor()
@@ -128,17 +133,19 @@ class Others:
         return int(self.micro.txn[m])
 
     def _internal(self) -> None:
-        for m in self.out.places("internal", np.flatnonzero(self.found.base == CONTRADICTS)):
+        for m in self.out.add_indexes("internal", np.flatnonzero(self.found.base == CONTRADICTS)):
             key = self._key(m)
             expected = self._expected(int(m))
             sentence = (
                 f"T1 read {named(key)} as {shown(self._list(m))}; by its own reads and appends it is "
                 f"{shown(expected)}."
             )
-            self.out.tell("internal", [self._txn(m)], sentence, key)
+            self.out.report("internal", [self._txn(m)], sentence, key)
 
     def _expected(self, m: int) -> list[Any]:
-        """Return the list that a read should have returned, by its transaction's own reads and appends."""
+        """Return the list that read ``m`` should have returned, given the earlier reads and appends of its
+        transaction.
+        """
         micro, found = self.micro, self.found
         base: list[Any] = ["..."]
         own: list[Any] = []
@@ -154,7 +161,7 @@ class Others:
         return [*base, *own]
 
     def _future(self) -> None:
-        """Report reads that have an element before their own transaction appended it."""
+        """Report reads that return an element that their own transaction appends only later."""
         micro, found = self.micro, self.found
         read = found.updates
         good = np.flatnonzero((read >= 0) & (found.position >= 0))
@@ -169,18 +176,20 @@ class Others:
         )
         early = self._contradicted()
         early |= {m: int(read[m]) for m in np.concatenate([good[inside], odd]).tolist()}
-        early |= self.turned[0]
+        early |= self.reordered[0]
         for m, read_ in self.out.add("future-read", sorted(early.items())):
             key, element = self._key(m), self.micro.value_of(m)
             sentence = (
                 f"T1 read {named(key)} as {shown(self._list(read_), element)}; it appended {text(element)} "
                 "only after that."
             )
-            self.out.tell("future-read", [self._txn(m)], sentence, key)
+            self.out.report("future-read", [self._txn(m)], sentence, key)
 
     def _contradicted(self) -> dict[int, int]:
-        """Find reads that show an element before their own transaction appended it, and contradict the transaction.
-        Returns append -> read.
+        """Among internally inconsistent reads, find those that return an element that their transaction appends
+        later.
+
+        Returns a map from the append to the read, both as micro-operation indexes.
         """
         micro, found = self.micro, self.found
         early: dict[int, int] = {}
@@ -200,21 +209,23 @@ class Others:
         garbage, twice = np.flatnonzero(found.writers == GARBAGE), np.flatnonzero(found.writers == TWICE)
         if not len(garbage) and not len(twice) and not self.failed.any() and not len(self.strange):
             return
-        for at in self.out.places("garbage-read", garbage):
+        for at in self.out.add_indexes("garbage-read", garbage):
             m, element = self._at(at)
             self._garbage(m, element)
-        for m in self.out.places("duplicate-elements", np.unique(self.first[twice])):
+        for m in self.out.add_indexes("duplicate-elements", np.unique(self.first[twice])):
             self._duplicate(int(m))
         aborted = np.flatnonzero(self.failed)
-        # an aborted element below a committed one is reported as a dirty update instead
-        plain = aborted[~self._topped()[aborted]] if "dirty-update" in self.out.forbidden else aborted
-        for at in self.out.places("G1a", plain):
+        # An aborted element followed by a committed one is reported as dirty-update instead of G1a.
+        plain = (
+            aborted[~self._followed_by_commit()[aborted]] if "dirty-update" in self.out.forbidden else aborted
+        )
+        for at in self.out.add_indexes("G1a", plain):
             m, element = self._at(at)
             self._aborted(m, element, int(self.writer[at]))
 
     @cached_property
     def first(self) -> Int32:
-        """Find the first read that shows each element of each list; -1 if there is none."""
+        """For each element of each list, the first read that returned it, or -1."""
         found, micro = self.found, self.micro
         first = scratch(len(found.writers))
         kernel.earliest(
@@ -229,12 +240,16 @@ class Others:
         return first
 
     def _at(self, position: int) -> tuple[int, Any]:
-        """Return the first read that shows an element of a list, and the element. Positions run through all lists."""
+        """Return (first read that returned it, value) for the element at ``position`` in the concatenation of all
+        lists.
+        """
         m = int(self.first[position])
         return m, self._list(m)[int(position) - int(self.found.offsets[self.micro.key[m]])]
 
-    def _topped(self) -> Bools:
-        """Mark the positions of elements that a committed append follows, later in the list."""
+    def _followed_by_commit(self) -> Bools:
+        """Return a mask of the list elements that are followed, anywhere later in their list, by a committed
+        append.
+        """
         found = self.found
         key = np.repeat(np.arange(len(found.offsets) - 1), np.diff(found.offsets))
         topped: Bools = found.after[np.arange(len(found.writers)) + key + 1] >= 0
@@ -245,13 +260,13 @@ class Others:
         sentence = (
             f"T1 read {named(key)} as {shown(self._list(m), element)}; nobody appended {text(element)}."
         )
-        self.out.tell("garbage-read", [self._txn(m)], sentence, key)
+        self.out.report("garbage-read", [self._txn(m)], sentence, key)
 
     def _aborted(self, m: int, element: Any, writer: int) -> None:
         key = self._key(m)
         seen = f"T2 read {named(key)} as {shown(self._list(m), element)}"
         sentence = f"{seen}, but T1, which appended {text(element)}, had failed."
-        self.out.tell("G1a", [writer, self._txn(m)], sentence, key)
+        self.out.report("G1a", [writer, self._txn(m)], sentence, key)
 
     def _duplicate(self, m: int) -> None:
         key, elements = self._key(m), self._list(m)
@@ -261,9 +276,9 @@ class Others:
         place = int(self.found.places[m]) + 1 + at
         append = self.found.find(int(self.micro.key[m]), int(self.found.elements[place]))
         if append < 0 or self._txn(append) == self._txn(m):
-            return self.out.tell("duplicate-elements", [self._txn(m)], f"T1 read {named(key)} {twice}", key)
+            return self.out.report("duplicate-elements", [self._txn(m)], f"T1 read {named(key)} {twice}", key)
         sentence = f"T1 appended {text(element)} to {named(key)}, and T2 read it {twice}"
-        return self.out.tell("duplicate-elements", [self._txn(append), self._txn(m)], sentence, key)
+        return self.out.report("duplicate-elements", [self._txn(append), self._txn(m)], sentence, key)
 
     def _dirty(self) -> None:
         """Report committed appends whose element directly follows that of an aborted append in the list."""
@@ -273,35 +288,37 @@ class Others:
         key = np.repeat(np.arange(len(found.offsets) - 1), np.diff(found.offsets))
         committed = np.append(found.committed, 0)[self.writer] == 1
         at = np.flatnonzero(self.failed[:-1] & committed[1:] & (key[:-1] == key[1:])) + 1
-        for position in self.out.places("dirty-update", at):
+        for position in self.out.add_indexes("dirty-update", at):
             one, two = int(found.writers[position - 1]), int(found.writers[position])
             name = self._key(two)
             sentence = (
                 f"T1 failed, and T2 appended {text(self.micro.value_of(two))} to {named(name)} on top of its "
                 f"{text(self.micro.value_of(one))}."
             )
-            self.out.tell("dirty-update", [self._txn(one), self._txn(two)], sentence, name)
+            self.out.report("dirty-update", [self._txn(one), self._txn(two)], sentence, name)
 
-    def _strange(self) -> None:
-        """Report reads that are no prefix of the longest one, by the worst thing that is wrong with them."""
+    def _non_prefix_reads(self) -> None:
+        """Report each read that is not a prefix of its key's longest read, under the most severe anomaly that
+        applies.
+        """
         found, micro = self.found, self.micro
         if not len(self.strange):
             return
         twice = self.strange[found.oddities & 1 != 0]
-        for m in self.out.places("duplicate-elements", twice):
+        for m in self.out.add_indexes("duplicate-elements", twice):
             self._duplicate(int(m))
         garbage = self.strange[(found.oddities & 2 != 0) & (found.oddities & 1 == 0)]
-        for m in self.out.places("garbage-read", garbage):
+        for m in self.out.add_indexes("garbage-read", garbage):
             self._garbage(int(m), self._unknown_element(int(m)))
         aborted = self.strange[found.oddities == ABORTED]
-        for m in self.out.places("G1a", aborted):
+        for m in self.out.add_indexes("G1a", aborted):
             append = self._failed_append(m)
             self._aborted(m, micro.value_of(append), self._txn(append))
-        for m in self.out.places("incompatible-order", self.strange[found.oddities == 0]):
+        for m in self.out.add_indexes("incompatible-order", self.strange[found.oddities == 0]):
             self._incompatible(m)
 
     def _failed_append(self, m: int) -> int:
-        """Return the first failed append whose element a strange read has."""
+        """Return the first aborted append whose element is in read ``m`` but not in the key's longest read."""
         found, place = self.found, int(self.found.places[m]) + 1
         key = int(self.micro.key[m])
         words = found.elements[place : place + len(self._list(m))].tolist()
@@ -315,11 +332,11 @@ class Others:
         return next(e for e, w in zip(elements, words, strict=True) if found.find(key, w) < 0)
 
     @cached_property
-    def turned(self) -> tuple[dict[int, int], list[int]]:
-        """Appends that a read shows in the wrong order: before an earlier append of the same transaction.
+    def reordered(self) -> tuple[dict[int, int], list[int]]:
+        """The appends that appear in the list before an earlier append of the same transaction.
 
-        Returns two parts. The first has the appends whose element the transaction had already read before it appended
-        it, each with that read. The second part has all other appends in the wrong order.
+        The first item maps those that the transaction read before appending them to that read. The second lists the
+        rest.
         """
         micro, found = self.micro, self.found
         some = np.flatnonzero((found.position >= 0) & (found.previous >= 0))
@@ -333,9 +350,9 @@ class Others:
                     early.setdefault(m, o)
         return early, [m for m in some.tolist() if m not in early]
 
-    def _turned(self) -> None:
+    def _report_reordered(self) -> None:
         micro, found = self.micro, self.found
-        for m in self.out.add("incompatible-order", self.turned[1]):
+        for m in self.out.add("incompatible-order", self.reordered[1]):
             before, key = int(found.previous[m]), self._key(m)
             reader = int(self.first[found.position[before]])
             one, two = text(micro.value_of(before)), text(micro.value_of(m))
@@ -343,7 +360,7 @@ class Others:
                 f"T1 appended {one} and then {two} to {named(key)}, which T2 read as "
                 f"{shown(self._list(reader), micro.value_of(m), micro.value_of(before))}."
             )
-            self.out.tell("incompatible-order", [self._txn(m), self._txn(reader)], sentence, key)
+            self.out.report("incompatible-order", [self._txn(m), self._txn(reader)], sentence, key)
 
     def _incompatible(self, m: int) -> None:
         key, elements = self._key(m), self._list(m)
@@ -355,10 +372,10 @@ class Others:
             f"and T2 as {shown(longest[: at + 1])}, where a list that only "
             "grows must have the shorter read as a prefix of the longer one."
         )
-        self.out.tell("incompatible-order", [self._txn(m), self._txn(top)], sentence, key)
+        self.out.report("incompatible-order", [self._txn(m), self._txn(top)], sentence, key)
 
     def _intermediate(self) -> None:
-        """Report reads that end in the middle of another transaction's appends."""
+        """Report intermediate reads (G1b), which saw only some of another transaction's appends to a key."""
         found, micro = self.found, self.micro
         reads = np.flatnonzero((found.span >= 1) & (found.strange == 0) & (found.ambiguous[micro.key] < 0))
         last = found.writers[found.offsets[micro.key[reads]] + found.span[reads] - 1]
@@ -372,7 +389,7 @@ class Others:
                 f"{seen}, in the middle of T1, which "
                 f"appended {text(micro.value_of(own[-1]))} after {text(micro.value_of(append))}."
             )
-            self.out.tell("G1b", [writer, self._txn(m)], sentence, key)
+            self.out.report("G1b", [writer, self._txn(m)], sentence, key)
 
     def _lost(self) -> None:
         """Report transactions that read the same version and then appended to it: all but one missed an append."""
@@ -385,7 +402,7 @@ class Others:
         place, reads = place[order], reads[order]
         begins = np.flatnonzero(np.diff(place, prepend=-1))
         groups = np.flatnonzero(np.diff(np.append(begins, len(place))) > 1)
-        for number in self.out.places("lost-update", groups):
+        for number in self.out.add_indexes("lost-update", groups):
             low = int(begins[number])
             high = int(begins[number + 1]) if number + 1 < len(begins) else len(place)
             first = int(reads[low])
@@ -394,7 +411,7 @@ class Others:
                 f"They all read {named(key)} as {shown(self._list(first)[: int(found.base[first])])} "
                 "and then appended to it: each but one missed an append of another."
             )
-            self.out.tell(
+            self.out.report(
                 "lost-update", [self._txn(m) for m in reads[low : min(high, low + 4)]], sentence, key
             )
 
@@ -415,8 +432,8 @@ class Others:
         between = (found.position[missed] < found.position[some]) | (found.position[some] < 0)
         # if both transactions read the same version, this is reported as a lost update
         other = found.updates[missed]
-        told = (other >= 0) & (found.base[other] == found.base[read]) & (found.strange[other] == 0)
-        bad = (missed >= 0) & (micro.txn[missed] != micro.txn[some]) & between & ~told
+        lost_update = (other >= 0) & (found.base[other] == found.base[read]) & (found.strange[other] == 0)
+        bad = (missed >= 0) & (micro.txn[missed] != micro.txn[some]) & between & ~lost_update
         for m, over in self.out.add(
             "G-cursor", list(zip(some[bad].tolist(), missed[bad].tolist(), strict=True))
         ):
@@ -425,4 +442,4 @@ class Others:
                 f"T1 read {named(name)} as {shown(self._list(seen)[: int(found.base[seen])])} and then appended "
                 f"{text(micro.value_of(m))} on top of {text(micro.value_of(over))}, which T2 had appended since."
             )
-            self.out.tell("G-cursor", [self._txn(m), self._txn(over)], sentence, name)
+            self.out.report("G-cursor", [self._txn(m), self._txn(over)], sentence, name)

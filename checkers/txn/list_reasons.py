@@ -13,7 +13,7 @@ from checkers.words import who
 
 
 class ListReasons:
-    """Explains edges of the graph. Their reasons are found again when needed, so the graph does not store them."""
+    """An explainer of dependency edges between list-append transactions. It recomputes each reason on demand."""
 
     def __init__(self, lists: Lists) -> None:
         self._lists = lists
@@ -26,12 +26,14 @@ class ListReasons:
         return self._rw(a, b, first, second) if RWS >> cls & 1 else self._ww(a, b, first, second)
 
     def _place(self, m: int) -> int:
-        """Return the gap at which a read's list ended, as an index in ``before`` and ``after`` (``Lists``)."""
+        """Return the index at which ``Lists.before`` holds the last committed append that read ``m`` saw, and
+        ``Lists.after`` the first one that it missed.
+        """
         key = int(self._micro.key[m])
         return int(self._lists.offsets[key]) + key + int(self._lists.span[m])
 
     def _last(self, key: int) -> int:
-        """Return the last committed append to a key that any read has, or -1."""
+        """Return the last committed append in the longest read of ``key``, or -1."""
         return int(self._lists.before[int(self._lists.offsets[key + 1]) + key])
 
     def _reads(self, txn: int) -> list[int]:
@@ -39,7 +41,7 @@ class ListReasons:
         return [m for m in self._micro.of(txn) if found.span[m] >= 0 and not found.strange[m]]
 
     def _unread(self, txn: int, key: int) -> int:
-        """Return an append of the transaction to the key that no read has, or -1."""
+        """Return an append by ``txn`` to ``key`` that is missing from the key's longest read, or -1."""
         for m in self._micro.of(txn):
             if self._micro.f[m] == APPEND and self._micro.key[m] == key and self._lists.position[m] < 0:
                 return m
@@ -88,5 +90,5 @@ class ListReasons:
         raise AssertionError("an rw edge has a reason")
 
     def _seen(self, m: int) -> str:
-        """Show what a read returned, without its transaction's own appends."""
+        """Format the list that read ``m`` returned, without its transaction's own appends."""
         return shown((self._micro.value_of(m) or [])[: int(self._lists.span[m])])

@@ -1,4 +1,4 @@
-"""The versions of lists that only grow.
+"""Inference of the version order of append-only lists.
 
 Such a list shows its own history: every read is a prefix of the final list, so the longest read of a key gives the
 order of its appends. Elements must be unique per key. If two transactions appended the same element, the key is
@@ -16,7 +16,7 @@ from checkers.columns import FAIL, INFO, INT, LIST, OTHER, STR, Column, Int8, In
 from checkers.kernels import lists as kernel
 from checkers.kernels import view
 from checkers.txn.micro import APPEND, Micro, R, scratch, table
-from checkers.txn.past import Sights
+from checkers.txn.past import ReadsFrom
 
 FURTHER, CONTRADICTS, NOTHING = -1, -2, -3
 GARBAGE, TWICE = -1, -2
@@ -32,14 +32,16 @@ others the elements must be numbered first.
 
 
 class Lists(NamedTuple):
-    """The versions of all lists, as arrays.
+    """The inferred version order of all lists. Reads and appends are identified by their micro-operation index.
 
     For each micro-operation:
 
-    - ``base``, ``later``, ``updates``, ``updated``, ``previous``: see checkers/kernels/lists.py.
+    - ``base``, ``later``, ``updates``, ``updated``, ``previous``: how it relates to the rest of its transaction (see
+      ``observe`` in checkers/kernels/lists.py).
     - ``strange``: whether it is a read that is no prefix of its key's longest one.
-    - ``position``: the position of an append, or -1 if the longest read lacks it.
-    - ``places``: the index of a read's list in the pool, or -1 for nothing.
+    - ``position``: the index of an append's element in the concatenated longest reads of all keys, or -1 if the
+      longest read lacks it.
+    - ``places``: the offset of a read's list in ``History.pool`` (the storage of list items), or -1 for nil.
     - ``span``: for a read from which edges are derived, the length of the list without its transaction's own appends;
       else -1. If a read contradicts its own transaction, and edges are still derived from it (see ``versions``), this
       is the length of the whole list.
@@ -49,7 +51,7 @@ class Lists(NamedTuple):
     - ``top``: the longest read, or -1.
     - ``ambiguous``: an append of an element that was appended before, or -1.
     - ``closed``: whether the reads contradict one another, or the key is ambiguous.
-    - ``offsets`` (int64[keys + 1]): the first of its positions.
+    - ``offsets`` (int64[keys + 1]): where its longest read starts in that concatenation.
 
     For other things:
 
@@ -92,18 +94,17 @@ class Lists(NamedTuple):
     """for each append: a read that has its element and is no prefix of the longest read, or -1"""
 
     def find(self, key: int, word: int) -> int:
-        """Return the append of an element, or -1."""
+        """Return the micro-operation that appended the encoded element ``word`` to ``key``, or -1."""
         m = self.micro
         found: int = kernel.find(key, word, view(m.key), view(self.words), view(self.table))
         return found
 
 
 def versions(micro: Micro, *, contradictions: bool = False, dirty: bool = False) -> Lists:
-    """Find the versions of all keys. With ``contradictions``, reads that contradict their own transaction make edges
-    too.
+    """Infer the order of the appends to each key from the reads.
 
-    ``dirty``: the model allows reads of aborted values. So a read does not prove that a transaction of unknown
-    outcome committed.
+    With ``contradictions``, reads that are inconsistent with their own transaction also produce dependency edges.
+    With ``dirty``, dirty reads are allowed, so a read does not prove that a writer with an unknown outcome committed.
     """
     pool = micro.history.pool.word
     elements, words = _elements(micro)
@@ -160,9 +161,9 @@ def versions(micro: Micro, *, contradictions: bool = False, dirty: bool = False)
 def _observed(
     micro: Micro, places: Int64, words: Int64, elements: Int64
 ) -> tuple[Int32, Int8, Int32, Int8, Int32, Int32]:
-    """Relate micro-operations to their own transactions, and find the longest reads.
+    """Check each read against the earlier steps of its own transaction, and find the longest read of each key.
 
-    Returns (base, later, updates, updated, previous, top).
+    Returns the ``Lists`` fields (base, later, updates, updated, previous, top).
     """
     m = len(micro.f)
     base, updates, previous = np.empty(m, np.int32), np.empty(m, np.int32), np.empty(m, np.int32)
@@ -177,7 +178,10 @@ def _observed(
 def _ordered(
     micro: Micro, places: Int64, words: Int64, elements: Int64, top: Int32
 ) -> tuple[Int32, Int32, Int64, Int32, Int64]:
-    """Order the appends by the longest reads: (table, ambiguous, offsets, writers, position)."""
+    """Order each key's appends as they appear in its longest read, ``top[key]``.
+
+    Returns the ``Lists`` fields (table, ambiguous, offsets, writers, position).
+    """
     hashed, ambiguous = table(int(np.count_nonzero(micro.f == APPEND))), scratch(micro.keys)
     aborted = (micro.outcome == FAIL).astype(np.uint8)
     kernel.index(*map(view, (micro.txn, micro.f, micro.key, words, aborted, hashed, ambiguous)))
@@ -190,12 +194,16 @@ def _ordered(
 
 
 def _sizes(pool: Int64, lists: Int64) -> Int64:
-    """Return the sizes of lists at these places of the pool; 0 for a place below 0."""
+    """Return the lengths of the length-prefixed lists at the offsets ``lists`` in ``pool``; 0 for a negative
+    offset.
+    """
     return np.where(lists >= 0, pool[lists] if len(pool) else 0, 0)
 
 
 def _elements(micro: Micro) -> tuple[Int64, Int64]:
-    """Return a code for each entry of the pool and for each append; equal codes are equal elements."""
+    """Encode list elements as integers that are equal only for equal elements. Return one array for the items of the
+    history's lists, and one for the values of the micro-operations.
+    """
     pool = micro.history.pool
     appended = micro.value.kind[micro.f == APPEND]
     kinds = micro.kinds
@@ -210,8 +218,9 @@ def _elements(micro: Micro) -> tuple[Int64, Int64]:
 
 
 def edges(found: Lists) -> tuple[Int32, Int32, npt.NDArray[np.int8], int]:
-    """Return the ww, wr and rw edges as (src, dst, class, number of nodes).
-    Some lead through *fans*, nodes that stand for many edges (graph.py).
+    """Build the ww, wr and rw dependency edges. Return (sources, targets, edge types, node count).
+
+    The count includes auxiliary nodes that compress many-to-many edges (see graph.py).
     """
     micro = found.micro
     n, m, keys = len(micro), len(micro.f), micro.keys
@@ -237,8 +246,8 @@ def edges(found: Lists) -> tuple[Int32, Int32, npt.NDArray[np.int8], int]:
         src, dst, cls = np.empty(count, np.int32), np.empty(count, np.int32), np.empty(count, np.int8)
 
 
-def sights(found: Lists) -> Sights:
-    """Return which transactions' elements each read saw."""
+def reads_from(found: Lists) -> ReadsFrom:
+    """Build the reads-from relation: for each read, the transactions that appended the elements it returned."""
     micro = found.micro
     clear = found.closed[micro.key] == 0
     seen = np.flatnonzero((found.span >= 0) & (found.strange == 0) & clear)
@@ -246,7 +255,7 @@ def sights(found: Lists) -> Sights:
     last = (micro.f == APPEND) & (found.later == 0) & (found.committed[micro.txn] == 1) & clear
     writes = np.flatnonzero(last)
     place = found.position[writes] - found.offsets[micro.key[writes]]
-    return Sights(
+    return ReadsFrom(
         seen,
         starts=np.searchsorted(micro.txn[seen], np.arange(len(micro) + 1)).astype(np.int64),
         low=low,

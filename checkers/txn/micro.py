@@ -23,7 +23,7 @@ NAMES = ("r", "append", "w")
 
 
 class Micro(NamedTuple):
-    """The clients' transactions (``f`` is ``txn``), in the order of invocation, and all their micro-operations.
+    """The transactions of a history in invocation order, with their micro-operations (reads, writes and appends).
 
     For each of the n transactions:
 
@@ -38,7 +38,7 @@ class Micro(NamedTuple):
     - ``key`` (int32): a number from 0 on for each key, below ``keys``.
     - ``value``: what was read, written or appended. Reads of transactions that were not ok are unknown.
 
-    ``kinds`` has a bit for each kind of element in the lists that were read.
+    ``kinds`` is a bit mask of the element types (INT, STR, ...) in the lists that were read.
     """
 
     history: History
@@ -61,7 +61,7 @@ class Micro(NamedTuple):
 
     @property
     def known(self) -> Bools:
-        """Mark the ok transactions."""
+        """A mask of the transactions that completed with ``ok``."""
         return np.equal(self.outcome, OK)
 
     def key_of(self, m: int) -> Any:
@@ -84,9 +84,9 @@ class Micro(NamedTuple):
 
 
 def extract(history: History, writes: str) -> Micro:
-    """Extract all transactions that read (``r``) and write (``append`` or ``w``).
+    """Extract the transactions of a history. ``writes`` names the write micro-operation: ``append`` or ``w``.
 
-    Raises MalformedHistoryError, one line, at the first malformed one.
+    Raises MalformedHistoryError for a malformed transaction.
     """
     pairs = pair(history)
     code = history.code_of("txn")
@@ -123,8 +123,9 @@ class _Flat(NamedTuple):
 
 
 def _flat(history: History, word: Int64, known: Bools, writes: str) -> tuple[_Flat, Int64]:
-    """Return the micro-operations of lists in the pool, and [problem, list, micro-operation] of the first malformed
-    one.
+    """Decode transactions into flat arrays of micro-operations. ``word`` holds their offsets in ``history.pool``.
+
+    Also returns [error code, transaction index, micro-operation index] for the first malformed one.
     """
     pool = history.pool
     sizes = pool.word[word] if len(word) else word
@@ -155,28 +156,32 @@ def _flat(history: History, word: Int64, known: Bools, writes: str) -> tuple[_Fl
 
 
 def _check_answers(
-    history: History, begin: Int64, end: Int64, answered: Bools, told: _Flat, writes: str
+    history: History, begin: Int64, end: Int64, answered: Bools, completed: _Flat, writes: str
 ) -> None:
-    """Raise MalformedHistoryError if an answer belongs to another transaction.
-
-    Such an answer has other functions or keys, or other values to write.
+    """Raise MalformedHistoryError if a transaction's completion differs from its invocation in functions, keys or
+    written values.
     """
     numbers = np.flatnonzero(answered)
-    asked, problem = _flat(history, history.value.word[begin[numbers]], np.zeros(len(numbers), bool), writes)
+    requested, problem = _flat(
+        history, history.value.word[begin[numbers]], np.zeros(len(numbers), bool), writes
+    )
     if problem[0] != kernel.FINE:
         return  # the invocations do not list their micro-operations, so there is nothing to compare
-    sizes = np.diff(told.offsets)[numbers]
-    suspects = numbers[np.diff(asked.offsets) != sizes]
+    sizes = np.diff(completed.offsets)[numbers]
+    suspects = numbers[np.diff(requested.offsets) != sizes]
     if not len(suspects):
-        rows = slice(None) if len(numbers) == len(answered) else answered[told.txn]
-        wrote = (asked.f != R) & (asked.value.kind != NIL)
-        differ = asked.f != told.f[rows]
-        for one, other, where in ((asked.key, told.key, True), (asked.value, told.value, wrote)):
+        rows = slice(None) if len(numbers) == len(answered) else answered[completed.txn]
+        wrote = (requested.f != R) & (requested.value.kind != NIL)
+        differ = requested.f != completed.f[rows]
+        for one, other, where in (
+            (requested.key, completed.key, True),
+            (requested.value, completed.value, wrote),
+        ):
             differ |= ((one.kind != other.kind[rows]) | (one.word != other.word[rows])) & where
-        suspects = numbers[np.unique(asked.txn[differ])] if differ.any() else suspects
+        suspects = numbers[np.unique(requested.txn[differ])] if differ.any() else suspects
     for number in suspects.tolist():
         invoked, done = history[int(begin[number])], history[int(end[number])]
-        if len(invoked.value) != len(done.value) or not all(map(_answers, done.value, invoked.value)):
+        if len(invoked.value) != len(done.value) or not all(map(_matches, done.value, invoked.value)):
             raise MalformedHistoryError(
                 f"op {done.index} answers another transaction than op {invoked.index} asked for: "
                 f"{_shown(done.value)}, not {_shown(invoked.value)}"
@@ -188,13 +193,15 @@ def _shown(value: Any) -> str:
     return text if len(text) <= 200 else f"{text[:197]}..."
 
 
-def _answers(told: Any, asked: Any) -> bool:
-    """Return whether ``told`` is the answer to the micro-operation ``asked``."""
-    return bool(told[:2] == asked[:2] and (asked[0] == "r" or asked[2] in (None, told[2])))
+def _matches(completed: Any, requested: Any) -> bool:
+    """Return whether a micro-operation of a completion matches the corresponding one of the invocation."""
+    return bool(
+        completed[:2] == requested[:2] and (requested[0] == "r" or requested[2] in (None, completed[2]))
+    )
 
 
 def number(history: History, values: Column) -> tuple[Int32, int]:
-    """Number the distinct values from 0; return the numbers, and their bound."""
+    """Map equal values to equal small integers. Return the integers and an exclusive upper bound on them."""
     kind, word = values
     if not len(word):
         return np.zeros(0, np.int32), 0
@@ -228,7 +235,7 @@ def scratch(size: int, fill: int = -1) -> Int32:
 
 
 def table(entries: int) -> Int32:
-    """Return an empty hash table for so many entries."""
+    """Allocate an empty open-addressing hash table with room for ``entries`` entries."""
     return scratch(1 << max(2 * entries, 2).bit_length())
 
 

@@ -18,13 +18,13 @@ CELLS_MAX = 100_000_000
 """causality is not judged if the vector clocks of all transactions would have more entries than this together"""
 
 
-class Sights(NamedTuple):
-    """The reads and writes of committed transactions, for keys whose versions can be distinguished.
+class ReadsFrom(NamedTuple):
+    """The reads-from relation of committed transactions, for keys whose written values are unique.
 
-    - ``reads``, ``writes``: micro-operations, ascending. Of a transaction's writes of a key only the last one is
-      here.
-    - ``starts`` (int64[n + 1]): the first read of each of the n transactions.
-    - The other fields: see checkers/kernels/visibility.py.
+    - ``reads``, ``writes``: sorted micro-operation indexes. Only a transaction's last write to each key is included.
+    - ``starts``: transaction t has the reads ``starts[t]:starts[t + 1]``.
+    - ``by[low[r]:high[r]]``: the transactions that read r read from.
+    - ``shows``, ``rank``: for lists, each read's length and each write's list index (checkers/kernels/visibility.py).
     """
 
     reads: Int64
@@ -37,7 +37,7 @@ class Sights(NamedTuple):
     rank: Int32
 
     def read(self, txn: int, writer: int) -> int:
-        """Return a read of a transaction that shows a write of another one."""
+        """Return the index of the first read in transaction ``txn`` that saw a write of transaction ``writer``."""
         reads = range(int(self.starts[txn]), int(self.starts[txn + 1]))
         return next(r for r in reads if (self.by[int(self.low[r]) : int(self.high[r])] == writer).any())
 
@@ -55,14 +55,17 @@ class Past(NamedTuple):
     - ``slot`` (int32[n]): a number below ``width`` for each transaction's process, or -1 for a failed transaction.
     """
 
-    sights: Sights
+    reads_from: ReadsFrom
     slot: Int32
     width: int
     clock: Int32
 
     @classmethod
-    def of(cls, sights: Sights, slot: Int32) -> Past | None:
-        """Compute the clocks of transactions without a cycle; None if the clocks would be too large."""
+    def of(cls, reads_from: ReadsFrom, slot: Int32) -> Past | None:
+        """Compute the vector clocks, or return None if they would need too much memory.
+
+        ``reads_from`` is the reads-from relation and ``slot`` each transaction's process. Causality must be acyclic.
+        """
         happened = slot >= 0
         names, numbers = np.unique(slot[happened], return_inverse=True)
         width, txns = len(names), len(slot)
@@ -74,10 +77,10 @@ class Past(NamedTuple):
         earlier, later = successive(slot)
         before[later] = earlier
         kernel.know(
-            view(sights.starts),
-            view(sights.low),
-            view(sights.high),
-            view(sights.by),
+            view(reads_from.starts),
+            view(reads_from.low),
+            view(reads_from.high),
+            view(reads_from.by),
             view(before),
             view(slot),
             width,
@@ -86,46 +89,44 @@ class Past(NamedTuple):
             view(np.empty(txns, np.int64)),
             view(np.empty(txns, np.int64)),
         )
-        return cls(sights, slot, width, clock)
+        return cls(reads_from, slot, width, clock)
 
     def knows(self, txn: Int32 | int, others: Int32 | int) -> Bools:
-        """Return whether others are in the past of a transaction, or are that transaction. Either argument may be an
-        array.
-        """
+        """Return whether ``others`` causally precede or equal ``txn``. Either argument may be an array."""
         clock, slot = self.clock.reshape(len(self.slot), self.width), self.slot[others]
         known: Bools = clock[txn, slot] >= clock[others, slot]
         return known
 
     def lacking(self, micro: Micro) -> tuple[Int32, Int64]:
-        """Return pairs (writer, read): the read lacks the write, though the writer is in the reader's past."""
-        sights = self.sights
-        txn, key = micro.txn[sights.writes], micro.key[sights.writes]
+        """Return (writer, read) pairs in which the read missed a write from its transaction's causal past."""
+        reads_from = self.reads_from
+        txn, key = micro.txn[reads_from.writes], micro.key[reads_from.writes]
         order = np.lexsort((txn, self.slot[txn], key))
         txn, key = txn[order], key[order]
         groups = np.flatnonzero((np.diff(key, prepend=-1) != 0) | (np.diff(self.slot[txn], prepend=-1) != 0))
         return pairs(
             lambda writer, read: kernel.lacking(
-                view(sights.starts),
-                view(micro.key[sights.reads]),
-                view(sights.low),
-                view(sights.high),
-                view(sights.by),
-                view(sights.shows),
+                view(reads_from.starts),
+                view(micro.key[reads_from.reads]),
+                view(reads_from.low),
+                view(reads_from.high),
+                view(reads_from.by),
+                view(reads_from.shows),
                 view(self.slot),
                 self.width,
                 view(self.clock),
                 view(np.searchsorted(key[groups], np.arange(micro.keys + 1)).astype(np.int64)),
                 view(np.append(groups, len(txn))),
                 view(txn),
-                view(sights.rank[order]),
+                view(reads_from.rank[order]),
                 view(writer),
                 view(read),
             )
         )
 
     def path(self, first: int, then: int) -> list[Edge]:
-        """Return a path of edges from a transaction to one that has it in its past. Where the path stays in a
-        process, one edge stands for all steps.
+        """Return a causal path from transaction ``first`` to ``then``, with consecutive process-order edges
+        merged.
         """
         process = int(self.slot[first])
         known = self.clock.reshape(-1, self.width)[:, process]
@@ -137,7 +138,7 @@ class Past(NamedTuple):
             if entry != txn:
                 edges.append((entry, txn, PROCESS))
             if entry != first:
-                writers = self.sights.writers(entry)
+                writers = self.reads_from.writers(entry)
                 txn = next(w for w in writers if known[w] >= known[first])
                 edges.append((txn, entry, WR))
             else:
@@ -146,7 +147,9 @@ class Past(NamedTuple):
 
 
 def pairs(find: Callable[[Int32, Int64], int]) -> tuple[Int32, Int64]:
-    """Return all pairs (writer, read) that a kernel finds. It runs twice: to count them, and to write them."""
+    """Collect the (writer, read) pairs that ``find`` produces, calling it once to count them and once to fill the
+    arrays.
+    """
     count = find(np.empty(0, np.int32), np.empty(0, np.int64))
     writer, read = np.empty(count, np.int32), np.empty(count, np.int64)
     find(writer, read)

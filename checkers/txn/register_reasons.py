@@ -18,7 +18,7 @@ from checkers.words import who
 
 
 class RegisterReasons:
-    """Explains edges of the graph, with the evidence for the order of the versions. The graph stores no reasons."""
+    """An explainer of dependency edges between register transactions. It recomputes each reason on demand."""
 
     def __init__(self, found: Registers, pairs: Pairs, used: list[Source]) -> None:
         self._found = found

@@ -15,7 +15,7 @@ from checkers.columns import FAIL, INFO, INT, NIL, STR, Int8, Int32, Int64
 from checkers.kernels import registers as kernel
 from checkers.kernels import view
 from checkers.txn.micro import Micro, R, W, scratch, table
-from checkers.txn.past import Sights
+from checkers.txn.past import ReadsFrom
 
 NOTHING, EXTERNAL, INNER, CONTRADICTS = range(4)
 """the roles of micro-operations, with the same numbers as in checkers/kernels/registers.py, which explains them"""
@@ -27,13 +27,15 @@ class Registers(NamedTuple):
     """The versions of all registers, as arrays. Versions below ``micro.keys`` are the initial states of the keys.
 
     - For each micro-operation: ``version`` (-1 for a read by a transaction of unknown outcome), and ``role``,
-      ``later``, ``updates``, ``updated`` and ``future`` (see checkers/kernels/registers.py).
+      ``later``, ``updates``, ``updated`` and ``future``, which relate it to the rest of its transaction (see
+      checkers/kernels/registers.py).
     - For each version: ``writer``, the write or -1; ``key``; and ``ordered``, whether it can have a place in the
       order of versions. That is so for the initial state, and for the last write of a committed transaction.
     - For each key: ``ambiguous``, a write of a value that was written before, or -1.
     - For each transaction: ``committed``, whether it was ok, or has an unknown outcome and a read saw it.
 
-    ``readers`` has the reads that make edges, by version, and ``starts`` where those of each version begin.
+    ``readers`` holds the reads that produce dependency edges, sorted by version, and ``starts`` where those of each
+    version begin.
     """
 
     micro: Micro
@@ -56,7 +58,7 @@ class Registers(NamedTuple):
 def registers(micro: Micro, initial: Any = None, *, contradictions: bool = False) -> Registers:
     """Find all versions of all keys. ``initial`` is the value of a key that nobody wrote.
 
-    With ``contradictions``, reads that contradict their own transaction make edges too.
+    With ``contradictions``, reads that contradict their own transaction also produce dependency edges.
     """
     m, keys = len(micro.f), micro.keys
     did, words, unwritten = (micro.txn, micro.f, micro.key), _words(micro), _initial(micro, initial)
@@ -110,7 +112,7 @@ def registers(micro: Micro, initial: Any = None, *, contradictions: bool = False
 
 
 def _words(micro: Micro) -> Int64:
-    """Return a word for each micro-operation; equal words are equal values."""
+    """Encode each micro-operation's value as an integer, so that non-nil values can be compared as integers."""
     kinds = np.bincount(micro.value.kind, minlength=1)
     if all(not n or kind in (NIL, INT) for kind, n in enumerate(kinds.tolist())) or all(
         not n or kind in (NIL, STR) for kind, n in enumerate(kinds.tolist())
@@ -132,11 +134,11 @@ def _initial(micro: Micro, initial: Any) -> Bools:
 
 
 def reads(found: Registers) -> Int64:
-    """Return the micro-operation numbers of all reads whose value is in the history."""
+    """Return the micro-operation indexes of all reads whose result is known."""
     return np.flatnonzero((found.micro.f == R) & (found.version >= 0))
 
 
-def sights(found: Registers) -> Sights:
+def reads_from(found: Registers) -> ReadsFrom:
     """Return which transaction wrote the version that each read returned."""
     micro = found.micro
     seen = np.sort(found.readers).astype(np.int64)
@@ -144,7 +146,7 @@ def sights(found: Registers) -> Sights:
     versions = np.flatnonzero(found.ordered[micro.keys :]) + micro.keys
     writes = np.sort(found.writer[versions]).astype(np.int64)
     low = np.arange(len(seen))
-    return Sights(
+    return ReadsFrom(
         seen,
         starts=np.searchsorted(micro.txn[seen], np.arange(len(micro) + 1)).astype(np.int64),
         low=low,

@@ -27,10 +27,10 @@ from checkers.txn.graph import build
 from checkers.txn.isolation import ANOMALIES, DEFAULT, FORBIDDEN, known
 from checkers.txn.micro import Micro, extract
 from checkers.txn.register_reasons import RegisterReasons
-from checkers.txn.registers import CONTRADICTS, EXTERNAL, Registers, reads, registers, sights
+from checkers.txn.registers import CONTRADICTS, EXTERNAL, Registers, reads, reads_from, registers
 from checkers.txn.snapshots import Snapshots
-from checkers.txn.tell import Teller, named, text
-from checkers.txn.verdict import Gathered, conclude
+from checkers.txn.tell import AnomalyBuilder, named, text
+from checkers.txn.verdict import AnomalyCollector, conclude
 from checkers.txn.visibility import Visibility
 from checkers.txn.weighing import TRANSACTIONS_MAX, Read, weigh
 from checkers.words import perhaps_initial
@@ -39,9 +39,10 @@ _OF_LISTS = ("duplicate-elements", "incompatible-order", "dirty-update", "G-curs
 
 
 class RwRegister:
-    """Checks that transactions that write and read registers keep an isolation level.
+    """A check that transactions that write and read registers keep an isolation level.
 
-    Any anomaly that the model forbids makes the history invalid. Keys with ambiguous writes make it unknown.
+    Any anomaly that the model forbids makes the history invalid. Otherwise, writing the same value to a key twice
+    makes the verdict unknown.
 
     Raises MalformedHistoryError for a malformed transaction, ValueError for an unknown model or option.
     """
@@ -56,8 +57,9 @@ class RwRegister:
 
 
 def judge(checker: str, micro: Micro, options: Mapping[str, Any], *, converging: bool = True) -> Result:
-    """Judge transactions on behalf of a checker, by the model in the options. ``converging``: see
-    checkers/txn/visibility.py.
+    """Check register transactions against ``options["model"]``, and report the result under the name ``checker``.
+
+    If ``converging`` is false, replicas may order concurrent writes differently.
     """
     model = known(str(options.get("model") or DEFAULT))
     forbidden = FORBIDDEN[model]
@@ -70,16 +72,16 @@ def judge(checker: str, micro: Micro, options: Mapping[str, Any], *, converging:
     reasons = RegisterReasons(found, pairs, used)
     visibility = Visibility(micro, reasons, converging=converging)
     snapshots = Snapshots(micro, visibility)
-    gathered = Gathered(Teller(micro, snapshots), forbidden)
-    _Others(found, pairs, gathered).judge()
-    if not gathered.counts and not cycles.counts and cycles.complete and len(micro) <= TRANSACTIONS_MAX:
+    collector = AnomalyCollector(AnomalyBuilder(micro, snapshots), forbidden)
+    _NonCycleAnomalies(found, pairs, collector).judge()
+    if not collector.counts and not cycles.counts and cycles.complete and len(micro) <= TRANSACTIONS_MAX:
         weighed = weigh(graph, *_weighable(found), forbidden)
         if weighed is not None:
             reasons.steps = weighed.steps
             cycles = Found([weighed.cycle], Counter([weighed.cycle.name]), 0, complete=True)
-    if not gathered.counts and not cycles.counts:
-        cycles = visibility.search(graph, forbidden, lambda: sights(found)) or cycles
-    if not gathered.counts and not cycles.counts:
+    if not collector.counts and not cycles.counts:
+        cycles = visibility.search(graph, forbidden, lambda: reads_from(found)) or cycles
+    if not collector.counts and not cycles.counts:
         cycles = snapshots.search(graph, forbidden) or cycles
     seen = len(reads(found))
     more: dict[str, Any] = {
@@ -88,11 +90,11 @@ def judge(checker: str, micro: Micro, options: Mapping[str, Any], *, converging:
         "version_orders": [s.name for s in used],
     }
     why = _unknown(micro, found, seen, pairs.complete) or visibility.unknown
-    return conclude(checker, model, micro, graph, gathered, cycles, why, more)
+    return conclude(checker, model, micro, graph, collector, cycles, why, more)
 
 
 def _weighable(found: Registers) -> tuple[list[Read], dict[int, list[int]]]:
-    """Return the arguments of ``weigh``: the reads of other transactions' writes, and the writers of each key."""
+    """Return the reads of other transactions' committed writes, and the transactions that wrote each key."""
     micro = found.micro
     final = found.ordered.copy()
     final[: micro.keys] = False
@@ -121,10 +123,10 @@ def _unknown(micro: Micro, found: Registers, seen: int, complete: bool) -> str:
     return ""
 
 
-class _Others:
-    """Reports all anomalies that are no cycles of transactions."""
+class _NonCycleAnomalies:
+    """A detector of the register anomalies that are not dependency cycles, such as aborted reads and lost updates."""
 
-    def __init__(self, found: Registers, pairs: Pairs, out: Gathered) -> None:
+    def __init__(self, found: Registers, pairs: Pairs, out: AnomalyCollector) -> None:
         self.found = found
         self.micro = found.micro
         self.pairs = pairs
@@ -154,12 +156,12 @@ class _Others:
 
     def _internal(self) -> None:
         micro, found = self.micro, self.found
-        for m in self.out.places("internal", np.flatnonzero(found.role == CONTRADICTS)):
+        for m in self.out.add_indexes("internal", np.flatnonzero(found.role == CONTRADICTS)):
             own = [o for o in micro.of(self._txn(m)) if o < m and micro.key[o] == micro.key[m]]
             due = next(o for o in reversed(own) if found.role[o] != CONTRADICTS)
             expected = text(micro.value_of(due))
             sentence = f"{self._read(m, 'T1')}; by its own reads and writes it is {expected}."
-            self.out.tell("internal", [self._txn(m)], sentence, micro.key_of(m))
+            self.out.report("internal", [self._txn(m)], sentence, micro.key_of(m))
 
     def _future(self) -> None:
         found, txn = self.found, self.micro.txn
@@ -172,37 +174,37 @@ class _Others:
             late.setdefault(m, read)
         for m, read in self.out.add("future-read", sorted(late.items())):
             sentence = f"{self._read(read, 'T1')}, which it wrote only after that."
-            self.out.tell("future-read", [self._txn(m)], sentence, self.micro.key_of(m))
+            self.out.report("future-read", [self._txn(m)], sentence, self.micro.key_of(m))
 
     def _first(self, some: Int64) -> Int64:
-        """Return only those of the reads ``some`` that are the first of their version."""
+        """Filter the reads in ``some`` down to the first read of each version."""
         first: Int64 = some[np.sort(np.unique(self.found.version[some], return_index=True)[1])]
         return first
 
     def _garbage(self) -> None:
-        for m in self.out.places("garbage-read", self._first(self.garbage)):
+        for m in self.out.add_indexes("garbage-read", self._first(self.garbage)):
             sentence = f"{self._read(m, 'T1')}; nobody wrote that.{perhaps_initial(self.micro.value_of(m))}"
-            self.out.tell("garbage-read", [self._txn(m)], sentence, self.micro.key_of(m))
+            self.out.report("garbage-read", [self._txn(m)], sentence, self.micro.key_of(m))
 
     def _aborted(self) -> None:
         bad = (self.writer >= 0) & self.aborted[self.micro.txn[self.writer]]
-        for m in self.out.places("G1a", self._first(self.reads[bad])):
+        for m in self.out.add_indexes("G1a", self._first(self.reads[bad])):
             writer = self._txn(int(self.found.writer[self.found.version[m]]))
             sentence = f"{self._read(m, 'T2')}, but T1, which wrote that, had failed."
-            self.out.tell("G1a", [writer, self._txn(m)], sentence, self.micro.key_of(m))
+            self.out.report("G1a", [writer, self._txn(m)], sentence, self.micro.key_of(m))
 
     def _intermediate(self) -> None:
         micro, found = self.micro, self.found
         bad = (self.writer >= 0) & (found.later[self.writer] == 1)
         bad &= np.isin(found.role[self.reads], (EXTERNAL, CONTRADICTS))
         bad &= (micro.txn[self.writer] != micro.txn[self.reads]) & ~self.aborted[micro.txn[self.writer]]
-        for m in self.out.places("G1b", self.reads[bad]):
+        for m in self.out.add_indexes("G1b", self.reads[bad]):
             write = int(found.writer[found.version[m]])
             own = [o for o in micro.of(self._txn(write)) if o > write and micro.key[o] == micro.key[m]]
             last = next(o for o in reversed(own) if micro.f[o] != 0)
             after = text(micro.value_of(last))
             sentence = f"{self._read(m, 'T2')}, in the middle of T1, which wrote {after} after that."
-            self.out.tell("G1b", [self._txn(write), self._txn(m)], sentence, micro.key_of(m))
+            self.out.report("G1b", [self._txn(write), self._txn(m)], sentence, micro.key_of(m))
 
     def _lost(self) -> None:
         """Report transactions that read the same version and then overwrote it: all but one missed a write."""
@@ -212,16 +214,18 @@ class _Others:
         begins = np.flatnonzero(np.diff(version, prepend=-1))
         ends = np.append(begins[1:], len(version))
         groups = np.flatnonzero(ends - begins > 1)
-        for number in self.out.places("lost-update", groups):
+        for number in self.out.add_indexes("lost-update", groups):
             members = some[begins[number] : min(int(ends[number]), int(begins[number]) + 4)].tolist()
             key = micro.key_of(members[0])
             value = text(micro.value_of(members[0]))
             sentence = f"They all read {named(key)} as {value} and then wrote it: "
             sentence += "each but one missed a write of another."
-            self.out.tell("lost-update", [self._txn(m) for m in members], sentence, key)
+            self.out.report("lost-update", [self._txn(m) for m in members], sentence, key)
 
     def _cyclic(self) -> None:
-        """Report versions that would each come before the others, if an option such as ``wfr_keys`` were right."""
+        """Report cycles in the version order that result from an assumption the user enabled, such as
+        ``wfr_keys``.
+        """
         micro, found = self.micro, self.found
         for versions, source in self.out.add("cyclic-versions", self.pairs.contradictions):
             shown = versions[:8]
@@ -234,4 +238,4 @@ class _Others:
                 f"The versions {values} of {named(key)} each come before the others, if {asked} is to hold, as "
                 "was asked."
             )
-            self.out.tell("cyclic-versions", txns, sentence, key)
+            self.out.report("cyclic-versions", txns, sentence, key)

@@ -1,4 +1,4 @@
-"""The order of two writes that no read shows, under models of snapshots.
+"""Inference of write order under snapshot isolation and similar models, where no read reveals that order.
 
 Suppose that transaction A did not see a write of transaction B, and that both also wrote a second key. Which of them
 wrote that key first?
@@ -31,8 +31,8 @@ NAME = "G-single"
 
 
 class Snapshots:
-    """Finds a cycle with the help of inferred edges: if a transaction missed a write of another one, and both wrote a
-    second key, it wrote that key first. ``reasons`` explains the edges of the graph.
+    """A cycle search with write-write edges inferred from snapshot semantics: if A missed a write of B and both wrote
+    some key, A wrote it first. ``reasons`` explains the graph's original edges.
     """
 
     def __init__(self, micro: Micro, reasons: Reasons) -> None:
@@ -42,7 +42,10 @@ class Snapshots:
         """inferred edge -> the rw edge that it follows from, and the second key, which both transactions wrote"""
 
     def search(self, graph: Graph, forbidden: frozenset[str]) -> Found | None:
-        """Search a graph without forbidden cycles. Returns None if nothing is found."""
+        """Add the inferred write-write edges to a graph that has no forbidden cycle yet, and search it again.
+
+        Returns None if there is still none.
+        """
         levels = [level for level in LEVELS if NAME + level.suffix in forbidden]
         if not levels or "G2-item" + levels[-1].suffix in forbidden:
             return None
@@ -76,9 +79,7 @@ class Snapshots:
 
 
 def _missed(graph: Graph, txn: int) -> list[Edge]:
-    """Return the rw edges from a transaction to those whose writes it did not see. Some of them lead through fans,
-    nodes that stand for many edges (graph.py).
-    """
+    """Return the rw edges from ``txn`` to the transactions whose writes it missed, resolving auxiliary nodes."""
     found = []
     for first, cls in graph.out(txn):
         open_ = [first] if RWS >> cls & 1 else []

@@ -1,4 +1,4 @@
-"""Explanations of transactions' anomalies for people, and as data for the report's pictures."""
+"""Formatting of transactional anomalies, as text and as data for the diagrams in the HTML report."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ MICRO_MAX = 8
 
 
 def shown(elements: Sequence[Any], *about: Any) -> str:
-    """Show the end of a list, ``[… 4 5]``, and where the elements in ``about`` stand: ``[7 1 7 … 4 5]``."""
+    """Format a list, abbreviated to its tail and the neighbours of the elements in ``about``: ``[7 1 7 … 4 5]``."""
     first = max(0, len(elements) - SHOWN_MAX)
     places = [at for at, e in enumerate(elements[:first]) if e in about][:PLACES_MAX]
     kept = sorted({i for at in places for i in (at - 1, at, at + 1) if 0 <= i < first})
@@ -48,11 +48,11 @@ def named(key: Any) -> str:
 
 
 def micro_ops(operation: Operation) -> str:
-    """Return ``append x 1, r y [2]``, with the results of reads if the transaction was ok."""
+    """Format a transaction's steps, such as ``append x 1, r y [2]``. Reads show their results if it succeeded."""
     done, invoke = operation.completion, operation.invoke
     did = outcome(invoke, done) if done is not None and done.type == "ok" else micro_ops_of(invoke)
-    told = [" ".join([f, *([] if k is None else [text(k)]), text(v)]) for f, k, v in did[:MICRO_MAX]]
-    return ", ".join(told) + (", ..." if len(did) > MICRO_MAX else "")
+    parts = [" ".join([f, *([] if k is None else [text(k)]), text(v)]) for f, k, v in did[:MICRO_MAX]]
+    return ", ".join(parts) + (", ..." if len(did) > MICRO_MAX else "")
 
 
 def span(operation: Operation) -> str:
@@ -74,37 +74,39 @@ def describe(operation: Operation) -> str:
 
 
 class Reasons(Protocol):
-    """Explains the edges of a graph, when they are reported."""
+    """The interface for explaining, in a report, why a dependency edge exists."""
 
     def because(self, edge: Edge, first: str, second: str) -> tuple[str, Any]:
-        """Explain an edge in a sentence without a full stop; also return the key that it is about."""
+        """Return a clause that explains ``edge``, and the key involved. ``first`` and ``second`` are the display
+        names of its two transactions, such as T1 and T2.
+        """
         ...
 
 
-class Teller:
-    """Builds anomalies from cycles and from other findings."""
+class AnomalyBuilder:
+    """A builder of ``Anomaly`` objects, with explanations, from dependency cycles and other violations."""
 
     def __init__(self, micro: Micro, reasons: Reasons) -> None:
         self._micro = micro
         self._reasons = reasons
 
     def cycle(self, cycle: Cycle) -> Anomaly:
-        """Build the anomaly of a cycle.
+        """Build an anomaly that explains a dependency cycle edge by edge.
 
-        Its ``data`` has ``txns`` and ``edges``, and for a picture ``cycle``: each transaction with its edge to the
-        next.
+        Its ``data`` holds the op indexes (``txns``), the edge types (``edges``) and the input for a diagram
+        (``cycle``).
         """
         numbers = [edge[0] for edge in cycle.edges]
         names = {number: f"T{i + 1}" for i, number in enumerate(numbers)}
         operations = [self._micro.operation(n) for n in numbers]
         lines = [f"{names[n]}: {describe(o)}" for n, o in zip(numbers, operations, strict=True)]
-        told: list[str] = []
+        parts: list[str] = []
         drawn: list[dict[str, Any]] = []
         keys: list[Any] = []
         for edge, operation in zip(cycle.edges, operations, strict=True):
             first, second, name = names[edge[0]], names[edge[1]], CLASS_NAMES[edge[2]]
             why, key = self._because(edge, first, second)
-            told.append(f"{why}, so {first} < {second} ({name}).")
+            parts.append(f"{why}, so {first} < {second} ({name}).")
             keys += [] if key is None else [key]
             drawn.append(
                 {
@@ -126,11 +128,13 @@ class Teller:
         }
         if keys and all(key == keys[0] for key in keys):
             data["key"] = keys[0]
-        words = "\n".join([*lines, *told, f"So {circle}: no order of them is possible."])
+        words = "\n".join([*lines, *parts, f"So {circle}: no order of them is possible."])
         return Anomaly(cycle.name, indexes(self._micro, numbers), explanation=words, data=data)
 
     def other(self, kind: str, txns: Sequence[int], sentence: str, key: Any) -> Anomaly:
-        """Build an anomaly that is no cycle. ``sentence`` calls the transactions T1, T2, ..."""
+        """Build an anomaly that is not a cycle. ``sentence`` explains it, referring to ``txns`` as T1, T2 and so
+        on.
+        """
         lines = [f"T{i + 1}: {describe(self._micro.operation(n))}" for i, n in enumerate(txns)]
         words = "\n".join([*lines, sentence])
         named = [indexes(self._micro, [n]) for n in txns]

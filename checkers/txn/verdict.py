@@ -1,4 +1,4 @@
-"""From findings to a result: the anomalies kept, the counts, and the models ruled out."""
+"""Assembly of a transaction checker's result: example anomalies, their counts and the violated consistency models."""
 
 from __future__ import annotations
 
@@ -14,26 +14,28 @@ from checkers.txn.cycles import KEPT_MAX, Found
 from checkers.txn.graph import Graph
 from checkers.txn.isolation import ANOMALIES, ruled_out
 from checkers.txn.micro import Micro
-from checkers.txn.tell import Teller
+from checkers.txn.tell import AnomalyBuilder
 
 T = TypeVar("T")
 
 
-class Gathered:
-    """The anomalies that are no cycles. KEPT_MAX of each forbidden type are kept, and the rest are counted.
+class AnomalyCollector:
+    """A collector of non-cycle anomalies. It counts those that are forbidden and keeps up to KEPT_MAX of each type.
 
     ``present`` has all types found, even if the model allows them, because each rules out some models.
     """
 
-    def __init__(self, teller: Teller, forbidden: frozenset[str]) -> None:
-        self.teller = teller
+    def __init__(self, builder: AnomalyBuilder, forbidden: frozenset[str]) -> None:
+        self.builder = builder
         self.forbidden = forbidden
         self.kept: list[Anomaly] = []
         self.counts: Counter[str] = Counter()
         self.present: set[str] = set()
 
     def add(self, kind: str, found: Sequence[T]) -> Sequence[T]:
-        """Count the cases of an anomaly that the model forbids, and return the first few for the report."""
+        """Record occurrences of the anomaly ``kind``. Return the first few for reporting, or none if the model allows
+        it.
+        """
         if len(found):
             self.present.add(kind)
         if kind not in self.forbidden or not len(found):
@@ -41,14 +43,16 @@ class Gathered:
         self.counts[kind] += len(found)
         return found[:KEPT_MAX]
 
-    def places(self, kind: str, found: npt.NDArray[np.integer[Any]]) -> Sequence[int]:
-        """Do the same as ``add`` for an array, such as the numbers of the reads that show the anomaly."""
-        told: list[int] = found[:KEPT_MAX].tolist()
+    def add_indexes(self, kind: str, found: npt.NDArray[np.integer[Any]]) -> Sequence[int]:
+        """Record occurrences of the anomaly ``kind``, given as an array of indexes. Return the first few for
+        reporting, or none if the model allows it.
+        """
+        first: list[int] = found[:KEPT_MAX].tolist()
         self.add(kind, range(len(found)))
-        return told if kind in self.forbidden else ()
+        return first if kind in self.forbidden else ()
 
-    def tell(self, kind: str, txns: Sequence[int], sentence: str, key: Any) -> None:
-        self.kept.append(self.teller.other(kind, txns, sentence, key))
+    def report(self, kind: str, txns: Sequence[int], sentence: str, key: Any) -> None:
+        self.kept.append(self.builder.other(kind, txns, sentence, key))
 
 
 def conclude(
@@ -56,15 +60,17 @@ def conclude(
     model: str,
     micro: Micro,
     graph: Graph,
-    gathered: Gathered,
+    collector: AnomalyCollector,
     cycles: Found,
     unknown: str,
     more: dict[str, Any],
 ) -> Result:
-    """Build the result. ``unknown`` says why a history without anomalies is unknown, and is empty if it is valid.
-    ``more`` is added to the coverage.
+    """Combine the cycles and the other anomalies into the checker's result.
+
+    Without anomalies, the verdict is unknown if ``unknown`` gives a reason or the cycle search was cut short, and
+    valid otherwise. ``more`` holds extra statistics for ``Result.coverage``.
     """
-    counts = gathered.counts + cycles.counts
+    counts = collector.counts + cycles.counts
     names = [name for name in ANOMALIES if counts[name]]
     coverage: dict[str, Any] = {
         "operations": len(micro),
@@ -76,10 +82,10 @@ def conclude(
         "anomalies": {name: counts[name] for name in names},
     }
     if names:
-        coverage["not"], coverage["also_not"] = ruled_out(gathered.present.union(names))
-        told = [*gathered.kept, *(gathered.teller.cycle(c) for c in cycles.cycles)]
-        told.sort(key=lambda a: names.index(a.type))
-        return Result("invalid", checker, told, f"not {model}: {', '.join(names)}", coverage)
+        coverage["not"], coverage["also_not"] = ruled_out(collector.present.union(names))
+        anomalies = [*collector.kept, *(collector.builder.cycle(c) for c in cycles.cycles)]
+        anomalies.sort(key=lambda a: names.index(a.type))
+        return Result("invalid", checker, anomalies, f"not {model}: {', '.join(names)}", coverage)
     if not unknown and not cycles.complete:
         unknown = "there are cycles; the search for one that the model forbids was cut short"
     return Result("unknown" if unknown else "valid", checker, why=unknown, coverage=coverage)

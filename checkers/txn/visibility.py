@@ -1,4 +1,4 @@
-"""What transactions must see of one another, under models that allow some read skew.
+"""Checks of read atomicity and causal consistency: which writes a transaction is required to see.
 
 Suppose that transaction T read a write of transaction W. Then T must see more:
 
@@ -34,7 +34,7 @@ from checkers.txn.cycles import KEPT_MAX, Cycle, Found, search
 from checkers.txn.graph import PROCESS, RW, WR, WW, Graph
 from checkers.txn.kinds import Edge
 from checkers.txn.micro import Micro
-from checkers.txn.past import Past, Sights, pairs
+from checkers.txn.past import Past, ReadsFrom, pairs
 from checkers.txn.tell import Reasons, named, shown, text
 from checkers.words import who
 
@@ -42,9 +42,9 @@ FRACTURED, CAUSALITY = "fractured-read", "causality-violation"
 
 
 class Visibility:
-    """Finds writes that a transaction should have seen. ``reasons`` explains the edges of the graph."""
+    """A detector of fractured reads and causality violations. ``reasons`` explains the graph's original edges."""
 
-    _sights: Sights
+    _reads_from: ReadsFrom
 
     def __init__(self, micro: Micro, reasons: Reasons, *, converging: bool = True) -> None:
         self._micro = micro
@@ -55,17 +55,22 @@ class Visibility:
         self.unknown = ""
         """why causality was not judged, or empty"""
 
-    def search(self, graph: Graph, forbidden: frozenset[str], sights: Callable[[], Sights]) -> Found | None:
-        """Search a graph without forbidden cycles. Returns None if nothing is found."""
+    def search(
+        self, graph: Graph, forbidden: frozenset[str], reads_from: Callable[[], ReadsFrom]
+    ) -> Found | None:
+        """Look for a fractured read or a causality violation in a graph that has no forbidden cycle; return None if
+        there is none. ``reads_from`` computes the reads-from relation on demand.
+        """
         if FRACTURED not in forbidden or "G-single-realtime" in forbidden:
-            return None  # real time orders nearly all versions, and so shows nearly all violations
-        self._sights = sights()
+            # Either the model allows fractured reads, or real-time edges already expose nearly all of them.
+            return None
+        self._reads_from = reads_from()
         name = "G-single" if "G-single" in forbidden else FRACTURED
-        past = None if self._converging else Past.of(self._sights, graph.slot)
+        past = None if self._converging else Past.of(self._reads_from, graph.slot)
         found = self._judge(graph, forbidden, name, *self._kept(past, *self._fractured()), None)
         if found is not None or CAUSALITY not in forbidden:
             return found
-        past = past or Past.of(self._sights, graph.slot)
+        past = past or Past.of(self._reads_from, graph.slot)
         name = "G-single-process" if "G-single-process" in forbidden else CAUSALITY
         if past is None:
             if name == CAUSALITY:
@@ -74,23 +79,25 @@ class Visibility:
         return self._judge(graph, forbidden, name, *self._kept(past, *past.lacking(self._micro)), past)
 
     def _kept(self, past: Past | None, writer: Int32, read: Int64) -> tuple[Int32, Int64]:
-        """If replicas need not converge, keep only the writers that had seen the version that the read returned."""
+        """Filter (writer, read) pairs in which the read missed the write. If replicas may order concurrent writes
+        differently, keep only the writes that causally follow the version that was read.
+        """
         if self._converging or past is None:
             return writer, read
-        sights = self._sights
-        known = sights.low[read] == sights.high[read]
+        reads_from = self._reads_from
+        known = reads_from.low[read] == reads_from.high[read]
         some = np.flatnonzero(~known)
-        known[some] = past.knows(writer[some], sights.by[sights.high[read[some]] - 1])
+        known[some] = past.knows(writer[some], reads_from.by[reads_from.high[read[some]] - 1])
         return writer[known], read[known]
 
     def because(self, edge: Edge, first: str, second: str) -> tuple[str, Any]:
         if edge not in self._because:
             return self._reasons.because(edge, first, second)
         micro, read = self._micro, self._because[edge]
-        m = int(self._sights.reads[read])
+        m = int(self._reads_from.reads[read])
         key, value = micro.key_of(m), micro.value_of(m)
-        if isinstance(value, list):  # without its transaction's own appends
-            value = value[: int(self._sights.shows[read])]
+        if isinstance(value, list):  # drop the transaction's own appends
+            value = value[: int(self._reads_from.shows[read])]
         seen = f"read {named(key)} as {shown(value) if isinstance(value, list) else text(value)}"
         if edge[2] == WR:
             return f"{first} wrote to {named(key)}, and {second} {seen}", key
@@ -109,15 +116,20 @@ class Visibility:
         read: Int64,
         past: Past | None,
     ) -> Found | None:
-        """Judge reads that missed the write of a transaction which the reader must have seen."""
-        sights = self._sights
-        certain = np.flatnonzero((sights.low[read] == sights.high[read]) | (sights.shows[read] > 0))
+        """Turn missed writes into cycles reported as ``name``, or return None if they prove no violation.
+
+        ``read[i]`` did not return the write of ``writer[i]``, although that transaction was visible to it.
+        """
+        reads_from = self._reads_from
+        certain = np.flatnonzero(
+            (reads_from.low[read] == reads_from.high[read]) | (reads_from.shows[read] > 0)
+        )
         if len(certain):
             cycles = [self._missed(name, int(writer[at]), int(read[at]), past) for at in certain[:KEPT_MAX]]
             return Found(cycles, Counter({name: len(certain)}), 0, complete=True)
         if not len(read):
             return None
-        returned = sights.by[sights.high[read] - 1]
+        returned = reads_from.by[reads_from.high[read] - 1]
         found = search(graph.plus(np.stack((writer, returned, np.full_like(writer, WW)), axis=1)), forbidden)
         for edge in {edge for cycle in found.cycles for edge in cycle.edges if edge[2] == WW}:
             at = np.flatnonzero((writer == edge[0]) & (returned == edge[1]))
@@ -129,31 +141,31 @@ class Visibility:
         return found._replace(cycles=cycles, counts=Counter({name: found.counts.total()})) if cycles else None
 
     def _missed(self, name: str, writer: int, read: int, past: Past | None) -> Cycle:
-        """Build the cycle of a reader and a writer that it must have seen, but whose write its read missed."""
-        reader = int(self._micro.txn[self._sights.reads[read]])
+        """Build the cycle for a missed write: an rw edge from the reader to ``writer``, and the causal path back."""
+        reader = int(self._micro.txn[self._reads_from.reads[read]])
         missed = reader, writer, RW
         path = [(writer, reader, WR)] if past is None else past.path(writer, reader)
         self._because[missed] = read
-        self._because |= {edge: self._sights.read(edge[1], edge[0]) for edge in path if edge[2] == WR}
+        self._because |= {edge: self._reads_from.read(edge[1], edge[0]) for edge in path if edge[2] == WR}
         return Cycle(name, [missed, *path])
 
-    # --- calling the kernel ---------------------------------------------------------------------------------
-
     def _fractured(self) -> tuple[Int32, Int64]:
-        """Find reads that missed a write of a transaction of which the reader saw another: (writer, read)."""
-        micro, sights = self._micro, self._sights
-        writes = np.searchsorted(micro.txn[sights.writes], np.arange(len(micro) + 1)).astype(np.int64)
+        """Return (writer, read) pairs in which the read missed a write, although its transaction saw another write by
+        the same writer.
+        """
+        micro, reads_from = self._micro, self._reads_from
+        writes = np.searchsorted(micro.txn[reads_from.writes], np.arange(len(micro) + 1)).astype(np.int64)
         return pairs(
             lambda writer, read: kernel.fractured(
-                view(sights.starts),
-                view(micro.key[sights.reads]),
-                view(sights.low),
-                view(sights.high),
-                view(sights.by),
-                view(sights.shows),
+                view(reads_from.starts),
+                view(micro.key[reads_from.reads]),
+                view(reads_from.low),
+                view(reads_from.high),
+                view(reads_from.by),
+                view(reads_from.shows),
                 view(writes),
-                view(micro.key[sights.writes]),
-                view(sights.rank),
+                view(micro.key[reads_from.writes]),
+                view(reads_from.rank),
                 view(np.full(micro.keys, -1, np.int64)),
                 view(writer),
                 view(read),

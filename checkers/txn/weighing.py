@@ -1,4 +1,4 @@
-"""What must hold about the order of versions if the transactions have any order at all.
+"""Constraint propagation that infers more of the version order of registers than the history shows directly.
 
 Suppose that transaction R read what transaction W wrote, and that a third transaction T wrote the same key. Then T
 came before W or after R, as R would have read T's value otherwise (Papadimitriou, The Serializability of Concurrent
@@ -41,7 +41,7 @@ kind, or of one that implies it.
 
 
 class Read(NamedTuple):
-    """A read of another transaction's write. ``writer``, ``reader``: transactions; ``key``: a number."""
+    """A reads-from dependency: transaction ``reader`` read the value that transaction ``writer`` wrote to ``key``."""
 
     writer: int
     reader: int
@@ -58,8 +58,8 @@ class Step(NamedTuple):
     path: list[Edge]
 
 
-class Weighed(NamedTuple):
-    """A cycle, and the reasons for those of its edges that the known order of versions does not give."""
+class InferredCycle(NamedTuple):
+    """A dependency cycle, with the justification of each edge that was inferred by constraint propagation."""
 
     cycle: Cycle
     steps: dict[Edge, Step]
@@ -67,15 +67,15 @@ class Weighed(NamedTuple):
 
 def weigh(
     graph: Graph, reads: list[Read], writers: dict[int, list[int]], forbidden: frozenset[str]
-) -> Weighed | None:
-    """Find a proof that the transactions of a graph without forbidden cycles have no order.
+) -> InferredCycle | None:
+    """Infer more dependency edges from ``reads`` until a forbidden cycle appears; return None if none is found.
 
-    ``writers`` has the transactions that wrote each key.
+    ``graph`` must have no forbidden cycle yet. ``writers`` maps each key to the transactions that wrote it.
     """
     name = next((name for name in NAMES if any(name + level.suffix in forbidden for level in LEVELS)), "")
     levels = [level for level in LEVELS if name + level.suffix in forbidden]
-    # The levels are the variants plain, -process and -realtime. The last one has the most edges, so if it proves
-    # nothing, no other one does.
+    # Try the strongest variant (plain < -process < -realtime) first. It has the most edges, so if it finds no cycle,
+    # the others will not either.
     if not name or _Order(graph, levels[-1], name).weigh(reads, writers, forbidden) is None:
         return None
     found = (_Order(graph, level, name).weigh(reads, writers, forbidden) for level in levels)
@@ -83,8 +83,8 @@ def weigh(
 
 
 class _Order:
-    """What is known of the order of the transactions. ``after`` and ``before`` have for each transaction the sets of
-    those that follow and precede it.
+    """The transitive closure of the known transaction order. ``after[t]`` and ``before[t]`` are bit sets of the
+    transactions that follow and precede t.
     """
 
     def __init__(self, graph: Graph, level: Level, name: str) -> None:
@@ -101,12 +101,12 @@ class _Order:
 
     def weigh(
         self, reads: list[Read], writers: dict[int, list[int]], forbidden: frozenset[str]
-    ) -> Weighed | None:
+    ) -> InferredCycle | None:
         sets = {key: sum(1 << txn for txn in set(txns)) for key, txns in writers.items()}
         found = self._settle(reads, sets)
         return self._missed(reads, sets, forbidden) if found is None and self.skewed else found
 
-    def _settle(self, reads: list[Read], sets: dict[int, int]) -> Weighed | None:
+    def _settle(self, reads: list[Read], sets: dict[int, int]) -> InferredCycle | None:
         work = [WORK_MAX]
         known = -1
         while known != len(self.added):
@@ -118,16 +118,18 @@ class _Order:
                 ):
                     other = _first(late)
                     if not self._add((read.reader, other, RW), read, other, work):
-                        return self._told()
+                        return self._explain_cycle()
                 while early := self.before[read.reader] & others & ~self.before[read.writer]:
                     other = _first(early)
                     if not self._add((other, read.writer, WW), read, other, work):
-                        return self._told()
+                        return self._explain_cycle()
                 if work[0] <= 0:
                     return None
         return None
 
-    def _missed(self, reads: list[Read], sets: dict[int, int], forbidden: frozenset[str]) -> Weighed | None:
+    def _missed(
+        self, reads: list[Read], sets: dict[int, int], forbidden: frozenset[str]
+    ) -> InferredCycle | None:
         """Add rw edges from each read to the later writes that it missed, and find a cycle with them."""
         settled = len(self.added)
         for read in reads:
@@ -147,7 +149,7 @@ class _Order:
             return None
         cycle = found.cycles[0]
         name = next(kind.name for kind in KINDS if cycle.name.startswith(kind.name)) + self.level.suffix
-        return Weighed(cycle._replace(name=name), self._steps(cycle.edges, settled))
+        return InferredCycle(cycle._replace(name=name), self._steps(cycle.edges, settled))
 
     def _add(self, edge: Edge, read: Read, other: int, work: list[int]) -> bool:
         """Add an edge. Returns False if it closes a cycle."""
@@ -163,10 +165,12 @@ class _Order:
         work[0] -= up.bit_count() + down.bit_count()
         return True
 
-    # --- the graph's own order ------------------------------------------------------------------------------
+    # --- transitive closure of the original graph
 
     def _next(self, node: int) -> list[int]:
-        """Return the successors of a node. Barriers (graph.py) are nodes too, numbered after those of the graph."""
+        """Return the successors of ``node``. Ids from ``graph.nodes`` up are the auxiliary nodes for real-time
+        order.
+        """
         graph = self.graph
         barrier = node - graph.nodes
         if barrier >= 0:
@@ -187,7 +191,7 @@ class _Order:
             for each in found:
                 count[each] += 1
         open_ = [node for node in range(total) if not count[node]]
-        for node in open_:  # the loop extends this list
+        for node in open_:  # topological sort: the list is a queue that grows during iteration
             for each in follows[node]:
                 count[each] -= 1
                 if not count[each]:
@@ -204,21 +208,21 @@ class _Order:
 
     # --- explaining -----------------------------------------------------------------------------------------
 
-    def _told(self) -> Weighed:
+    def _explain_cycle(self) -> InferredCycle:
         (source, target, cls), _, _ = self.added[-1]
         cycle = short([(source, target, cls), *self._path(target, source, len(self.added) - 1)])
-        return Weighed(Cycle(self.name, cycle), self._steps(cycle, len(self.added)))
+        return InferredCycle(Cycle(self.name, cycle), self._steps(cycle, len(self.added)))
 
     def _steps(self, cycle: list[Edge], settled: int) -> dict[Edge, Step]:
-        """Return the reasons for the edges of a cycle.
+        """Return the justification of each inferred edge in ``cycle``, and recursively of the edges that those rely
+        on.
 
-        ``settled``: how many of the added edges, from the first on, are part of the order. Those after them are rw
-        edges that ``_missed`` added, and are no reasons for others.
+        Only the first ``settled`` edges of ``self.added`` may be used in a justification.
         """
         steps: dict[Edge, Step] = {}
         known = {edge: number for number, (edge, _, _) in enumerate(self.added)}
         open_ = list(cycle)
-        for edge in open_:  # the loop extends this list
+        for edge in open_:  # a work list that grows during iteration
             if edge in known and edge not in steps:
                 _, read, other = self.added[known[edge]]
                 ends = (read.writer, other) if edge[0] == read.reader else (other, read.reader)
@@ -254,7 +258,7 @@ class _Order:
         return path[::-1]
 
     def _edges(self, txn: int) -> Iterator[Edge]:
-        """Yield the edges to other transactions, also through fans (nodes that stand for many edges, graph.py)."""
+        """Yield the edges from ``txn`` to other transactions, resolving paths through auxiliary nodes."""
         for target, cls in self.graph.out(txn):
             open_ = [target] if self.level.all >> cls & 1 else []
             while open_:
