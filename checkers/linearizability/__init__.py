@@ -11,10 +11,14 @@
 | table, states | engine: any model, by its step function; a compiled search |
 | datatypes | engines: queues, stacks, sets, counters, locks and lists, without a search |
 | effects | the values that a register's operations expect and write, as numbers |
-| smallest, earliest | the fewest operations that have no order, and the first completion at which there is none |
+| smallest, earliest | a minimal counterexample, and the shortest non-linearizable prefix |
 | registers | which parts of a register's history can be judged alone |
 | explain, register_reasons, tell | explanations |
 | budget | limits of time and memory, also for compiled searches |
+
+An *engine* is a checking algorithm. A *position* is an index into the history, and serves as a timestamp. An
+operation is *crashed* if its outcome is unknown. A *configuration* is a search state: a model state and the set of
+operations linearized so far.
 """
 
 from __future__ import annotations

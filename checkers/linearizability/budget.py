@@ -1,4 +1,4 @@
-"""The budget of a search, in seconds and in estimated memory, also for compiled searches."""
+"""Time and memory limits for linearizability searches."""
 
 from __future__ import annotations
 
@@ -21,9 +21,7 @@ holds on to its memory.
 
 
 class BudgetExceededError(Exception):
-    """The error of a search that gave up. ``args[0]`` says which budget ran out. The operations before
-    ``position`` are known to have an order.
-    """
+    """A search ran out of budget. The message names the limit; the history is linearizable up to ``position``."""
 
     def __init__(self, why: str) -> None:
         super().__init__(why)
@@ -31,9 +29,9 @@ class BudgetExceededError(Exception):
 
 
 class Budget:
-    """A budget, which ``charge`` spends. It reads the clock at most once in a thousand configurations.
+    """Limits on a search's time, memory and number of explored states ("configurations").
 
-    ``spent`` says which budget ran out, once one has.
+    The search reports its work by calling ``charge``. Once a limit is exceeded, ``spent`` says which.
     """
 
     def __init__(self, seconds: float, megabytes: float, configurations_max: int | None = None) -> None:
@@ -49,17 +47,16 @@ class Budget:
         self._next_look = 0
 
     def share(self, parts: int) -> Budget:
-        """Return an equal share of what is left, for one of several remaining parts."""
+        """Return a budget with 1/``parts`` of the remaining time and search states."""
         left = self.configurations_max
         if left is not None:
             left = (left - self.configurations) // parts
         return self._part(parts, left)
 
     def counted(self, configurations_max: int) -> Budget:
-        """Return what is left of the budget, limited to a number of configurations.
+        """Return a budget with the remaining time and a limit of ``configurations_max`` search states.
 
-        The clock is not read before a thousand configurations. So a short history gets the same explanation on
-        every machine.
+        The deadline is ignored for the first 1000 states, so short histories give the same result on every machine.
         """
         part = self._part(1, configurations_max)
         part._next_look = 1000  # noqa: SLF001 - the same class
@@ -71,7 +68,10 @@ class Budget:
         return part
 
     def charge(self, explored: int, held: int) -> None:
-        """Count explored configurations, with ``held`` of them in memory now. Raises BudgetExceededError."""
+        """Record that ``explored`` more search states were visited and that ``held`` are now in memory.
+
+        Raises BudgetExceededError if a limit is exceeded.
+        """
         self.configurations += explored
         if held > self.most:
             self._ends(f"the memory budget of {self.megabytes:g} MB ran out")
@@ -88,14 +88,14 @@ class Budget:
 
 
 def effort(configurations_max: int, megabytes: float = 1000.0) -> Budget:
-    """Create a budget that counts configurations instead of time, so that it ends alike on every machine."""
+    """Create a deterministic budget, which limits the number of search states instead of the time."""
     return Budget(inf, megabytes, configurations_max)
 
 
 class Allowance:
-    """The part of a budget that a compiled search may use. Each key of a batch gets an equal share of what is left.
+    """An adapter through which a compiled search charges a ``Budget``. Each key gets an equal share of what remains.
 
-    ``search.current`` is the key that the search is deciding.
+    The caller sets ``search``, whose attribute ``current`` is the key being checked.
     """
 
     def __init__(self, budget: Budget, keys: int) -> None:
@@ -107,8 +107,9 @@ class Allowance:
         self._explored = 0
 
     def look(self, explored: int, held: int) -> int:
-        """Charge for the configurations since the last call, with ``held`` bytes in memory, and return how many may
-        follow before the next call. Raises BudgetExceededError.
+        """Charge the budget for a search that has visited ``explored`` states in total and uses ``held`` bytes.
+
+        Returns how many more states it may visit before calling again. Raises BudgetExceededError.
         """
         budget = self._budget
         if self.search is not None:
@@ -130,9 +131,10 @@ class Allowance:
 def each_within(
     search: Any, keys: int, decide: Callable[[int], None], position: Int64, why: dict[int, str]
 ) -> None:
-    """Decide all keys. If a key's budget runs out, continue with the next key.
+    """Check all keys, skipping to the next one whenever a key runs out of budget.
 
-    ``decide(key)`` decides all keys from ``key`` on. The reasons of undecided keys are added to ``why``.
+    ``decide(key)`` checks the keys from ``key`` on. For a skipped key, ``position`` receives how far the search got
+    and ``why`` the reason.
     """
     key = 0
     while key < keys:

@@ -1,8 +1,7 @@
 """Is there one order of all operations that respects real time and the model? ("linearizability")
 
-After Herlihy and Wing, 1990. Linearizability is local, so each key is judged alone. The engines of the model
-(engines.py) are tried in turn, each on the keys that the ones before it declined. If a key has no order, the
-explanation has the fewest operations that show it (engine_choice.py).
+After Herlihy and Wing, 1990. Linearizability is local, so each key is judged alone. The model's checking algorithms
+(engines.py) are tried in turn until one can handle the key. A violation is reported with a minimal counterexample.
 """
 
 from __future__ import annotations
@@ -38,7 +37,9 @@ def model_named(name: str) -> Model:
 
 
 def model_of(options: Mapping[str, Any], given: Model | None = None) -> Model:
-    """Return the model for a record's options: ``model``, and ``initial``, a register's initial value."""
+    """Return ``given`` or else the model in ``options["model"]``, starting from ``options["initial"]`` if that is
+    set.
+    """
     model = given or options.get("model", CAS_REGISTER)
     if not isinstance(model, Model):
         model = model_named(str(model))
@@ -46,14 +47,13 @@ def model_of(options: Mapping[str, Any], given: Model | None = None) -> Model:
 
 
 class Linearizability:
-    """The checker. Arguments that are None come from the record's options of the same names, then from defaults.
+    """The linearizability checker. Arguments left as None fall back to the record's options, then to defaults.
 
-    ``model`` is a name or a model. ``budget_s`` (wall clock) and ``budget_mb`` (the estimated memory of the search)
-    limit the search of all keys together; what it does not reach is ``unknown``. ``engine`` names the only engine to
-    use.
+    ``model`` is a model or its name. ``budget_s`` (wall-clock time) and ``budget_mb`` (estimated memory) limit the
+    search over all keys; if they run out, the verdict is unknown. ``engine`` forces one checking algorithm.
 
-    Two more options: ``initial`` is a register's initial value (default: nothing). ``effort`` limits the search by
-    configurations instead of time, so that it ends alike on any machine.
+    The record may also have the options ``initial``, a register's initial value (default: nil), and ``effort``, a
+    deterministic limit on search states that replaces the time limit.
     """
 
     name = NAME
@@ -106,5 +106,5 @@ def _first(*values: float | None) -> float:
 
 
 def check(history: Sequence[Op], model: str | Model = CAS_REGISTER, **options: Any) -> Result:
-    """Judge a history on its own: ``check(ops, "register", budget_s=10)``."""
+    """Check a sequence of ops for linearizability, as in ``check(ops, "register", budget_s=10)``."""
     return Linearizability(model, **options).check(Record(history))

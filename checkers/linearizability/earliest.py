@@ -1,4 +1,4 @@
-"""Search for the first completion at which an object's operations have no order. It runs an engine on prefixes."""
+"""Binary search for the shortest non-linearizable prefix of one key's history."""
 
 from __future__ import annotations
 
@@ -13,20 +13,20 @@ EFFORT = 3_000_000
 
 
 def first_impossible(objects: Objects, model: Model, engine: Engine, position: int, budget: Budget) -> int:
-    """Return the first completion at which the operations so far have no order.
+    """Return the position of the earliest completion at which the history stops being linearizable.
 
-    They are known to have none at ``position``.
+    ``position`` is a known upper bound. If the budget runs out, the best bound so far is returned.
     """
     if engine.exact:
         return position
     ends = np.sort(objects.end[objects.end != CRASHED])
-    # a binary search: if the operations up to some completion have no order, those up to a later one have none either
+    # Binary search works because every extension of a non-linearizable prefix is non-linearizable.
     low, high = 0, int(np.searchsorted(ends, position))
     part = budget.counted(EFFORT)
     looks = 0
     while low < high:
         looks += 1
-        # in most histories the prefix without the last completion is possible
+        # The upper bound is usually tight, so two of every three probes test just below it.
         at = high - 1 if looks % 3 else (low + high) // 2
         prefix = objects.until(int(ends[at]))
         try:

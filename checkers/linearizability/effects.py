@@ -1,4 +1,4 @@
-"""A register's operations as numbers: the value that each needs, and the value that it leaves."""
+"""Integer encoding of register operations: the value that each one expects and the value that it writes."""
 
 from __future__ import annotations
 
@@ -17,11 +17,10 @@ _NO_CODES = np.zeros(0, np.int64)
 
 
 class Effects(NamedTuple):
-    """The values that a register's operations need and leave, as codes.
+    """For each register operation, the value that it expects (``need``) and the value that it writes (``put``).
 
-    An operation that needs no particular value, or leaves the value unchanged, has NONE there. Codes are at least 0
-    and below ``size``. Equal values have equal codes, whatever their keys. ``initial`` is the code of the initial
-    value, even if no operation uses it. ``value(code)`` returns the frozen value.
+    Values are encoded as ids in ``range(size)``, shared by all keys; NONE means no precondition or no write.
+    ``initial`` is the id of the initial value, and ``value(id)`` decodes an id.
     """
 
     need: Int64
@@ -38,9 +37,10 @@ class Effects(NamedTuple):
 def effects_of(
     history: History, initial: Any, role_of: NDArray[np.int8], functions: Int32, begin: Int64, end: Int64
 ) -> Effects:
-    """Find what operations need and leave, on registers that begin with the value ``initial``.
+    """Compute the value that each register operation expects and the value that it writes.
 
-    ``role_of`` has the role of each function. Raises ModelError for a compare-and-set whose value is no pair.
+    ``begin`` and ``end`` are the operations' positions in the history, and ``role_of[functions[i]]`` says whether
+    operation i is a read, a write or a cas. Raises ModelError for a cas whose value is not a pair.
     """
     m = len(begin)
     value, pool = history.value, history.pool
@@ -86,7 +86,10 @@ def effects_of(
 
 
 class _Coded(NamedTuple):
-    """Values as codes: ``integers`` is added to an integer, and ``texts`` to the index of a string."""
+    """An encoding of register values as ids in ``range(size)``; ``value(id)`` decodes one.
+
+    Unless values are hashed, the integer n has the id ``n + integers`` and the i-th string the id ``i + texts``.
+    """
 
     size: int
     initial: int
@@ -98,10 +101,11 @@ class _Coded(NamedTuple):
 def _by_arithmetic(
     history: History, initial: Any, low: int, high: int, met: int, count: int
 ) -> _Coded | None:
-    """Return codes of plain values without hashing, or None if there are other values, or a wide range of integers.
+    """Encode values as ids without hashing, or return None if their types or their range do not allow it.
 
-    The codes are 0 for nil, and 1 and 2 for false and true. Then come the integers from ``low`` on, and the strings.
-    An initial value that is a string and does not occur in the history comes last.
+    ``low`` and ``high`` bound the integers, ``met`` is a bit mask of the types that occur, and ``count`` is the
+    number of values. The ids are 0 for nil, 1 and 2 for false and true, then the integers, then the strings, and last
+    an initial value that is none of these.
     """
     if met & ~PLAIN:
         return None
@@ -133,7 +137,7 @@ def _by_arithmetic(
 
 
 def _by_hash(history: History, kinds: Int8, words: Int64, initial: Any) -> tuple[Int64, _Coded]:
-    """Number the values in the order of their first occurrence."""
+    """Assign ids to values of any type by hashing. Return the id of each value, and the encoding."""
     some = np.flatnonzero(kinds < LEN)
     kind, word = kinds[some], words[some]
     codes, firsts = history.codes(Column(kind, word))
@@ -152,5 +156,5 @@ def _by_hash(history: History, kinds: Int8, words: Int64, initial: Any) -> tuple
 
 
 def _kind_of(initial: Any) -> int:
-    """Return the kind that a model's initial value has in a column."""
+    """Return the type tag (NIL, INT, STR, ...) that ``initial`` would have in a columnar history."""
     return Packing().put(initial, 0)

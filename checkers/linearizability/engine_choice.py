@@ -1,4 +1,4 @@
-"""Judging a history key by key, with the engines (engines.py) in the model's order."""
+"""The driver of the linearizability check: it splits a history by key and tries the model's algorithms in turn."""
 
 from __future__ import annotations
 
@@ -22,8 +22,8 @@ EXPLAINED_KEYS_MAX = 20
 
 
 class Decided(NamedTuple):
-    """The decisions by key, as in Decisions. For each key it also has the index in ``engines`` of the one that
-    decided.
+    """The combined per-key verdicts of several checking algorithms: the fields of ``Decisions``, plus ``by``, the
+    index in ``engines`` of the algorithm that handled each key.
     """
 
     status: Int8
@@ -33,14 +33,18 @@ class Decided(NamedTuple):
     engines: list[Engine]
 
     def counts(self) -> dict[str, int]:
-        """Count the decided keys by engine."""
+        """Return how many keys each checking algorithm found valid or invalid, by algorithm name."""
         done = self.by[self.status < UNKNOWN]
         sizes = np.bincount(done, minlength=len(self.engines)).tolist()
         return {engine.name: size for engine, size in zip(self.engines, sizes, strict=True) if size}
 
 
 def judge(history: Sequence[Op], model: Model, engines: Iterable[str], budget: Budget) -> Result:
-    """Judge a history. Raises MalformedHistoryError and ModelError, as the checker does."""
+    """Check a history for linearizability, trying the algorithms named in ``engines`` in order.
+
+    Raises MalformedHistoryError if ops do not pair up, and ModelError for an operation that the model does not
+    support.
+    """
     ops = columnar(history)
     pairs = pair(ops)
     objects, tally = grouped(ops, model, pairs)
@@ -52,13 +56,13 @@ def judge(history: Sequence[Op], model: Model, engines: Iterable[str], budget: B
         "failed": tally.failed,
     }
     if not tally.ok:
-        asked = len(pairs.begin)
+        total = len(pairs.begin)
         # A history in which all operations failed is valid, as with Knossos. In a run, the checker "stats" makes the
         # verdict unknown.
-        if asked and tally.failed == asked:
+        if total and tally.failed == total:
             why = "nothing to contradict: no operation happened, all failed"
             return Result("valid", NAME, why=why, coverage=coverage)
-        why = "no operation succeeded" if asked else "no operation"
+        why = "no operation succeeded" if total else "no operation"
         return Result("unknown", NAME, why=f"nothing was checked: {why}", coverage=coverage)
     decided = decide(objects, model, map(engine_named, engines), budget)
     result = _result(objects, model, decided, coverage, budget)
@@ -69,7 +73,7 @@ def judge(history: Sequence[Op], model: Model, engines: Iterable[str], budget: B
 
 
 def decide(objects: Objects, model: Model, engines: Iterable[Engine], budget: Budget) -> Decided:
-    """Run the engines in order, each on the keys that all before it declined."""
+    """Run the checking algorithms in order, passing each one the keys that the earlier ones could not handle."""
     left = iter(engines)
     first = next(left)
     decided = Decided(*first.decide(objects, model, budget), np.zeros(objects.keys, np.uint8), [first])
@@ -84,16 +88,21 @@ def decide(objects: Objects, model: Model, engines: Iterable[Engine], budget: Bu
 
 
 def shows_anything(objects: Objects, model: Model) -> bool:
-    """Return whether any answer says something about the object, and so could have been wrong."""
+    """Return whether any operation observed the object's state. A history of blind writes is trivially
+    linearizable.
+    """
     only_put = np.array([name in model.puts for name in objects.fs])
     answered = objects.end != CRASHED
     if not only_put[objects.f[answered]].all():
         return True
     if model.roles is not None:
         return False
-    # other answers say something, too, such as whether an added element was new, or what a transaction read
-    asked, told = objects.arguments.invoked[answered], objects.arguments.completed[answered]
-    return any(objects.arguments.value(code) is not None for code in np.unique(told[told != asked]).tolist())
+    # A write's result can also reveal state, for example whether an added element was new.
+    invoked, completed = objects.arguments.invoked[answered], objects.arguments.completed[answered]
+    return any(
+        objects.arguments.value(code) is not None
+        for code in np.unique(completed[completed != invoked]).tolist()
+    )
 
 
 def _result(
@@ -105,7 +114,7 @@ def _result(
     coverage["keys_decided"] = coverage["keys"] - open_keys
     coverage["engines"] = decided.counts()
     if statuses[INVALID]:
-        from checkers.linearizability.explain import explain, untold  # noqa: PLC0415 (only for violations)
+        from checkers.linearizability.explain import explain, unexplained  # noqa: PLC0415 (only for violations)
 
         anomalies = []
         invalid = np.flatnonzero(status == INVALID)
@@ -114,10 +123,10 @@ def _result(
             position, engine = int(decided.position[key]), decided.engines[decided.by[key]]
             if count < EXPLAINED_KEYS_MAX:
                 only = objects.only(key)
-                told = engine.tell and engine.tell(only, model)
-                anomalies.append(told or explain(only, model, engine, position, budget))
+                anomaly = engine.tell and engine.tell(only, model)
+                anomalies.append(anomaly or explain(only, model, engine, position, budget))
             else:
-                anomalies.append(untold(objects.only(key), model, position))
+                anomalies.append(unexplained(objects.only(key), model, position))
         anomalies.sort(key=_last_op)
         return Result("invalid", NAME, anomalies, coverage=coverage)
     if open_keys:

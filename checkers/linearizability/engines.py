@@ -1,8 +1,8 @@
-"""The interface between linearizability and its engines, and the table of engines.
+"""The interface and registry of engines, the algorithms that check linearizability.
 
-An engine decides all keys of a history in one call, so a hundred thousand small keys need no Python call for each. A
-model lists its engines in order (``Model.engines``); each gets the keys that the ones before it declined. ``search``
-and ``table`` decide anything that their models know; the others are faster, but have conditions.
+An engine checks all keys in one call, to avoid per-key overhead. The specialized engines are fast but *decline* keys
+that do not meet their preconditions; those keys go to the next engine in ``Model.engines``. ``search`` (for
+registers) and ``table`` (for any model) are the general fallbacks.
 """
 
 from __future__ import annotations
@@ -46,11 +46,12 @@ DECLINED: Final = 3
 
 
 class Decisions(NamedTuple):
-    """An engine's decisions by key.
+    """The verdicts of one checking algorithm, indexed by key.
 
-    - ``position``: for an invalid key a completion at which its operations are impossible, if possible the first one.
-      For an unknown key the operations before this position have an order.
-    - ``why``: the reasons of unknown and declined keys, such as "the time budget of 60 s ran out".
+    - ``status``: VALID, INVALID, UNKNOWN, or DECLINED if the algorithm does not apply.
+    - ``position``: a history index. An invalid key is non-linearizable by this completion; an unknown key is
+      linearizable up to it.
+    - ``why``: the reason for each unknown or declined key, such as "the time budget of 60 s ran out".
     """
 
     status: Int8
@@ -59,17 +60,18 @@ class Decisions(NamedTuple):
 
 
 class Part(NamedTuple):
-    """The history of a single key without some operations. ``numbers``: the old indexes of those that remain."""
+    """A subset of one key's operations. ``numbers`` holds their indexes in the full set."""
 
     objects: Objects
     numbers: Int64
 
 
 class Groups(NamedTuple):
-    """The operations of a single key in groups. A possible history stays possible if some groups are left out.
+    """A grouping of one key's operations, for minimizing a counterexample. Removing whole groups from a linearizable
+    history keeps it linearizable.
 
-    - ``members``: one operation of each group. Those that explain a violation best come first.
-    - ``part``: returns the history with only the groups of some members.
+    - ``members``: one representative operation per group, the most relevant first.
+    - ``part``: builds the sub-history that contains only the groups of the given representatives.
     """
 
     members: Int64
@@ -77,11 +79,11 @@ class Groups(NamedTuple):
 
 
 class Witness(NamedTuple):
-    """The reason why the operations of a single key have no order.
+    """A counterexample to linearizability on one key.
 
-    - ``position``: the first completion that shows it.
-    - ``numbers``: operations that have no order, whatever the others did.
-    - ``states``: frozen states that the object may have had before that completion.
+    - ``position``: the history index of the first completion that cannot be linearized.
+    - ``numbers``: the indexes of operations that cannot be linearized, regardless of all others.
+    - ``states``: states that the object may have had just before that completion.
     """
 
     position: int
@@ -91,19 +93,16 @@ class Witness(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Engine:
-    """An algorithm that decides whether operations have an order. ``decide(objects, model, budget)`` decides every
-    key of ``objects``, with one budget for all.
+    """An algorithm that checks linearizability. ``decide`` returns a verdict for every key, within one shared budget.
 
-    ``exact`` tells whether the position of an invalid key is the first completion at which it is impossible.
+    ``exact`` is true if the position that it reports for an invalid key is always the earliest failing completion.
 
-    The other fields explain why a key has no order at a position. They get ``objects`` that have this key alone:
+    The optional hooks help to explain a violation. Each receives the operations of a single key:
 
-    - ``groups(objects, position)``: the operations that had begun by then, in groups that can be left out.
-    - ``states(objects, position)``: some frozen states that the object may have had just before, or None if only the
-      model's step can find them.
-    - ``witness``: returns a Witness, with operations and states, or None if the engine cannot explain the key. If the
-      budget runs out, the Witness is incomplete.
-    - ``tell``: returns the complete anomaly, or None if the general explanation is at least as good.
+    - ``groups(objects, position)`` groups the operations invoked by then, for minimizing the counterexample.
+    - ``states(objects, position)`` returns some possible states just before then, or None to use a generic search.
+    - ``witness`` returns a counterexample, or None if it cannot. It may be incomplete if the budget runs out.
+    - ``tell`` returns a finished anomaly, or None to use the generic explanation.
     """
 
     name: str
@@ -132,7 +131,7 @@ ENGINES: dict[str, str] = {
 
 
 def engine_named(name: str) -> Engine:
-    """Return an engine by its name. Raises ModelError, one line, with the nearest name."""
+    """Import and return the checking algorithm called ``name``. Raises ModelError if there is none."""
     place = ENGINES.get(name)
     if place is None:
         near = get_close_matches(name, sorted(ENGINES), 1)
@@ -144,5 +143,5 @@ def engine_named(name: str) -> Engine:
 
 
 def undecided(keys: int) -> Decisions:
-    """Return decisions in which every key is declined, for an engine to fill in."""
+    """Allocate per-key verdicts for the caller to fill in, all initially DECLINED (not handled)."""
     return Decisions(np.full(keys, DECLINED, np.uint8), np.full(keys, -1, np.int64), {})

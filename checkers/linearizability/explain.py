@@ -1,5 +1,5 @@
-"""Explanations why the operations on one object have no order: who did what and when, what the object can have been
-then, and why one of the answers does not fit.
+"""Human-readable explanations of linearizability violations: the operations involved, the states that the object
+could have had, and the result that contradicts them.
 """
 
 from __future__ import annotations
@@ -14,7 +14,14 @@ from checkers.linearizability.engines import CRASHED, Engine
 from checkers.linearizability.objects import Objects
 from checkers.linearizability.register_reasons import Reason, register_reason
 from checkers.linearizability.smallest import Extent, Smallest, smallest
-from checkers.linearizability.tell import Operation, Teller, brief, told_operation, told_operations, value
+from checkers.linearizability.tell import (
+    Describer,
+    Operation,
+    brief,
+    decode_operation,
+    decode_operations,
+    value,
+)
 from checkers.models import Model, Role
 from checkers.result import Anomaly
 from checkers.words import identity
@@ -24,38 +31,38 @@ STATES_MAX = 10
 
 
 def explain(objects: Objects, model: Model, engine: Engine, position: int, budget: Budget) -> Anomaly:
-    """Build the anomaly of ``objects``, a single key that is known to be impossible at ``position``.
+    """Build an explained anomaly for one key whose history is not linearizable by ``position``.
 
-    If the effort or the time runs out, the explanation is coarser, and says so.
+    If the budget runs out, the explanation may not be minimal, and says so.
     """
     budget = budget.counted(UNBOUNDED)
     found = smallest(objects, model, engine, position, budget)
     numbers = found.numbers
-    # These operations may be impossible by themselves, whatever the others did. Then show them with all their
-    # results. Otherwise show only what was known of them at the impossible completion.
+    # If the counterexample is non-linearizable on its own, show all its results. Otherwise show only the results
+    # known when the violation occurred.
     whole = found.extent in (Extent.WHOLE, Extent.ELEMENTS)
-    around = told_operations(objects, numbers, until=CRASHED - 1 if whole else found.position)
+    around = decode_operations(objects, numbers, until=CRASHED - 1 if whole else found.position)
     for at, number in enumerate(numbers):
         if objects.begin.item(number) > found.position:
-            around[at] = told_operation(objects, number)
-    wrong = _wrong(objects, model, found)
+            around[at] = decode_operation(objects, number)
+    wrong = _culprit(objects, model, found)
     it = around[numbers.index(wrong)]
-    teller = Teller(objects.key(0), around)
+    describer = Describer(objects.key(0), around)
     if _is_register(objects):
-        reason = register_reason(objects, found, wrong, teller)
+        reason = register_reason(objects, found, wrong, describer)
     else:
-        reason = _contents_reason(it, around, found, teller)
+        reason = _contents_reason(it, around, found, describer)
     which = "the operations up to here" if found.extent == Extent.NEARBY else "these operations"
-    told = [
-        *(teller.sentence(operation) for operation in around if operation is not it),
-        teller.sentence(it),
-        *_possible(found, teller),
+    sentences = [
+        *(describer.sentence(operation) for operation in around if operation is not it),
+        describer.sentence(it),
+        *_possible(found, describer),
         *reason.why,
         f"No order of {which} that respects real time fits a {model.name}.",
         *reason.hints,
     ]
     if budget.spent:
-        told.append(
+        sentences.append(
             f"This may be neither the smallest explanation nor the first impossible completion: {budget.spent} "
             "before that was known."
         )
@@ -64,7 +71,7 @@ def explain(objects: Objects, model: Model, engine: Engine, position: int, budge
     return Anomaly(
         "nonlinearizable",
         indexes,
-        explanation=" ".join(sentence[0].upper() + sentence[1:] for sentence in told),
+        explanation=" ".join(sentence[0].upper() + sentence[1:] for sentence in sentences),
         data={
             "key": objects.key(0),
             "model": model.name,
@@ -78,9 +85,9 @@ def explain(objects: Objects, model: Model, engine: Engine, position: int, budge
     )
 
 
-def untold(objects: Objects, model: Model, position: int) -> Anomaly:
+def unexplained(objects: Objects, model: Model, position: int) -> Anomaly:
     """Build an anomaly without an explanation, for a key beyond the first ``EXPLAINED_KEYS_MAX`` invalid ones."""
-    operation = told_operation(objects, int(np.flatnonzero(objects.begin <= position)[-1]))
+    operation = decode_operation(objects, int(np.flatnonzero(objects.begin <= position)[-1]))
     return Anomaly(
         "nonlinearizable",
         operation.indexes,
@@ -90,45 +97,53 @@ def untold(objects: Objects, model: Model, position: int) -> Anomaly:
 
 
 def _is_register(objects: Objects) -> bool:
-    """Return whether clients only read, wrote, and compared and set."""
+    """Return whether the history consists only of plain register operations: reads, writes and compare-and-sets."""
     strange = (Role.OTHER, Role.MISMATCH)
     return objects.model.roles is not None and not any(objects.with_role(role) for role in strange)
 
 
-def _wrong(objects: Objects, model: Model, found: Smallest) -> int:
-    """Choose the operation to call impossible: the last one that ended, if possible one that returned something."""
+def _culprit(objects: Objects, model: Model, found: Smallest) -> int:
+    """Pick the operation to blame: the last one in the counterexample to complete, preferably not a blind write."""
     ended = [number for number in found.numbers if objects.end[number] <= found.position]
     shows = [number for number in ended if objects.fs[objects.f[number]] not in model.puts]
     return max(shows or ended, key=lambda number: int(objects.end[number]))
 
 
-def _possible(found: Smallest, teller: Teller) -> list[str]:
-    """Describe what the object can have been before the impossible completion."""
+def _possible(found: Smallest, describer: Describer) -> list[str]:
+    """Return a sentence listing the object's possible states just before the violation, or [] if none are known."""
     states = list(map(brief, found.states[:STATES_MAX]))
     if not states:
         return []
     if found.extent == Extent.SOME:
-        return [f"By then {teller.object} may have been {' or '.join(states)}, but not what was read."]
+        return [f"By then {describer.object} may have been {' or '.join(states)}, but not what was read."]
     by_then = "by then, of these elements," if found.extent == Extent.ELEMENTS else "by then"
     only = ", ".join(states) + " ..." * (len(found.states) > STATES_MAX)
     one_of = "one of " if len(states) > 1 else ""
-    told = f"{by_then} {teller.object} can only have been {one_of}{only}, and nothing under way explains the answer."
-    return [told]
+    sentence = (
+        f"{by_then} {describer.object} can only have been {one_of}{only}, "
+        "and nothing under way explains the answer."
+    )
+    return [sentence]
 
 
-def _contents_reason(it: Operation, around: Sequence[Operation], found: Smallest, teller: Teller) -> Reason:
-    """Describe what a read of many elements, or of a long text, lacks, and what it should not have."""
+def _contents_reason(
+    it: Operation, around: Sequence[Operation], found: Smallest, describer: Describer
+) -> Reason:
+    """Explain an invalid read of a collection or string by what is missing from its result or unexpected in it."""
     lacks, why = _missed(it, around) if found.extent == Extent.SOME else _difference(it, found.states)
     if found.extent == Extent.SOME:
         if len(around) == 1:
             why.append("However all that had been done to it by then is ordered, it cannot have become that.")
         later = (other for other in around if other.invoke.index > it.ended().index)
-        why += [f"{teller.noun(other).capitalize()} began only after that." for other in later]
+        why += [f"{describer.noun(other).capitalize()} began only after that." for other in later]
     return Reason("incomplete read" if lacks else "no possible order", [*lacks, *why])
 
 
 def _missed(it: Operation, around: Sequence[Operation]) -> tuple[list[str], list[str]]:
-    """Describe what a read of a growing object lacks although it was there before the read began."""
+    """Describe what the read ``it`` of a grow-only object missed, although earlier operations had added or seen it.
+
+    Returns (sentences, []), in the same form as ``_difference``.
+    """
     before = [o for o in around if o.completed and o.ended().index < it.invoke.index]
     put = max((o.ended().index for o in before if o.invoke.f == "put"), default=-1)
     missed = [_lacks(it.ended().value, other) for other in before if other.invoke.index > put]
@@ -136,7 +151,7 @@ def _missed(it: Operation, around: Sequence[Operation]) -> tuple[list[str], list
 
 
 def _lacks(got: Any, other: Operation) -> Any:
-    """Return the part of another operation's answer, or of what it added, that is missing in ``got``."""
+    """Return the elements or text that ``other`` added or read but that the read result ``got`` lacks."""
     there = other.ended().value
     if isinstance(there, str) and not isinstance(got, list):
         got = got or ""
@@ -148,7 +163,10 @@ def _lacks(got: Any, other: Operation) -> Any:
 
 
 def _difference(it: Operation, states: Sequence[Any]) -> tuple[list[str], list[str]]:
-    """Describe what a read of many elements lacks although all states have it, and what it has although none does."""
+    """Compare the result of the read ``it`` with the collection's possible ``states``.
+
+    Returns two lists of sentences: about missing elements that every state has, and about elements that no state has.
+    """
     got = it.ended().value
     if not states or len(states) > STATES_MAX or not all(isinstance(value, list) for value in (got, *states)):
         return [], []

@@ -1,4 +1,4 @@
-"""A history as linearizability's engines need it: the operations that may have happened, key by key, in columns."""
+"""The input of the linearizability algorithms: operations that may have taken effect, as arrays grouped by key."""
 
 from __future__ import annotations
 
@@ -23,7 +23,9 @@ NONE: Final = -1
 
 
 class Tally(NamedTuple):
-    """How many operations of clients had each outcome, without crashed reads, which changed nothing."""
+    """The number of keys, and of client operations by outcome. ``crashed`` counts unknown outcomes, except
+    those of reads.
+    """
 
     ok: int
     crashed: int
@@ -32,9 +34,9 @@ class Tally(NamedTuple):
 
 
 class Arguments(NamedTuple):
-    """The values that operations were called with and returned, as codes.
+    """The argument (``invoked``) and result (``completed``) of each operation, encoded as integer ids.
 
-    Equal values have equal codes, whatever their keys. An operation without an answer has NONE.
+    Equal values have equal ids. A missing result is NONE.
     """
 
     invoked: Int64
@@ -53,9 +55,8 @@ class Objects:
     - ``done``: int64[m], the position of the completion, also of an ``info``, or -1 if there is none.
     - ``f``: int32[m], index in ``fs``.
 
-    Definite failures are left out, and so are crashed operations of ``model.reads``, because neither changed
-    anything. If the model has a name for a failure (``model.refusals``), the failure counts as a completed operation
-    of that name.
+    Failed operations and reads with an unknown outcome are omitted, because they changed nothing. The exception is a
+    failed precondition that the model checks (``model.refusals``), which is kept as a completed operation.
     """
 
     def __init__(
@@ -84,11 +85,11 @@ class Objects:
 
     @property
     def longest(self) -> int:
-        """The number of operations of the longest key."""
+        """The largest number of operations on any one key."""
         return len(self.begin) if self.keys == 1 else int(np.diff(self.start).max(initial=0))
 
     def key(self, number: int) -> Any:
-        """Return a key as it is in the history."""
+        """Return the original value of the key with index ``number``."""
         at = self.begin[self.start[number]]
         return self.history.decode(int(self.history.key.kind[at]), int(self.history.key.word[at]))
 
@@ -100,7 +101,7 @@ class Objects:
         return self.among(np.arange(low, high))
 
     def among(self, numbers: Int64) -> Objects:
-        """Return some operations of one key, fewer than all, as an object of their own."""
+        """Return the operations with the indexes ``numbers``, treated as the history of a single key."""
         part = Objects(
             self.history,
             self.model,
@@ -129,8 +130,8 @@ class Objects:
         return part
 
     def until(self, position: int) -> Objects:
-        """Return a single key's operations as they were known at a position. Open operations count as crashed, and
-        open reads are left out.
+        """Truncate a single key's history at ``position``. Pending reads are dropped, and other pending operations
+        get an unknown outcome.
         """
         known = self.end <= position
         reads = np.array([f in self.model.reads for f in self.fs] or [False])
@@ -141,8 +142,8 @@ class Objects:
 
     @cached_property
     def since(self) -> Int64:
-        """The position from which each operation may have happened: its beginning, unless an engine has set an
-        earlier one.
+        """The earliest position at which each operation may take effect. This is its invocation, unless overridden
+        while a counterexample is minimized.
         """
         return self.begin
 
@@ -164,7 +165,7 @@ class Objects:
         return self._with_owners(arguments) if self.model.owned else arguments
 
     def _with_owners(self, arguments: Arguments) -> Arguments:
-        """Add the process to each request: (process, value)."""
+        """Replace each operation's argument by (process, argument), for models such as locks that track an owner."""
         process = self.history.process[self.begin]
         askers, asker = np.unique(process, return_inverse=True)
         both, invoked = np.unique(asker * arguments.size + arguments.invoked, return_inverse=True)
@@ -182,12 +183,12 @@ class Objects:
 
     @cached_property
     def role_of(self) -> NDArray[np.int8]:
-        """The role of each function in ``fs`` for a register (models.Role)."""
+        """For each operation name in ``fs``, its meaning for a register: ``Role.READ``, ``Role.WRITE`` and so on."""
         known = self.model.roles or {}
         return np.array([known.get(f, Role.OTHER) for f in self.fs] or [Role.OTHER], np.int8)
 
     def with_role(self, role: Role) -> list[int]:
-        """Return the keys that have operations with this role."""
+        """Return the indexes of the keys that have an operation of the given kind, such as ``Role.CAS``."""
         if role not in self.role_of.tolist():
             return []
         there = np.logical_or.reduceat((self.role_of == role)[self.f], self.start[:-1])
@@ -196,7 +197,7 @@ class Objects:
 
     @cached_property
     def effects(self) -> Effects:
-        """The effects of operations on a register. Operations with Role.OTHER have none.
+        """The value that each register operation expects and the value that it writes.
 
         Raises ModelError for a compare-and-set without two values.
         """
@@ -254,8 +255,10 @@ _NO_NAMES = np.zeros(0, np.int32)
 
 
 def _by_key(mixed: Objects, codes: Int64, keys: int, kept: Int8) -> Objects:
-    """Split operations by key. ``codes`` has the key of each operation that was counted, and ``kept`` tells which of
-    these are in ``mixed``.
+    """Regroup the operations in ``mixed`` by key.
+
+    ``codes`` holds key ids for a longer list that still includes the failed operations; the mask ``kept`` selects the
+    entries that are in ``mixed``.
     """
     m = len(mixed.begin)
     start = np.empty(keys + 1, np.int64)
@@ -279,7 +282,10 @@ def _by_key(mixed: Objects, codes: Int64, keys: int, kept: Int8) -> Objects:
 
 
 def _refusals(history: History, model: Model, pairs: Pairs) -> tuple[Int32, list[str]]:
-    """Return all functions, and for each operation the function under which the model knows its failure, or -1."""
+    """Rename operations whose precondition failed, such as ``cas`` to ``refused cas``, so the model can check them.
+
+    Returns each operation's new name index (-1 if unchanged), and the extended list of names.
+    """
     fs = list(history.fs)
     f = history.f[pairs.begin]
     renamed = np.full(len(f), NONE, np.int32)
@@ -296,7 +302,7 @@ def _refusals(history: History, model: Model, pairs: Pairs) -> tuple[Int32, list
 
 
 def _check_functions(objects: Objects, present: Int8) -> None:
-    """Raise ModelError for an operation that the model, a register, does not know."""
+    """Raise ModelError if the history has an operation that the register model does not support."""
     model = objects.model
     if model.roles is None:
         return

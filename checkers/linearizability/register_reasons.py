@@ -10,7 +10,7 @@ import numpy as np
 from checkers.columns import INT, STR
 from checkers.linearizability.engines import CRASHED, NONE, Objects
 from checkers.linearizability.smallest import Smallest
-from checkers.linearizability.tell import Operation, Teller, failures, told_operation, value
+from checkers.linearizability.tell import Describer, Operation, decode_operation, failures, value
 from checkers.models import thaw
 from checkers.models.model import REGISTERS
 from checkers.words import perhaps_initial, plural
@@ -27,8 +27,8 @@ class Reason(NamedTuple):
     operations: list[Operation] = []  # noqa: RUF012
 
 
-def register_reason(objects: Objects, found: Smallest, wrong: int, teller: Teller) -> Reason:
-    """Explain ``wrong``, the operation that found a value which cannot have been there."""
+def register_reason(objects: Objects, found: Smallest, wrong: int, describer: Describer) -> Reason:
+    """Explain why the operation with index ``wrong`` cannot have observed the value that it did."""
     need, put, end = objects.effects.need, objects.effects.put, objects.end
     code = need.item(wrong)
     if code == NONE:
@@ -38,11 +38,11 @@ def register_reason(objects: Objects, found: Smallest, wrong: int, teller: Telle
     writers = int(((put == code) & (need != code))[:begun].sum())
     is_initial = code == objects.effects.initial
     if not writers and not is_initial:
-        return _nowhere(objects, wrong, shown, teller)
+        return _never_written(objects, wrong, shown, describer)
     last = _after(objects, found, wrong)
     why = []
     if last != NONE:
-        other = teller.noun(told_operation(objects, last))
+        other = describer.noun(decode_operation(objects, last))
         did = "replaced it" if put[last] != NONE else "found it gone"
         if writers + is_initial > 1:
             why = [f"{shown} was written {plural(writers, 'time')}, but never after {other}."]
@@ -63,8 +63,10 @@ def register_reason(objects: Objects, found: Smallest, wrong: int, teller: Telle
 
 
 def _after(objects: Objects, found: Smallest, wrong: int) -> int:
-    """Return the last operation that proves a stale value, or NONE. It ended before ``wrong`` began, and shows that
-    the value found by ``wrong`` had already been replaced.
+    """Find evidence that operation ``wrong`` observed a stale value.
+
+    Returns the latest operation that completed before ``wrong`` began and shows the value already overwritten, or
+    NONE.
     """
     need, put, begin, end = objects.effects.need, objects.effects.put, objects.begin, objects.end
     code, initial = need[wrong], objects.effects.initial
@@ -76,7 +78,7 @@ def _after(objects: Objects, found: Smallest, wrong: int) -> int:
         if other in (code, NONE):
             return False
         since = int(begin[n])
-        # if the value was written once, all operations that show it belong to this write
+        # If the value has a single write, every operation that observed it refers to that write.
         if (put == other).sum() + (other == initial) == 1:
             alike = (m for m in found.numbers if other in (need[m], put[m]) and code not in (need[m], put[m]))
             since = max((int(begin[m]) for m in alike), default=since)
@@ -87,7 +89,9 @@ def _after(objects: Objects, found: Smallest, wrong: int) -> int:
 
 
 def _stale(objects: Objects, wrong: int, last: int, why: list[str], old: str) -> Reason:
-    """Decide whether this is a stale read, a lost write or a value that came back, from all reads of the history."""
+    """Classify the read of an overwritten value as a stale read, a lost write or a resurrected value, using the other
+    reads in the history.
+    """
     if last == NONE:
         return Reason("no possible order", why)
     need, put, begin, end = objects.effects.need, objects.effects.put, objects.begin, objects.end
@@ -95,7 +99,7 @@ def _stale(objects: Objects, wrong: int, last: int, why: list[str], old: str) ->
     seen = np.where(end == CRASHED, NONE, need)
     after = int(np.searchsorted(begin, end[last]))
     again = np.flatnonzero(put[after:] == code)
-    # later reads may show another write of the same value
+    # Stop at the next write of the old value, after which reading it is legitimate.
     until = after + int(again[0]) if len(again) else len(seen)
     since, changed = seen[after:until], put[after:until]
     back = np.flatnonzero(since == code)
@@ -117,36 +121,36 @@ def _stale(objects: Objects, wrong: int, last: int, why: list[str], old: str) ->
     return Reason("stale read", why, [f"So {old} was out of date when it was returned."])
 
 
-def _nowhere(objects: Objects, wrong: int, shown: str, teller: Teller) -> Reason:
+def _never_written(objects: Objects, wrong: int, shown: str, describer: Describer) -> Reason:
     """Explain why no operation can have produced the value that the operation ``wrong`` found."""
     code = objects.effects.need.item(wrong)
     raw = thaw(objects.effects.value(code))
     initial = perhaps_initial(raw).strip() if objects.model.name in REGISTERS else ""
-    it = told_operation(objects, wrong)
+    it = decode_operation(objects, wrong)
     for other in failures(objects, wrong):
-        teller = Teller(objects.key(0), [it, other])
+        describer = Describer(objects.key(0), [it, other])
         why = (
-            f"The only operation by then that could have made it {shown}, {teller.noun(other)} begun at "
-            f"{teller.began(other)} (op {other.invoke.index}), was answered with a definite failure, so it must "
+            f"The only operation by then that could have made it {shown}, {describer.noun(other)} begun at "
+            f"{describer.began(other)} (op {other.invoke.index}), was answered with a definite failure, so it must "
             "never take effect."
         )
         return Reason("failed write took effect", [why], operations=[other])
     hints = [hint for hint in (_of_another_type(objects, raw) or initial,) if hint]
     writes = (objects.effects.put == code) & (objects.effects.need != code)
     for number in np.flatnonzero(writes)[:1].tolist():
-        later = told_operation(objects, number)
-        teller = Teller(objects.key(0), [it, later])
+        later = decode_operation(objects, number)
+        describer = Describer(objects.key(0), [it, later])
         why = (
-            f"{shown} was first asked for by {teller.noun(later)} (op {later.invoke.index}), which began at "
-            f"{teller.began(later)}, after {teller.noun(it)} had ended at {teller.ended(it)}."
+            f"{shown} was first asked for by {describer.noun(later)} (op {later.invoke.index}), which began at "
+            f"{describer.began(later)}, after {describer.noun(it)} had ended at {describer.ended(it)}."
         )
         return Reason("value read before it was written", [why], [initial] if initial else [], [later])
-    why = f"No operation ever wrote {shown} to {teller.object}, whatever its outcome, and it is no initial value."
+    why = f"No operation ever wrote {shown} to {describer.object}, whatever its outcome, and it is no initial value."
     return Reason("value never written", [why], hints)
 
 
 def _of_another_type(objects: Objects, raw: object) -> str:
-    """Write a hint if the history has the same number as a text or as another type of number, or vice versa."""
+    """Return a hint if ``raw`` was written with a different type, such as "1" instead of 1; otherwise ""."""
     history, effects = objects.history, objects.effects
     if type(raw) is int and str(raw) in history.strings:
         kind, word, other = STR, history.strings.index(str(raw)), f'text "{raw}"'

@@ -1,6 +1,4 @@
-"""The groups of a register's operations. Each has the operations that may have seen one write
-(checkers/kernels/parts.py).
-"""
+"""Extraction of sub-histories of a register, for minimizing counterexamples (see checkers/kernels/parts.py)."""
 
 from __future__ import annotations
 
@@ -16,7 +14,9 @@ from checkers.linearizability.objects import Objects
 
 
 def groups(objects: Objects, position: int) -> Groups:
-    """Group the operations of the only key, as known at a position."""
+    """Prepare one register's history, up to ``position``, for minimization: return its operations, latest first, and
+    a function that builds a checkable sub-history from any subset of them.
+    """
     effects = objects.effects
     found = kernel.Parts()
     found.load(

@@ -1,4 +1,7 @@
-"""The engine ``search``, for registers whose values may be written more than once (checkers/kernels/search.py)."""
+"""The general linearizability search for registers, used when values may be written more than once.
+
+The inner loop is in checkers/kernels/search.py.
+"""
 
 from __future__ import annotations
 
@@ -19,13 +22,14 @@ EFFORT = 3_000_000
 """how many configurations to explore for one key; a limit of time would not give the same result everywhere"""
 IMPOSSIBLE_MAX = 8
 """how many completions of a key are reported as impossible, at most"""
-STRANGE = "some of its operations are no reads, writes or compare-and-sets of one register"
+UNSUPPORTED = "some of its operations are no reads, writes or compare-and-sets of one register"
 
 
-class Dissection(NamedTuple):
-    """The impossible completions of a key, in order. Each is impossible even if the ones before it are ignored.
+class Violations(NamedTuple):
+    """The linearizability violations of one register.
 
-    ``states`` are the frozen values that the register may have had before the first of them.
+    ``impossible`` holds the positions of completions that cannot be linearized even if earlier violations are
+    ignored. ``states`` holds the values that the register may have had before the first one.
     """
 
     impossible: list[int]
@@ -33,10 +37,10 @@ class Dissection(NamedTuple):
 
 
 def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
-    """Decide registers. Declines keys with operations that have no role of a register."""
+    """Check each key as a register. Keys with unsupported operations are marked DECLINED."""
     del model
     status, position = np.full(objects.keys, UNKNOWN, np.uint8), np.full(objects.keys, NONE, np.int64)
-    why = dict.fromkeys(_strangers(objects), STRANGE)
+    why = dict.fromkeys(_unsupported_keys(objects), UNSUPPORTED)
     for key in why:
         status[key] = DECLINED
     with _loaded(objects, budget) as found:
@@ -64,14 +68,12 @@ def _loaded(objects: Objects, budget: Budget) -> Iterator[search.Search]:
     found.load(_flat(objects.begin), _flat(objects.end), objects.effects.size, longest)
     yield found
     if longest < IDLE_MAX and not _idle:
-        found.again(_unasked)
+        found.again(_no_budget)
         _idle.append(found)
 
 
-def _unasked(explored: int, held: int) -> int:
-    """Accept any effort. An idle search has this function in place of ``Allowance.look``, so that it no longer refers
-    to the budget of its last user.
-    """
+def _no_budget(explored: int, held: int) -> int:
+    """Do nothing. A cached search uses this as its budget callback, so that it does not keep the old budget alive."""
     del explored, held
     return 1
 
@@ -80,15 +82,15 @@ def _flat(array: Int64) -> Any:
     return view(np.ascontiguousarray(array))
 
 
-def _strangers(objects: Objects) -> list[int]:
-    """Return the keys that this engine declines: those with failed compare-and-sets, or with operations that are not
-    those of a register.
+def _unsupported_keys(objects: Objects) -> list[int]:
+    """Return the keys that this search cannot handle: those with non-register operations or failed
+    compare-and-sets.
     """
     return [*objects.with_role(Role.OTHER), *objects.with_role(Role.MISMATCH)]
 
 
-def dissect(objects: Objects, budget: Budget, most: int = IMPOSSIBLE_MAX) -> Dissection:
-    """Find the impossible completions of a single key; fewer if the effort or the budget runs out."""
+def dissect(objects: Objects, budget: Budget, most: int = IMPOSSIBLE_MAX) -> Violations:
+    """Find up to ``most`` completions of one key that cannot be linearized; fewer if the budget runs out."""
     positions, states = np.empty(most, np.int64), np.empty(objects.effects.size, np.int64)
     need, put, _, initial, value = objects.effects[:5]
     with _loaded(objects, budget.counted(EFFORT)) as found:
@@ -98,9 +100,9 @@ def dissect(objects: Objects, budget: Budget, most: int = IMPOSSIBLE_MAX) -> Dis
             failures = found.dissect(m, values, EFFORT // 2, view(positions), view(states))
         except BudgetExceededError as e:
             budget.spent = str(e)
-            return Dissection([], [])
+            return Violations([], [])
         codes = sorted(states[: found.state_count].tolist())
-        return Dissection(positions[:failures].tolist(), [value(code) for code in codes])
+        return Violations(positions[:failures].tolist(), [value(code) for code in codes])
 
 
 ENGINE = Engine("search", decide, registers.groups, exact=True)

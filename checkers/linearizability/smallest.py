@@ -1,8 +1,7 @@
-"""Search for the fewest operations on one object that have no order, to explain a violation.
+"""Minimization of linearizability counterexamples.
 
-The result also has the first completion that shows the violation, and the states before it. An engine divides an
-object's operations into groups (``Engine.groups``). A possible history stays possible if some are left out.
-This module leaves out groups as long as the rest still has no order.
+A key's operations are split into groups whose removal cannot introduce a violation (``Engine.groups``). Groups are
+then removed for as long as the rest remains non-linearizable.
 """
 
 from __future__ import annotations
@@ -34,7 +33,9 @@ AROUND = 1000
 
 
 class Extent(Enum):
-    """What the operations in a result prove, and which possible states the result has."""
+    """The strength of a counterexample: whether its operations prove the violation on their own, and whether its list
+    of possible states is complete.
+    """
 
     WHOLE = "no order of these operations, whatever all others did; all states"
     ELEMENTS = "the same; the states that there are by these operations alone"
@@ -43,12 +44,12 @@ class Extent(Enum):
 
 
 class Smallest(NamedTuple):
-    """The operations that explain a violation.
+    """A minimized counterexample to linearizability.
 
-    - ``position``: the first impossible completion.
-    - ``numbers``: the operations that show it, in order.
-    - ``states``: what the object may have been before that completion.
-    - ``impossible``: completions that are impossible even if the impossible ones before them are ignored.
+    - ``position``: the history index of the first completion that cannot be linearized.
+    - ``numbers``: the indexes of the operations involved, in order.
+    - ``states``: the object's possible states just before that completion.
+    - ``impossible``: the completions that cannot be linearized even if earlier violations are ignored.
     """
 
     position: int
@@ -59,8 +60,7 @@ class Smallest(NamedTuple):
 
 
 def smallest(objects: Objects, model: Model, engine: Engine, position: int, budget: Budget) -> Smallest:
-    """Find the fewest operations of a single key that have no order. The key is known to be impossible at
-    ``position``.
+    """Find a minimal counterexample for one key whose history is not linearizable by ``position``.
 
     If the budget runs out, the result has more operations than necessary.
     """
@@ -86,8 +86,9 @@ def smallest(objects: Objects, model: Model, engine: Engine, position: int, budg
 
 
 def _least(objects: Objects, model: Model, engine: Engine, position: int, budget: Budget) -> Part | None:
-    """Find the smallest part without an order, or a larger one if the budget runs out, or None if the engine finds
-    none.
+    """Shrink one key's history to a minimal non-linearizable subset, as far as the budget allows.
+
+    Returns None if ``engine`` does not support shrinking or no such subset was found.
     """
     if engine.groups is None:
         return None
@@ -114,14 +115,14 @@ def _least(objects: Objects, model: Model, engine: Engine, position: int, budget
     with suppress(BudgetExceededError):
         others = groups.members[groups.members != culprit]
         others = fewest(others, lambda some: impossible(np.concatenate((culprit, some))))
-        # perhaps the others have no order even without the operation that ended at ``position``
+        # The rest may be non-linearizable even without the operation that completed at ``position``.
         if len(others) and not engine.exact:
             impossible(others)
     return best
 
 
 def fewest(items: Int64, impossible: Callable[[Int64], bool]) -> Int64:
-    """Find the fewest of ``items`` that are impossible together. Prefer items near the beginning."""
+    """Return a minimal subset of ``items`` for which the predicate ``impossible`` holds, preferring early items."""
     needed = items[:0]
     while not impossible(needed) and len(items):
         count = LAST
@@ -137,7 +138,7 @@ def fewest(items: Int64, impossible: Callable[[Int64], bool]) -> Int64:
                     break
             else:
                 break
-        # find the shortest prefix that is impossible
+        # Binary search for the shortest prefix of ``items`` that still satisfies the predicate.
         low, high = 0, len(items)
         while high - low > 1:
             middle = (low + high) // 2
@@ -172,7 +173,7 @@ def _nearby(objects: Objects, model: Model, position: int) -> list[int]:
 
 
 def _states(objects: Objects, model: Model, position: int, budget: Budget) -> list[Any]:
-    """Return what the object may have been before the completion at ``position``; nothing if that takes too long."""
+    """Return the object's possible states just before ``position``, or [] if the budget runs out."""
     try:
         found = table.states_before(objects, model, position, budget.counted(EFFORT))
     except BudgetExceededError:

@@ -1,4 +1,4 @@
-"""The states of a model, each with a number. The initial state is 0, and numbers are never reused."""
+"""Interning of model states as integer ids. The initial state is 0, and ids are never reused."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ outcome is known.
 
 
 class States:
-    """The states found so far, each with a number."""
+    """A two-way mapping between the model states reached so far and their integer ids."""
 
     def __init__(self, model: Model) -> None:
         self._step = model.step
@@ -31,7 +31,9 @@ class States:
         return self._states[number]
 
     def step(self, number: int, call: Call) -> int:
-        """Return the number of the state after an operation, or NONE."""
+        """Apply ``call`` to the state with id ``number``. Return the next state's id, or NONE if the model rejects
+        it.
+        """
         found = self._step(self._states[number], *call)
         if found is INCONSISTENT:
             return NONE
@@ -43,6 +45,6 @@ class States:
         return after
 
     def keep(self, numbers: Iterable[int]) -> None:
-        """Forget all states except these."""
+        """Discard all states except those with the given ids."""
         self._states = {number: self._states[number] for number in sorted({*numbers})}
         self._numbers = {state: number for number, state in self._states.items()}

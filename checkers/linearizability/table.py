@@ -1,4 +1,7 @@
-"""The engine ``table``, for any model, by its step function (the inner loop: checkers/kernels/table.py)."""
+"""The generic linearizability search, which works with any model by calling its transition function.
+
+The inner loop is in checkers/kernels/table.py.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +22,9 @@ STEPS_MAX = 100_000
 
 
 class Steps:
-    """The states of a model, and its operations in classes. The model's step gets equal arguments for all operations
-    of a class.
+    """A model's transition function over integer ids, for the compiled search.
+
+    Operations with the same function, argument and result are interchangeable and share one id, their *class*.
     """
 
     def __init__(self, model: Model) -> None:
@@ -29,15 +33,15 @@ class Steps:
         """class -> what the model's step gets for its operations"""
 
     def after(self, state: int, kind: int) -> int:
-        """Return the number of the state after an operation, or NONE."""
+        """Apply ``operations[kind]`` to a state id. Return the next state's id, or NONE if the model rejects it."""
         return self.states.step(state, self.operations[kind])
 
     def keep(self, numbers: list[int]) -> None:
-        """Forget all states but these and the initial one."""
+        """Discard all states except the initial one and those with the given ids."""
         self.states.keep((0, *numbers))
 
     def reads(self, model: Model) -> NDArray[np.uint8]:
-        """Mark the classes that never change the state."""
+        """Return a mask of the entries in ``operations`` that are read-only."""
         return np.array([operation[0] in model.reads for operation in self.operations] or [False], np.uint8)
 
 
@@ -54,8 +58,9 @@ def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
 
 
 def states_before(objects: Objects, model: Model, position: int, budget: Budget) -> list[Any]:
-    """Return the states that the only key may have had before the completion at ``position``, if that is the first
-    impossible one. Raises BudgetExceededError.
+    """Return a single key's possible states just before ``position``, or [] if its first violation is not there.
+
+    Raises BudgetExceededError.
     """
     found, steps, kinds = _loaded(objects, model, budget)
     count = int(np.searchsorted(objects.begin, position))
@@ -65,7 +70,7 @@ def states_before(objects: Objects, model: Model, position: int, budget: Budget)
 
 
 def _loaded(objects: Objects, model: Model, budget: Budget) -> tuple[table.Table, Steps, Any]:
-    """Return a search, the model's steps, and the classes of the operations."""
+    """Set up a search. Return it with the model's transitions and each operation's index in ``Steps.operations``."""
     kinds, steps = _classes(objects, model)
     allowance = Allowance(budget, objects.keys)
     found = table.Table(allowance.look, steps.after, steps.keep, STEPS_MAX)
@@ -74,7 +79,9 @@ def _loaded(objects: Objects, model: Model, budget: Budget) -> tuple[table.Table
 
 
 def _classes(objects: Objects, model: Model) -> tuple[Int64, Steps]:
-    """Put operations with equal arguments for the model's step into one class."""
+    """Deduplicate operations by function, argument and result. Return each operation's index among the distinct ones,
+    and a ``Steps`` that lists them.
+    """
     invoked, completed, size, value = objects.arguments
     crashed = objects.end == CRASHED
     names = ((objects.f * (size + 1) + invoked + 1) * (size + 1) + completed + 1) * 2 + crashed

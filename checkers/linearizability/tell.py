@@ -1,4 +1,4 @@
-"""Operations in plain words: who did what, where and when."""
+"""Formatting of operations as English sentences, for explanations of linearizability violations."""
 
 from __future__ import annotations
 
@@ -22,28 +22,28 @@ _JSON = json.JSONEncoder(ensure_ascii=False, sort_keys=True)
 
 
 def value(raw: Any) -> str:
-    """Format a value; nil stands for a key that was never written."""
+    """Format a value as JSON, with None shown as ``nil``."""
     if raw is None:
         return "nil"
     return str(raw) if type(raw) is int else _JSON.encode(raw)
 
 
 def brief(raw: Any) -> str:
-    """Format a value that may be long: the first and the last of its elements, or of its characters."""
+    """Format a value, eliding the middle of a long list or string."""
     if isinstance(raw, list | tuple) and len(raw) > BRIEF:
         first, last = ([value(one) for one in some] for some in (raw[: BRIEF // 2], raw[-BRIEF // 2 :]))
         return f"[{', '.join(first)}, ... {len(raw) - BRIEF} more ..., {', '.join(last)}]"
-    told = value(raw)
-    if len(told) > 20 * BRIEF:
-        return f"{told[: 10 * BRIEF]} ... {len(told) - 20 * BRIEF} more characters ... {told[-10 * BRIEF :]}"
-    return told
+    text = value(raw)
+    if len(text) > 20 * BRIEF:
+        return f"{text[: 10 * BRIEF]} ... {len(text) - 20 * BRIEF} more characters ... {text[-10 * BRIEF :]}"
+    return text
 
 
 class Operation(msgspec.Struct):
-    """An operation to be described.
+    """An operation that appears in an explanation.
 
-    ``completed`` is false for a crashed operation (with an info, or without a completion): it may take effect at any
-    time after its beginning, or never. ``completion`` is kept even then, for its node, time and error.
+    ``completed`` is false if its outcome is unknown. ``completion`` may still be set then, for its node, time and
+    error.
     """
 
     invoke: Op
@@ -52,7 +52,7 @@ class Operation(msgspec.Struct):
 
     @property
     def indexes(self) -> list[int]:
-        """The ``Op.index`` of the invocation and, unless it crashed, of the completion."""
+        """The history indexes of the invocation and, if the outcome is known, of the completion."""
         return [self.invoke.index, self.ended().index] if self.completed else [self.invoke.index]
 
     def ended(self) -> Op:
@@ -61,30 +61,34 @@ class Operation(msgspec.Struct):
         return self.completion
 
 
-def told_operation(objects: Objects, number: int, *, until: int = CRASHED - 1) -> Operation:
-    """Return one of the operations of ``objects``, as known at the position ``until``."""
-    return told_operations(objects, [number], until=until)[0]
+def decode_operation(objects: Objects, number: int, *, until: int = CRASHED - 1) -> Operation:
+    """Decode the operation with index ``number``. It counts as pending if it completed after position ``until``."""
+    return decode_operations(objects, [number], until=until)[0]
 
 
-def told_operations(objects: Objects, numbers: Sequence[int], *, until: int = CRASHED - 1) -> list[Operation]:
-    """Return some of the operations of ``objects``, as known at the position ``until``."""
+def decode_operations(
+    objects: Objects, numbers: Sequence[int], *, until: int = CRASHED - 1
+) -> list[Operation]:
+    """Decode the operations with the given indexes. Those that completed after position ``until`` count as
+    pending.
+    """
     at = np.array(numbers, np.int64)
     done = objects.done[at]
     ops = objects.history.picked(np.concatenate((objects.begin[at], done[done >= 0])))
     completions = iter(ops[len(at) :])
-    told = []
+    decoded = []
     for invoke, f, there, end in zip(
         ops, objects.f[at].tolist(), (done >= 0).tolist(), objects.end[at].tolist(), strict=False
     ):
         invoke.f = objects.fs[f]
-        told.append(Operation(invoke, next(completions) if there else None, end <= until))
-    return told
+        decoded.append(Operation(invoke, next(completions) if there else None, end <= until))
+    return decoded
 
 
 def failures(objects: Objects, reader: int) -> list[Operation]:
-    """Return the first failed write of the value that ``reader`` needs, or nothing.
+    """Return a list with the first failed write of the value that operation ``reader`` observed, or [].
 
-    Only failures count that began before the reader ended.
+    Only writes invoked before ``reader`` completed are considered.
     """
     history, roles = objects.history, objects.model.roles or {}
     begin, end, outcome = pair(history)
@@ -138,14 +142,14 @@ class Clock:
 
 
 def _seconds(time_ns: int, digits: int) -> str:
-    """Format a time as seconds with ``digits`` decimal places, truncated, with integers only."""
+    """Format nanoseconds as seconds, truncated to ``digits`` decimal places."""
     sign = "-" if time_ns < 0 else ""
     whole, rest = divmod(abs(time_ns), 1_000_000_000)
     return f"{sign}{whole}.{rest:09d}"[: len(sign) + len(str(whole)) + 1 + digits]
 
 
-class Teller:
-    """Describes the operations of one key."""
+class Describer:
+    """A formatter that describes one key's operations in English."""
 
     def __init__(self, key: Any, operations: Sequence[Operation]) -> None:
         self.object = "the object" if key is None else f"key {value(key)}"
@@ -184,7 +188,7 @@ class Teller:
         return f"{who} did {self.act(op)} on {self.object}{where}, {span}{got}."
 
     def deed(self, operation: Operation) -> str:
-        """Describe what a client requested, as an infinitive."""
+        """Describe an operation as a verb phrase, such as "write 3 to key 1"."""
         op = operation.invoke
         if op.f == "read":
             return f"read {self.object}"
@@ -197,11 +201,11 @@ class Teller:
         return f"do {self.act(op)} on {self.object}"
 
     def act(self, op: Op) -> str:
-        """Name a function and its argument, if it has one."""
+        """Format an op's function and its argument, if any, such as "enqueue 3"."""
         return op.f if op.value is None else f"{op.f} {brief(op.value)}"
 
     def noun(self, operation: Operation) -> str:
-        """Name an operation, as a noun phrase."""
+        """Describe an operation as a noun phrase, such as "process 2's write of 3"."""
         op = operation.invoke
         if op.f == "read":
             got = f" of {value(operation.completion.value)}" if operation.completion else ""

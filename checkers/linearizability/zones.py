@@ -1,6 +1,6 @@
-"""The engine ``zones``, for registers of which no observed value can have been written twice, in linear time.
+"""A linear-time linearizability check for registers in which every observed value has a unique write.
 
-The theory is in checkers/kernels/zones.py.
+checkers/kernels/zones.py describes the algorithm.
 """
 
 from __future__ import annotations
@@ -35,7 +35,11 @@ BOUNDED_MAX = 1000
 
 
 class Case(NamedTuple):
-    """Operations in columns, by key."""
+    """The input of the linear-time register check, as parallel arrays of operations.
+
+    Key k has the operations ``start[k]:start[k + 1]``. Each runs from ``begin`` to ``end``, expects the value
+    ``need`` and writes the value ``put``. Value ids are below ``size``; ``positions`` is the length of the history.
+    """
 
     start: Int64
     begin: Int64
@@ -48,7 +52,10 @@ class Case(NamedTuple):
 
 
 class Scan(NamedTuple):
-    """The arrays that ``decide`` in checkers/kernels/zones.py fills; its docstring explains them."""
+    """The output of the linear-time register check: a verdict per key, and data for locating each violation.
+
+    ``decide`` in checkers/kernels/zones.py documents the arrays.
+    """
 
     status: Int8
     witness: Int64
@@ -59,8 +66,8 @@ class Scan(NamedTuple):
 
 
 def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
-    """Decide registers. Declines keys with operations that registers do not have, or with an observed value that
-    several operations may have written.
+    """Check each key as a register. A key is marked DECLINED if it has non-register operations, or if an observed
+    value has several possible writers.
     """
     del model, budget
     strange = objects.with_role(Role.OTHER)
@@ -84,10 +91,9 @@ def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
 
 
 def _decline(objects: Objects, decisions: Decisions) -> None:
-    """Decline keys with operations that the kernel ignores.
+    """Withdraw the verdict on keys with operations that the register check ignored, marking them DECLINED.
 
-    A failed compare-and-set can only rule out further orders. So if a key is invalid even without this operation, the
-    verdict stands. If it seems valid, it is declined.
+    A failed compare-and-set only adds constraints, so a key that is invalid without it stays invalid.
     """
     for role, why, saved in ((Role.MISMATCH, MISMATCH, VALID), (Role.OTHER, OTHER, None)):
         for key in objects.with_role(role):
@@ -135,7 +141,9 @@ def scanned(case: Case) -> Scan:
 
 
 def bound(case: Case, scan: Scan, key: int) -> int:
-    """Return a position at which an invalid key is already impossible, for the reason that the scan found."""
+    """Return an upper bound on the position of an invalid key's first violation, from the conflict recorded in
+    ``scan``.
+    """
     first, last = int(case.start[key]), int(case.start[key + 1])
     begin, end = case.begin[first:last], case.end[first:last]
     what, one, other = scan.witness[key].tolist()

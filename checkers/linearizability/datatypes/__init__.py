@@ -1,4 +1,4 @@
-"""Engines for data types that need no search if no element is put in twice.
+"""Specialized linearizability checks ("engines") that avoid a general search, mostly by assuming unique elements.
 
 | module | engine | how it decides |
 |---|---|---|

@@ -1,8 +1,8 @@
-"""The engine of objects that only grow and are read whole, so that a read shows the order of the appends.
+"""Linearizability of append-only lists and strings, where each read reveals the order of the appends.
 
-Lists are judged by checkers/txn, with each operation as a transaction. Strings are decided only if no text
-that was put or appended is a prefix of another one. Then what a read returned can be split into such texts in only
-one way (checkers/kernels/pieces.py), which puts the operations into blocks (checkers/kernels/growth.py).
+Lists are checked by checkers/txn, with each operation as a transaction. Strings are handled only if no written
+fragment is a prefix of another, so that a read splits into fragments in only one way (checkers/kernels/pieces.py);
+checkers/kernels/growth.py then checks their order.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ from checkers.txn.micro import Micro, indexes
 
 STATES_MAX = 3
 """how many possible texts an explanation looks for"""
-TOLD_MAX = 100_000
+SHOWN_MAX = 100_000
 """how many characters of a text are shown"""
 READ, APPEND = pieces.PARTS["read"], pieces.PARTS["append"]
 WHY = {
@@ -51,19 +51,19 @@ WHY = {
 def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
     del budget
     decisions = undecided(objects.keys)
-    status, position, told = decisions
+    status, position, reasons = decisions
     why = np.empty(objects.keys, np.int64)
     if _are_lists(objects, model):
         _decide_lists(objects, model, status, why)
         position[:] = np.maximum.reduceat(objects.end * (objects.end != CRASHED), objects.start[:-1])
     else:
         _loaded(objects, model).decide(view(objects.start), view(status), view(position), view(why))
-    told.update((key, WHY[int(why[key])]) for key in np.flatnonzero(status == DECLINED).tolist())
+    reasons.update((key, WHY[int(why[key])]) for key in np.flatnonzero(status == DECLINED).tolist())
     return decisions
 
 
 def _parts(objects: Objects) -> Int64:
-    """Return for each function whether it reads, puts or appends (NONE for all others)."""
+    """Map each operation name in ``objects.fs`` to the code for read, put or append, or to NONE."""
     return np.array([pieces.PARTS.get(f, NONE) for f in objects.fs], np.int64)
 
 
@@ -71,7 +71,7 @@ def _parts(objects: Objects) -> Int64:
 
 
 def _are_lists(objects: Objects, model: Model) -> bool:
-    """Return whether the objects are lists: the model says so, or all elements that were appended are no strings."""
+    """Return whether the keys hold lists rather than strings, going by the initial state and the appended values."""
     kinds = objects.history.value.kind[objects.begin[_parts(objects)[objects.f] == APPEND]]
     return bool(model.initial == () or (model.initial is None and len(kinds) and STR not in kinds))
 
@@ -121,10 +121,7 @@ def _transactions(objects: Objects) -> Micro:
 
 
 def tell(objects: Objects, model: Model) -> Anomaly | None:
-    """Explain why a list is invalid, by the violation that was complete first in the history.
-
-    Returns None if no short cycle was found.
-    """
+    """Return the earliest anomaly of an invalid list, or None if the key holds a string or no anomaly was found."""
     if not _are_lists(objects, model):
         return None
     micro = _transactions(objects)
@@ -134,7 +131,7 @@ def tell(objects: Objects, model: Model) -> Anomaly | None:
     first = min(found, key=lambda anomaly: anomaly.op_indexes[-1])
     edges = first.data.get("edges", ())
     kind = "incomplete read" if "rw" in edges else "no possible order" if edges else first.type
-    # the longest read shows the order of two appends
+    # A write-write edge is inferred from the longest read, so include that read in the report.
     reader = indexes(micro, versions(micro).top.tolist()) if "ww" in edges else []
     ops = sorted({*first.op_indexes, *reader})
     answers = objects.history.index[micro.end[micro.f == txn.R]].tolist()
@@ -152,7 +149,7 @@ def tell(objects: Objects, model: Model) -> Anomaly | None:
 
 
 def why(objects: Objects, model: Model, position: int, budget: Budget) -> Witness | None:
-    """Explain why a string has no order."""
+    """Return a minimal counterexample for a non-linearizable string, or None if the key holds a list."""
     if _are_lists(objects, model):
         return None
     found = _loaded(objects, model)
@@ -162,11 +159,11 @@ def why(objects: Objects, model: Model, position: int, budget: Budget) -> Witnes
         position = found.earliest(position)
         found.fewest(position)
         texts = found.held(position, STATES_MAX)
-    return Witness(position, found.kept, [text or model.initial for text in texts if len(text) <= TOLD_MAX])
+    return Witness(position, found.kept, [text or model.initial for text in texts if len(text) <= SHOWN_MAX])
 
 
 def _loaded(objects: Objects, model: Model) -> witness.Witness:
-    """Return the kernel, loaded with all operations."""
+    """Create the compiled checker for append-only strings from the operations in ``objects``."""
     history = objects.history
     return witness.Witness(
         view(objects.begin),

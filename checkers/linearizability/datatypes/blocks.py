@@ -1,10 +1,8 @@
-"""Blocks of operations that reads have ordered.
+"""A real-time check for operations whose order is already known from reads.
 
-Reads of a whole object show the order of some operations. Such a chain is a *block*: each of its operations has a
-*stage*, operations of one stage may have any order, and no other operation can stand between them. Operations that no
-read shows are blocks of their own, and may stand between any two blocks.
-
-A block is possible if none of its operations ends before one of an earlier stage begins.
+A *block* is a run of operations that must be contiguous in the linearization. It is divided into ordered *stages*;
+within a stage, any order is allowed. A block respects real time unless an operation ends before one of an earlier
+stage begins.
 """
 
 from __future__ import annotations
@@ -17,8 +15,10 @@ from checkers.columns import Int64
 
 
 class Staged(NamedTuple):
-    """Operations of all keys, with positions on the common axis of all keys (timeline.py). A block belongs to one
-    key; stages count from 0.
+    """Partially ordered operations, as parallel arrays: within a ``block``, a lower ``stage`` must be linearized
+    first.
+
+    ``begin`` and ``end`` are ``Timeline`` positions. A block belongs to one key, and stages count from 0.
     """
 
     begin: Int64
@@ -28,9 +28,9 @@ class Staged(NamedTuple):
 
 
 def backwards(staged: Staged) -> Int64:
-    """Find operations that ended before an operation of an earlier stage of their block began.
+    """Find real-time violations: operations that completed before one that must precede them was invoked.
 
-    Returns for each of them the last beginning in the earlier stages.
+    Returns, for each, the latest invocation among the operations that must precede it.
     """
     begin, end, block, stage = staged
     n = len(begin)
@@ -42,8 +42,8 @@ def backwards(staged: Staged) -> Int64:
     level = np.flatnonzero(first | np.concatenate(([True], stage[1:] != stage[:-1])))
     latest = np.maximum.reduceat(begin, level)
     sizes = np.diff(np.concatenate((level, [n])))
-    # Find for each stage the last beginning in the earlier stages of its block. One running maximum over all blocks
-    # is enough: each block's positions are raised above those of earlier blocks, so that these no longer count.
+    # Segmented running maximum: for each stage, find the latest invocation in earlier stages of the same block.
+    # Adding a growing offset per block lets one pass handle all blocks.
     width = int(begin.max()) + 2
     if int(block.max()) < (1 << 62) // width:
         lifted = latest + block[level] * width

@@ -1,4 +1,6 @@
-"""The engines of containers, for histories in which no element is put in twice.
+"""Linearizability of queues, stacks and priority queues with unique elements.
+
+A *put* is an enqueue or push, and a *take* is a dequeue or pop. A *crashed* operation has an unknown outcome.
 
 An element v was certainly inside from the end of its put to the beginning of its take: I(v) = (put.end, take.begin).
 An element that was never taken counts as taken after the end of the history. A
@@ -23,10 +25,11 @@ element never makes an order impossible.
 
 A crashed take may have taken any element that no other take returned, or nothing. So there are several steps:
 
-1. Without crashed takes: if the history is possible, it is valid.
-2. With all such elements given to the first crashed take at once: if the history is still impossible, it is invalid.
+1. Without crashed takes: if the history is linearizable, it is valid.
+2. With all such elements given to the first crashed take at once: if the history is still not linearizable, it is
+   invalid.
 3. With one such element for each crashed take, in order of deadline (the element that must be gone first goes to the
-   first crashed take): if the history is possible, it is valid.
+   first crashed take): if the history is linearizable, it is valid.
 4. Otherwise a queue without takes that found nothing is invalid, because its elements' deadlines do not depend on
    each other (Hall's theorem on nested sets). In other cases the engine declines.
 """
@@ -69,7 +72,9 @@ ignore the takes of other elements, because comparing all pairs would take too l
 
 @dataclass(frozen=True, slots=True)
 class Elements:
-    """The elements that were put in, and the takes that found nothing. Positions are on the axis of ``Timeline``."""
+    """A container's history as arrays: the insertion (``put``) and removal (``take``) interval of each element, and
+    the intervals of removals that found it empty. Times are ``Timeline`` positions.
+    """
 
     timeline: Timeline
     key: Int64
@@ -84,7 +89,7 @@ class Elements:
     empty_end: Int64
 
     def of(self, keys: Flags) -> Elements:
-        """Return the elements of some keys."""
+        """Return only the entries whose key is selected by the mask ``keys``."""
         chosen = keys[self.key]
         empty = keys[self.timeline.keys_of(self.empty_begin)]
         return replace(
@@ -100,11 +105,13 @@ class Elements:
         )
 
     def taken(self) -> Flags:
-        """Mark the elements that a take returned."""
+        """Return a mask of the elements that some dequeue or pop returned."""
         return self.take_end - self.key * self.timeline.span < self.timeline.late
 
     def held(self) -> tuple[Int64, Int64]:
-        """Return the union of all I(v) (see the module) as (put_end, running maximum of take_begin), by put_end."""
+        """Return the intervals in which an element was certainly in the container, from the end of its insertion to
+        the start of its removal, as (sorted starts, running maximum of the ends).
+        """
         inside = self.put_end < self.take_begin
         order = np.argsort(self.put_end[inside])
         return self.put_end[inside][order], np.maximum.accumulate(self.take_begin[inside][order])
@@ -115,7 +122,9 @@ Violations = Callable[[Elements], Int64]
 
 
 def empty_when_it_was_not(elements: Elements) -> Int64:
-    """Find takes that found nothing although something was certainly inside at every moment."""
+    """Return the completion times of removals that reported an empty container although it was non-empty
+    throughout.
+    """
     starts, until = elements.held()
     if not len(starts) or not len(elements.empty_begin):
         return np.zeros(0, np.int64)
@@ -128,7 +137,7 @@ def empty_when_it_was_not(elements: Elements) -> Int64:
 
 
 def out_of_order(elements: Elements) -> Int64:
-    """Find takes that came too early: another element had been put in before, and was still inside afterwards."""
+    """Return the completion times of dequeues that violate FIFO order by overtaking an element enqueued earlier."""
     order = np.argsort(elements.put_end)
     latest = np.maximum.accumulate(elements.take_begin[order]) if len(order) else elements.take_begin
     earlier = np.searchsorted(elements.put_end[order], elements.put_begin)
@@ -142,12 +151,12 @@ def _queue(elements: Elements) -> Int64:
 
 
 def _stack(elements: Elements) -> Int64:
-    return np.concatenate((empty_when_it_was_not(elements), tangled(elements)))
+    return np.concatenate((empty_when_it_was_not(elements), lifo_violations(elements)))
 
 
-def tangled(elements: Elements) -> Int64:
-    """Find groups of a stack's elements in which none can have been at the bottom (checkers/kernels/lifo.py). Return
-    the last position of each group.
+def lifo_violations(elements: Elements) -> Int64:
+    """Find LIFO violations: groups of elements with overlapping lifetimes, none of which can have been both pushed
+    first and popped last. Return the last position of each group.
     """
     inside = np.flatnonzero(elements.put_end < elements.take_begin)
     n = len(inside)
@@ -180,13 +189,13 @@ def tangled(elements: Elements) -> Int64:
 
 
 def _smallest(rank: Int64, elements: Elements) -> Int64:
-    """Find violations of a priority queue. ``rank`` has for each code its value's place in ascending order."""
+    """Return the completion times of dequeues that violate priority order. ``rank`` maps element ids to sort keys."""
     n, e = len(elements.key), len(elements.empty_begin)
     if not n:
         return np.zeros(0, np.int64)
     points = np.concatenate((elements.put_end, elements.take_begin))
     free_from = np.maximum(elements.put_begin, elements.take_begin)
-    # moments are the gaps between sorted points; gap i follows the i-th point
+    # Discretize time into the gaps between the sorted interval endpoints.
     points.sort()
     order = np.lexsort((rank[elements.code], elements.key))
 
@@ -208,10 +217,11 @@ def _smallest(rank: Int64, elements: Elements) -> Int64:
     return ends[np.flatnonzero(bad)]
 
 
-def _of(objects: Objects, kind: str) -> tuple[Decisions, Elements, Flags, Int64]:
-    """Apply the rules that all containers share.
+def _match_elements(objects: Objects, kind: str) -> tuple[Decisions, Elements, Flags, Int64]:
+    """Match removals with insertions, and reject keys where an element is removed twice or before it is inserted.
 
-    Returns the decisions, the elements, the keys that are not decided yet, and the beginnings of crashed takes.
+    Returns the verdicts so far, the matched elements, a mask of the keys still to check, and the invocation times of
+    removals with an unknown outcome.
     """
     timeline = Timeline(objects)
     decisions = undecided(objects.keys)
@@ -238,7 +248,7 @@ def _of(objects: Objects, kind: str) -> tuple[Decisions, Elements, Flags, Int64]
     nothing = objects.history.value.kind[objects.end[answered]] == NIL
     empties, took = answered[nothing], answered[~nothing]
     put_numbers = np.flatnonzero(puts)
-    # number each element of each key
+    # Combine key and element into a single id.
     put_id = timeline.key[put_numbers] * arguments.size + arguments.invoked[put_numbers]
     order = np.argsort(put_id, kind="stable")
     put_numbers, put_id = put_numbers[order], put_id[order]
@@ -269,10 +279,10 @@ def _of(objects: Objects, kind: str) -> tuple[Decisions, Elements, Flags, Int64]
 def _matched(
     timeline: Timeline, puts: Int64, put_id: Int64, takes: Int64, take_id: Int64
 ) -> tuple[Int64, Int64]:
-    """Return the take of each put's element, or NONE, and the takes that have no possible element.
+    """Match insertions (``puts``) with removals (``takes``) by element id. ``put_id`` must be sorted and unique.
 
-    ``put_id`` and ``take_id`` are numbers of elements. Those of the puts are sorted and different. An element is
-    taken at most once, and not by a take that ended before its put began.
+    Returns the removal for each insertion (or NONE), and the invalid removals: those whose element was already
+    removed, never inserted, or inserted only after they ended.
     """
     order = np.lexsort((timeline.end[takes], take_id))
     takes, take_id = takes[order], take_id[order]
@@ -303,7 +313,7 @@ _PUT_TAKE = {
 
 
 def _ranks(objects: Objects) -> Int64:
-    """Return the rank of every code in the order of values. Raises ModelError for values that cannot be compared."""
+    """Return a sort key for the id of each enqueued value. Raises ModelError if the values are not comparable."""
     arguments = objects.arguments
     rank = np.zeros(arguments.size, np.int64)
     values = objects.history.value
@@ -319,9 +329,9 @@ def _ranks(objects: Objects) -> Int64:
         seen: dict[type, Any] = {}
         for value, _ in ordered:
             seen.setdefault(type(value), thaw(value))
-        told = " and ".join(repr(value) for value in list(seen.values())[:2])
+        examples = " and ".join(repr(value) for value in list(seen.values())[:2])
         raise ModelError(
-            f"elements of a priority queue are numbers, strings, or lists of them, all of one kind, not {told}"
+            f"elements of a priority queue are numbers, strings, or lists of them, all of one kind, not {examples}"
         ) from None
     for place, (_, code) in enumerate(ordered):
         rank[code] = place
@@ -330,7 +340,7 @@ def _ranks(objects: Objects) -> Int64:
 
 def _decide(kind: str, objects: Objects, model: Model, budget: Budget) -> Decisions:
     del model, budget
-    decisions, elements, left, crashed = _of(objects, kind)
+    decisions, elements, left, crashed = _match_elements(objects, kind)
     violations = _VIOLATIONS.get(kind) or partial(_smallest, _ranks(objects))
     some = elements if left.all() else elements.of(left)
     reject(decisions, elements.timeline, violations(some))
@@ -344,10 +354,9 @@ def _decide(kind: str, objects: Objects, model: Model, budget: Budget) -> Decisi
 
 
 def _await_takes(objects: Objects, kind: str, decisions: Decisions) -> None:
-    """Correct the position at which each invalid key became impossible.
+    """Move each violation's position forward to where all removals pending at that point have completed.
 
-    Takes may have been in progress at this position, and which elements they took is known only when they end. So the
-    position moves to their last end. If one of these takes crashed, the new position is the key's last completion.
+    Until then their results could still explain it. If one never completes, the key's last completion is used.
     """
     key = np.repeat(np.arange(objects.keys), np.diff(objects.start))
     last = np.full(objects.keys, -1)
@@ -370,7 +379,7 @@ _VIOLATIONS: dict[str, Violations] = {
 def _with_crashed_takes(
     kind: str, decisions: Decisions, elements: Elements, keys: Flags, crashed: Int64, violations: Violations
 ) -> None:
-    """Judge invalid keys with crashed takes again, because these takes may explain the violations."""
+    """Re-check invalid keys that have removals with an unknown outcome, which may account for missing elements."""
     timeline = elements.timeline
     by_key = timeline.keys_of(crashed)
     keys = keys & (np.bincount(by_key, minlength=len(keys)) > 0)
@@ -388,7 +397,7 @@ def _with_crashed_takes(
     if not keys.any():
         return
     some = some.of(keys)
-    dealt = _dealt(kind, some, crashed[keys[by_key]], violations)
+    dealt = _assign_to_crashed(kind, some, crashed[keys[by_key]], violations)
     impossible = undecided(len(keys))
     reject(impossible, timeline, violations(dealt))
     with_empties = np.zeros(len(keys), bool)
@@ -401,8 +410,12 @@ def _with_crashed_takes(
             decisions.why[key] = "what its crashed operations took decides"
 
 
-def _dealt(kind: str, elements: Elements, crashed: Int64, violations: Violations) -> Elements:
-    """Give each crashed take an element that no take returned, in order of the elements' deadlines."""
+def _assign_to_crashed(kind: str, elements: Elements, crashed: Int64, violations: Violations) -> Elements:
+    """Assign the elements that were never returned to the removals with an unknown outcome, most urgent element
+    first.
+
+    ``crashed`` holds the invocation times of those removals.
+    """
     del violations
     timeline = elements.timeline
     untaken = np.flatnonzero(~elements.taken())
@@ -420,7 +433,9 @@ def _dealt(kind: str, elements: Elements, crashed: Int64, violations: Violations
 
 
 def _deadlines(kind: str, elements: Elements, untaken: Int64) -> Int64:
-    """Return the position before which each of the elements ``untaken`` must be gone, as other operations show."""
+    """Return the time by which each element in ``untaken`` must have been removed for the other results to be
+    legal.
+    """
     never = (elements.key[untaken] + 1) * elements.timeline.span
     gone = elements.put_end[untaken]
     deadline = _next_least(elements.empty_begin, elements.empty_end, gone, never)
@@ -443,7 +458,9 @@ def _deadlines(kind: str, elements: Elements, untaken: Int64) -> Int64:
 
 
 def _next_least(begin: Int64, end: Int64, after: Int64, never: Int64) -> Int64:
-    """Return for each of ``after`` the least ``end`` of all operations that begin after it."""
+    """For each time in ``after``, return the earliest ``end`` of an interval that begins later, capped at
+    ``never``.
+    """
     if not len(begin):
         return never.copy()
     order = np.argsort(begin)

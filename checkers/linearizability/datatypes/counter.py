@@ -1,4 +1,4 @@
-"""The engine of counters whose steps are all equal (such as +1), so that each value read is a number of steps.
+"""Linearizability of counters whose increments ("steps") all have the same size, so each read gives a step count.
 
 Let T(n) be the moment of the n-th step. Reads set two limits to it. An example: a read that began at 10 returned 2,
 and one that ended at 20 returned 3. So the third step happened after 10 and before 20. In general, T(n) is after the
@@ -8,10 +8,10 @@ later step are never earlier.
 Which operation is the n-th step? The engine chooses the one with the earliest end, of those that began before the
 upper limit of T(n). Because the limits never decrease, this greedy choice finds an assignment if there is one (Glover
 1967, convex bipartite matching). It also respects real time: an operation that ended before another one began has the
-earlier end, so it is chosen first. Crashed steps have no end, come last, and need not happen. O(n log n), exact.
+earlier end, so it is chosen first. Steps with an unknown outcome have no end, come last, and need not happen. O(n log
+n), exact.
 
-The engine declines steps of several sizes or directions: whether some of them add up to a value is the subset sum
-problem.
+Mixed step sizes are left to the general search: whether some of them add up to a value is the subset sum problem.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
     odd[key[~plain]] = True
     answers = values.kind[objects.end[reads]]
     odd[key[reads[(answers == FLOAT) | (answers == OTHER)]]] = True
-    # steps of 0 change nothing; all others of a key must have one size
+    # Ignore increments of 0. All other increments of a key must have the same size.
     step = np.zeros(objects.keys, np.int64)
     moving = steps[sizes[steps] != 0]
     step[key[moving]] = sizes[moving]
@@ -53,10 +53,12 @@ def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
     decisions.status[fine] = VALID
     moving, reads = moving[fine[key[moving]]], reads[fine[key[reads]]]
     at = objects.end[reads]
-    told, size = values.word[at], step[key[reads]]
-    counts = np.where(size != 0, told // np.where(size != 0, size, 1), 0)
+    returned, size = values.word[at], step[key[reads]]
+    counts = np.where(size != 0, returned // np.where(size != 0, size, 1), 0)
     total = np.bincount(key[moving], minlength=objects.keys)
-    wrong = (values.kind[at] != INT) | (counts * size != told) | (counts < 0) | (counts > total[key[reads]])
+    wrong = (
+        (values.kind[at] != INT) | (counts * size != returned) | (counts < 0) | (counts > total[key[reads]])
+    )
     reject(decisions, timeline, timeline.end[reads[wrong]])
     reads, counts = reads[~wrong], counts[~wrong]
     start = np.concatenate(([0], np.cumsum(total)))
@@ -82,8 +84,9 @@ def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
 def _windows(
     timeline: Timeline, key: Int64, reads: Int64, place: Int64, counts: Int64, total: Int64
 ) -> tuple[Int64, Int64]:
-    """Return for each step the two moments between which it must happen. ``place`` has for each read the index of the
-    first step that it does not include.
+    """Return the earliest and latest time that the reads allow for the n-th increment, for every n.
+
+    ``place`` holds, for each read, the index of the first increment that it did not see.
     """
     origin = key * timeline.span
     least, most = origin - 1, origin + timeline.late + 1
@@ -95,14 +98,14 @@ def _windows(
 
 
 def _ends(timeline: Timeline, at: Int64) -> Int64:
-    """Return for each of these moments the last completion of its key. By then the key is impossible."""
+    """For each timeline position in ``at``, return the position of the last completion on the same key."""
     ends = timeline.end[~timeline.crashed]
     last = np.searchsorted(np.sort(ends), (timeline.keys_of(at) + 1) * timeline.span) - 1
     return np.sort(ends)[last]
 
 
 def _sizes(objects: Objects) -> tuple[Int64, NDArray[np.bool_]]:
-    """Return by how much each operation changes the counter, and whether it is an integer step or a read."""
+    """Return each operation's change to the counter, and a mask of the supported ones (reads and integer changes)."""
     values = objects.history.value
     kind, word = values.kind[objects.begin], values.word[objects.begin]
     size = np.where(kind == INT, word, 1)

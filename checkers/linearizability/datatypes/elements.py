@@ -1,7 +1,7 @@
-"""The groups of a container's operations: one for each element.
+"""Grouping of container operations by element, for minimizing counterexamples.
 
-Leaving out all operations on an element, or a take that found nothing, never makes a possible history impossible,
-because an order without them remains an order. Crashed takes may have taken any element, so they always stay.
+A linearizable history stays linearizable when all operations on one element are dropped, or a removal that found the
+container empty. Removals with an unknown outcome are never dropped, since they may have taken any element.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ from checkers.linearizability.objects import CRASHED, NONE, Objects
 
 
 def groups(objects: Objects, position: int) -> Groups:
-    """Group the only key's operations that had begun at a position, by element."""
+    """Group the operations on a single container that were invoked before ``position`` by their element."""
     begun = int(np.searchsorted(objects.begin, position))
     arguments = objects.arguments
-    # the element is a put's argument or a take's answer; a take that found nothing, or crashed, is a group of its own
+    # The element is an insertion's argument or a removal's result. A removal without a result gets its own group.
     asked, got = arguments.invoked[:begun], arguments.completed[:begun]
     kind, crashed = objects.history.value.kind, objects.end[:begun] == CRASHED
     puts = kind[objects.begin[:begun]] != NIL

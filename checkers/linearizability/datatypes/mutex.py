@@ -1,8 +1,8 @@
-"""The engine of a lock that any process may release: acquisitions and releases alternate.
+"""Linearizability of a lock that any process may release, so acquisitions and releases just have to alternate.
 
 Acquisitions differ only in their intervals, and so do releases. So among open operations of one type, the one with
-the earliest end can always go first: in an order that chooses another one, the two can be exchanged. A crashed
-operation need not happen, and goes last.
+the earliest end can always go first: in an order that chooses another one, the two can be exchanged. An operation
+with an unknown outcome ("crashed") need not happen, and goes last.
 
 Each operation can wait until its end. If an acquisition ends while the lock is held, a release must come before it;
 if a release ends while the lock is free, an acquisition must. One such operation is enough. An order may have a

@@ -1,4 +1,4 @@
-"""The engine of sets.
+"""Linearizability of sets.
 
 Operations on one element do not see the others, so a set is linearizable if each element is (Horn, Kroening, FORTE
 2015, P-compositionality). Suppose that an element has at most one add, at the moment a, and one remove, at r. Answers
@@ -49,7 +49,7 @@ from checkers.models.values import SET
 
 Flags = NDArray[np.bool_]
 
-TOLD_MAX = 10_000
+SHOWN_MAX = 10_000
 """how many elements of a set are shown"""
 
 
@@ -61,7 +61,7 @@ def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
     whole = np.zeros(objects.keys, bool)
     whole[timeline.key[reads]] = True
     if whole.any():
-        _grown(objects, timeline, decisions, np.flatnonzero(whole))
+        _check_grow_only(objects, timeline, decisions, np.flatnonzero(whole))
     single = np.flatnonzero(~whole)
     if len(single):
         part = objects.some(single)
@@ -79,9 +79,9 @@ def _is(objects: Objects, f: str) -> Flags:
 # --- element by element
 
 
-class _Told(NamedTuple):
-    """What each operation shows: whether its element was in the set or not, and whether it adds or removes the
-    element.
+class _Observations(NamedTuple):
+    """Boolean masks over set operations: observed its element as present (``inside``) or absent (``outside``),
+    ``adds`` it, ``removes`` it, or cannot be classified (``odd``).
     """
 
     inside: Flags
@@ -91,14 +91,14 @@ class _Told(NamedTuple):
     odd: Flags
 
 
-def _told(objects: Objects) -> _Told:
+def _observations(objects: Objects) -> _Observations:
     add, remove, contains = (_is(objects, f) for f in ("add", "remove", "contains"))
     known = objects.end != CRASHED
     values = objects.history.value
     at = np.where(known, objects.end, objects.begin)
     kind, word = values.kind[at], values.word[at]
-    # ``odd`` marks operations that need a search, because they do not clearly show whether the element was there. If
-    # the element is a boolean, the answer may be the result, or only the element repeated.
+    # Operations that cannot be classified go to the general search. That includes those on boolean elements, where a
+    # result of true or false could just echo the argument.
     odd = ~(add | remove | contains) | (values.kind[objects.begin] == BOOL)
     pairs = contains & known & (kind == LIST)
     if pairs.any():
@@ -110,7 +110,7 @@ def _told(objects: Objects) -> _Told:
     says = known & (kind == BOOL)
     odd |= contains & known & ~says
     yes, no = says & (word == 1), says & (word == 0)
-    return _Told(
+    return _Observations(
         inside=(contains & yes) | (remove & yes) | (add & no),
         outside=(contains & no) | (remove & no) | (add & yes),
         adds=add & ~no,
@@ -120,20 +120,22 @@ def _told(objects: Objects) -> _Told:
 
 
 def _by_element(objects: Objects, budget: Budget) -> Decisions:
-    """Decide keys without reads of the whole set."""
-    told = _told(objects)
+    """Check sets that are never read as a whole, by checking each element independently."""
+    observed = _observations(objects)
     decisions = undecided(objects.keys)
     decisions.status[:] = VALID
     timeline = Timeline(objects)
     invoked, size = objects.arguments.invoked, objects.arguments.size
-    # number each element of each key, in order of key
+    # Give each (key, element) pair an id, sorted by key.
     names, element = np.unique(timeline.key * size + invoked, return_inverse=True)
     count = len(names)
     key = names // size
-    adds, removes = (np.bincount(element[flags], minlength=count) for flags in (told.adds, told.removes))
+    adds, removes = (
+        np.bincount(element[flags], minlength=count) for flags in (observed.adds, observed.removes)
+    )
     many = (adds > 1) | (removes > 1)
-    many[element[told.odd]] = True
-    wrong = ~many & ~_possible(told, timeline, element, key)
+    many[element[observed.odd]] = True
+    wrong = ~many & ~_possible(observed, timeline, element, key)
     ends = np.full(count, -1)
     happened = ~timeline.crashed
     np.maximum.at(ends, element[happened], timeline.end[happened])
@@ -143,8 +145,8 @@ def _by_element(objects: Objects, budget: Budget) -> Decisions:
     return decisions
 
 
-def _possible(told: _Told, timeline: Timeline, element: Int64, key: Int64) -> Flags:
-    """Return whether the operations on each element have an order, if it is added and removed at most once.
+def _possible(observed: _Observations, timeline: Timeline, element: Int64, key: Int64) -> Flags:
+    """Return, per element, whether its operations are linearizable. Assumes at most one add and one remove each.
 
     ``element`` has the element of each operation, and ``key`` the key of each element.
     """
@@ -166,18 +168,21 @@ def _possible(told: _Told, timeline: Timeline, element: Int64, key: Int64) -> Fl
         there: Flags = np.bincount(element[flags], minlength=count) > 0
         return there
 
-    looks_in, looks_out = told.inside & ~told.removes, told.outside & ~told.adds
-    added, removed = some(told.adds), some(told.removes)
-    add_begin, add_end = least(begin, told.adds), least(end, told.adds)
-    remove_begin, remove_end = least(begin, told.removes), least(end, told.removes)
-    # crashed operations have no end, and need not have happened
-    must_add, must_remove = some(told.adds & ~timeline.crashed), some(told.removes & ~timeline.crashed)
-    remove_says = some(told.removes & told.inside)
+    looks_in, looks_out = observed.inside & ~observed.removes, observed.outside & ~observed.adds
+    added, removed = some(observed.adds), some(observed.removes)
+    add_begin, add_end = least(begin, observed.adds), least(end, observed.adds)
+    remove_begin, remove_end = least(begin, observed.removes), least(end, observed.removes)
+    # Only acknowledged adds and removes must take effect; those with an unknown outcome are optional.
+    must_add, must_remove = (
+        some(observed.adds & ~timeline.crashed),
+        some(observed.removes & ~timeline.crashed),
+    )
+    remove_says = some(observed.removes & observed.inside)
     in_last_begin = most(begin, looks_in)
     # case 1: the element was never in the set
     possible: Flags = (in_last_begin == low) & ~must_add & ~remove_says
-    # case 2: it was added, and not removed later. A remove without an answer may have come before the add. If it
-    # crashed, it may never have happened.
+    # case 2: the element was added and stayed in the set. A remove must then have an unknown outcome, or have been a
+    # no-op before the add.
     latest_add = np.minimum(add_end, least(end, looks_in))
     unremoved = ~must_remove | (~remove_says & (remove_begin < latest_add))
     possible |= added & unremoved & (np.maximum(add_begin, most(begin, looks_out)) < latest_add)
@@ -204,7 +209,9 @@ ELEMENT = Model("an element of a set", False, _membership, reads=SET.reads)
 def _searched(
     objects: Objects, decisions: Decisions, element: Int64, chosen: Int64, key: Int64, budget: Budget
 ) -> None:
-    """Decide elements that need a search, each as an object of its own, by the engine for any model."""
+    """Check the elements in ``chosen`` with the general search, each as a separate object, and update
+    ``decisions``.
+    """
     order = np.argsort(element, kind="stable")
     sizes = np.bincount(element, minlength=len(key))
     by_element = objects.among(order)
@@ -222,14 +229,14 @@ def _searched(
             decisions.why[of] = found.why.get(at, "")
 
 
-# --- whole reads of sets that grow
+# --- grow-only sets that are read as a whole
 
 
 class _Shown(NamedTuple):
-    """The adds, the reads of the whole set, and the elements that these show. Each key numbers its own elements.
+    """The adds and full reads of grow-only sets, as arrays.
 
-    ``reader`` and ``shown`` have an entry for each element of each read: the read's index in ``read``, and the
-    element.
+    Operation ``add[i]`` added the element ``added[i]``, and operation ``read[reader[j]]`` returned the element
+    ``shown[j]``. Element ids are distinct across keys.
     """
 
     add: Int64
@@ -239,32 +246,34 @@ class _Shown(NamedTuple):
     shown: Int64
 
 
-def _grown(objects: Objects, timeline: Timeline, decisions: Decisions, keys: Int64) -> None:
-    """Decide keys with reads of the whole set."""
-    told = _contents(objects, timeline, _fitting(objects, timeline, decisions, keys))
-    key_of_add, key_of_read = timeline.key[told.add], timeline.key[told.read]
-    sizes = np.bincount(told.reader, minlength=len(told.read))
+def _check_grow_only(objects: Objects, timeline: Timeline, decisions: Decisions, keys: Int64) -> None:
+    """Check the ``keys`` whose set is read as a whole, and update ``decisions``. Only grow-only sets are
+    supported.
+    """
+    observed = _contents(objects, timeline, _supported(objects, timeline, decisions, keys))
+    key_of_add, key_of_read = timeline.key[observed.add], timeline.key[observed.read]
+    sizes = np.bincount(observed.reader, minlength=len(observed.read))
     most = int(sizes.max(initial=0)) + 1
-    # for each added element the size of the smallest read that shows it
-    by_name = np.argsort(told.added)
-    place = np.searchsorted(told.added[by_name], told.shown)
+    # For each added element, find the size of the smallest read that contains it.
+    by_name = np.argsort(observed.added)
+    place = np.searchsorted(observed.added[by_name], observed.shown)
     there = by_name[np.minimum(place, len(by_name) - 1)] if len(by_name) else place
-    known = told.added[there] == told.shown if len(by_name) else np.zeros(len(place), bool)
-    smallest = np.full(len(told.add), most)
-    np.minimum.at(smallest, there[known], sizes[told.reader[known]])
-    reject(decisions, timeline, timeline.end[told.read[np.unique(told.reader[~known])]])
+    known = observed.added[there] == observed.shown if len(by_name) else np.zeros(len(place), bool)
+    smallest = np.full(len(observed.add), most)
+    np.minimum.at(smallest, there[known], sizes[observed.reader[known]])
+    reject(decisions, timeline, timeline.end[observed.read[np.unique(observed.reader[~known])]])
     # Each read must contain all smaller ones. To check this, count the different elements that occur in reads of up
     # to n elements: there must be no more of them than the largest of these reads has.
     level = np.sort(key_of_add * (most + 1) + smallest)
     upto = np.searchsorted(level, key_of_read * (most + 1) + sizes, side="right")
     torn = upto - np.searchsorted(level, key_of_read * (most + 1)) != sizes
     last = np.full(objects.keys, -1)
-    np.maximum.at(last, key_of_read, timeline.end[told.read])
+    np.maximum.at(last, key_of_read, timeline.end[observed.read])
     reject(decisions, timeline, last[np.unique(key_of_read[torn])])
     valid = decisions.status == VALID
     chained = valid[key_of_read]
-    placed = valid[key_of_add] & (~timeline.crashed[told.add] | (smallest < most))
-    number = np.concatenate((told.add[placed], told.read[chained]))
+    placed = valid[key_of_add] & (~timeline.crashed[observed.add] | (smallest < most))
+    number = np.concatenate((observed.add[placed], observed.read[chained]))
     staged = Staged(
         timeline.begin[number],
         timeline.end[number],
@@ -275,8 +284,10 @@ def _grown(objects: Objects, timeline: Timeline, decisions: Decisions, keys: Int
     reject(decisions, timeline, last[np.unique(timeline.keys_of(backwards(staged)))])
 
 
-def _fitting(objects: Objects, timeline: Timeline, decisions: Decisions, keys: Int64) -> Flags:
-    """Mark the operations of keys that this engine can decide; decline the other ``keys``."""
+def _supported(objects: Objects, timeline: Timeline, decisions: Decisions, keys: Int64) -> Flags:
+    """Mark ``keys`` as DECLINED unless they are grow-only sets with unique elements. Return a mask of the operations
+    on the remaining ones.
+    """
     decisions.status[keys] = VALID
 
     def decline(numbers: Int64, why: str) -> None:
@@ -314,10 +325,10 @@ def _contents(objects: Objects, timeline: Timeline, fitting: Flags) -> _Shown:
 
 
 def _groups(objects: Objects, position: int) -> Groups:
-    """Group the operations, so that an explanation can leave out groups: a group for each element.
+    """Group a set's operations by element, for minimizing a counterexample.
 
-    If clients read the whole set, each operation is a group of its own. In this case an add that is left out may
-    still have happened, at any time, because a read may show its element.
+    If the set is read as a whole, each operation is its own group. A dropped add is then treated as possibly having
+    happened at any time, since a remaining read may contain its element.
     """
     reads = _is(objects, "read")
     if not reads.any():
@@ -326,7 +337,7 @@ def _groups(objects: Objects, position: int) -> Groups:
     _, column = _shown(objects, add, read[objects.end[read] == position])
     codes, _ = objects.history.codes(column)
     there = np.isin(codes[: len(add)], codes[len(add) :])
-    # those that explain a violation best come first: adds that contradict the last read, then other adds, then reads
+    # The minimizer tries candidates in this order: adds that contradict the failing read, other adds, reads.
     plain = there != (objects.begin[add] > position)
 
     def part(some: Int64) -> Part:
@@ -341,11 +352,10 @@ def _groups(objects: Objects, position: int) -> Groups:
     return Groups(np.concatenate((add[np.lexsort((-add, plain))], read[::-1])), part)
 
 
-def _held(objects: Objects, position: int) -> list[Any] | None:
-    """Return the state that the set may have had before a completion: all that had been added or read by then.
+def _possible_states(objects: Objects, position: int) -> list[Any] | None:
+    """Return one possible state of the set before ``position``: the completed adds plus the largest completed read.
 
-    The state is the only item of the list. The list is empty if the state has too many elements. Returns None if
-    nobody read the whole set.
+    The result is a one-item list, [] if the set is too large to show, or None if the set is never read as a whole.
     """
     if not _is(objects, "read").any():
         return None
@@ -355,16 +365,17 @@ def _held(objects: Objects, position: int) -> list[Any] | None:
     codes, firsts = objects.history.codes(column)
     sizes = np.bincount(reader, minlength=1)
     known = np.unique(np.concatenate((codes[: len(add)], codes[len(add) :][reader == np.argmax(sizes)])))
-    if len(known) > TOLD_MAX:
+    if len(known) > SHOWN_MAX:
         return []
     kind, word = column
     return [frozenset(freeze(objects.history.decode(kind[at], word[at])) for at in firsts[known])]
 
 
 def _shown(objects: Objects, add: Int64, read: Int64) -> tuple[Int64, Column]:
-    """Return for each element that a read returned the index of that read.
+    """Flatten the results of the set reads ``read``.
 
-    Also return a column with all added values, followed by the returned elements.
+    Returns the index in ``read`` for each returned element, and a column that holds the arguments of the operations
+    ``add`` followed by those elements.
     """
     values, pool = objects.history.value, objects.history.pool
     word = values.word[objects.end[read]]
@@ -378,4 +389,4 @@ def _shown(objects: Objects, add: Int64, read: Int64) -> tuple[Int64, Column]:
     )
 
 
-ENGINE = Engine("set", decide, _groups, _held)
+ENGINE = Engine("set", decide, _groups, _possible_states)

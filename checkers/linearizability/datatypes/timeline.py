@@ -1,4 +1,4 @@
-"""Positions of all keys on one axis, so that one sort or one running maximum serves every key at once.
+"""A time axis that lays the histories of all keys end to end, so one array operation can process every key.
 
 A position p of key k becomes k * (n + 2) + p, where n is the length of the history. Operations without an end stand
 at n (LATE), and n + 1 (NEVER) comes after everything. All positions of one key are below all of the next.
@@ -14,10 +14,9 @@ from checkers.linearizability.objects import Objects
 
 
 class Timeline:
-    """The operations of all keys on one axis.
+    """Operation intervals, shifted by ``key * span`` so that the histories of different keys never overlap in time.
 
-    ``key`` has each operation's key. ``begin`` and ``end`` are positions on the axis. ``span`` is the length of one
-    key's part of the axis.
+    ``key``, ``begin`` and ``end`` have one entry per operation.
     """
 
     def __init__(self, objects: Objects) -> None:
@@ -31,17 +30,17 @@ class Timeline:
         self.crashed = objects.end == CRASHED
 
     def keys_of(self, at: Int64) -> Int64:
-        """Return the keys of positions on the axis."""
+        """Return the key that each timeline position belongs to."""
         return at // self.span
 
     def positions(self, at: Int64) -> Int64:
-        """Translate positions on the axis to positions in the history."""
+        """Convert timeline positions back to history indexes."""
         return at % self.span
 
 
 def reject(decisions: Decisions, timeline: Timeline, at: Int64) -> None:
-    """Mark keys as invalid. ``at`` has positions on the axis at which they are impossible, and the earliest one of
-    each key is kept.
+    """Record violations at the timeline positions ``at``: mark their keys invalid and keep each key's earliest
+    position.
     """
     if not len(at):
         return
