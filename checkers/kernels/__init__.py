@@ -28,6 +28,15 @@ so it also runs uncompiled, with the same results, only slower.
 | pieces, growth, witness | an order of a string's puts, appends and reads, and the few operations that have none |
 | deadlines, lifo, smallest | locks and counters, stacks, and priority queues, without a search |
 | table | the search for an order of any model's operations |
+
+Terms used throughout:
+
+- *Position*: an index into the history, used as a timestamp. ``begin`` and ``end`` hold the positions of invocations
+  and completions.
+- *Crashed*: having an unknown outcome. Such an operation may take effect at any later time, or never.
+- ``kind`` and ``word``: the type tag and the 64-bit payload of an encoded value. The payload of a list or map is an
+  offset into the ``pool`` arrays, which store its length and then its items (checkers/columns.py).
+- *Configuration*: a search state, made of a model state and the set of pending operations already linearized.
 """
 
 from __future__ import annotations
@@ -41,9 +50,7 @@ SHARED = "shared"
 
 
 def _compiled() -> bool:
-    """Return whether all kernels are compiled. If one is not, ``view`` must give it Python's integers, because
-    those of numpy wrap around at 64 bits.
-    """
+    """Return whether every module of this package has a compiled extension."""
     here = frozenset(os.listdir(os.path.dirname(__file__)))  # noqa: PTH120, PTH208 (pathlib costs the start-up)
     kernels = [name.removesuffix(".pxd") for name in here if name.endswith(".pxd")]
     return all(any(name + suffix in here for suffix in EXTENSION_SUFFIXES) for name in (SHARED, *kernels))
@@ -54,5 +61,8 @@ COMPILED: bool = _compiled()
 
 
 def view(array: Any) -> Any:
-    """Prepare an array for a kernel: unchanged if compiled, else as a view whose items are Python integers."""
+    """Prepare a numpy array as an argument for this package's functions.
+
+    Uncompiled code gets a memoryview, which yields Python integers; numpy's would wrap around at 64 bits.
+    """
     return array if COMPILED else memoryview(array)

@@ -1,6 +1,6 @@
-"""The configurations that a search for a linearization keeps (checkers/kernels/table.py), as rows of 64-bit words.
+"""A hash set of linearizability search states ("configurations") that prunes dominated states.
 
-Configurations that are worse than another one are dropped.
+It is used by checkers/kernels/table.py.
 """
 
 from __future__ import annotations
@@ -15,26 +15,26 @@ EMPTY = -1
 
 
 class Configurations:
-    """Rows of ``stride`` words, of which the first ``keyed`` words are the key.
+    """A hash set of search states, each a row of ``stride`` integers whose first ``keyed`` entries are the hash key.
 
-    A row *dominates* another one with the same key if none of its other words is smaller. Dominated rows are dropped.
+    A row *dominates* another with the same key if none of its other entries is smaller. Dominated rows are dropped.
     """
 
     def __init__(self) -> None:
         self.stride = 1
         self.keyed = 1
-        self.count = 0  # rows, dominated ones included
+        self.count = 0  # number of rows, including dominated ones
         self.alive = 0
         self.rows = words(64)
         self.gone = numbers(64)  # for each row: whether it is dominated
-        self.place = numbers(64)  # for each row: its place in the hash table ``table``
+        self.place = numbers(64)  # for each row: its bucket in ``table``
         self.table = numbers(128)
         self.mask = 127
         for at in range(128):
             self.table[at] = EMPTY
 
     def shape(self, stride: int, keyed: int) -> None:
-        """Clear the set, for rows of another shape."""
+        """Empty the set, and set the row length to ``stride`` and the key length to ``keyed``."""
         self.clear()
         self.stride = stride
         self.keyed = keyed
@@ -48,7 +48,9 @@ class Configurations:
         self.alive = 0
 
     def add(self, row: MutableSequence[int], at: int) -> int:
-        """Insert a row and return its number, or EMPTY if an equal or better row is there."""
+        """Insert the row that starts at ``row[at]``. Return its index, or EMPTY if an existing row equals or
+        dominates it.
+        """
         if 2 * (self.count + 1) > self.mask:
             self.grow()
         stride = self.stride

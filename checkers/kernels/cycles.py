@@ -1,4 +1,5 @@
-"""The search for the shortest cycle of one kind in each component of a graph of transactions.
+"""The search for the shortest cycle of one anomaly type (*kind*) in each strongly connected component of a
+transaction dependency graph.
 
 It is a breadth-first search from each edge that may begin such a cycle, back to the source of this first edge. A
 state of the search is a node with three flags, which say what the path to it has:
@@ -11,8 +12,8 @@ state of the search is a node with three flags, which say what the path to it ha
 
 The *goal* is the state in which the path has returned to the source of its first edge, with SECOND and LEVEL set.
 
-Some nodes are no transactions but *fans* (checkers/txn/graph.py). They save edges: if each of 5 transactions precedes
-the same 100 others, 5 edges into a fan and 100 out of it replace 500.
+Besides transactions, the graph has auxiliary nodes called *fans* (checkers/txn/graph.py). They save edges: if each of
+5 transactions precedes the same 100 others, 5 edges into a fan and 100 out of it replace 500.
 
 Real time has no edges in the graph: a transaction precedes all that were invoked after its completion. The search
 visits each of these transactions only once for each set of flags. It treats the order within a process in the same
@@ -43,13 +44,13 @@ Kind: TypeAlias = tuple[int, int, int, int, int, int, int, int]
 
 
 class Search:
-    """A search of all components that are not skipped.
+    """A breadth-first search for the shortest cycle of one anomaly type in each strongly connected component.
 
     Component c has the nodes ``members[spans[c]:spans[c + 1]]``, in ascending order, and c is their ``label``.
 
     ``edges`` consists of ``start``, ``to`` and ``of``, and the beginning and end of each transaction. The edges of
-    node n have the numbers from ``start[n]`` to before ``start[n + 1]``. Edge e leads to ``to[e]`` and has the class
-    ``of[e]`` (checkers/txn/graph.py).
+    node n have the numbers from ``start[n]`` to before ``start[n + 1]``. Edge e leads to ``to[e]`` and has the type
+    ("class") ``of[e]`` (checkers/txn/graph.py).
 
     ``parts`` describes the components by node or component:
 
@@ -91,7 +92,7 @@ class Search:
         self.timed = (self.rest >> RT) & 1
         self.sequential = (self.rest >> PROCESS) & 1
         if self.sequential:
-            self.rest -= 1 << PROCESS  # ``follow_process`` uses ``after`` in place of such edges
+            self.rest -= 1 << PROCESS  # ``follow_process`` handles process order, so skip those edges
         self.timed_level = LEVEL if (self.level >> RT) & 1 else 0
         self.sequential_level = LEVEL if (self.level >> PROCESS) & 1 else 0
         self.stamp = 0
@@ -103,11 +104,10 @@ class Search:
         nodes: MutableSequence[int],
         classes: MutableSequence[int],
     ) -> None:
-        """Search all components. ``lengths`` is filled with the length of each component's cycle, or 0.
+        """Search every component, and set ``lengths[c]`` to the length of the cycle found in component c, or 0.
 
-        The cycle of component c is written to ``nodes`` and ``classes`` from ``spans[c]`` on: each transaction, and
-        its edge to the next one. ``states[c]`` has bit 1 if the search ran out of steps, and bit 2 if it dropped a
-        path that visits a transaction twice.
+        The cycle's transactions and edge types are written to ``nodes`` and ``classes``, from ``spans[c]`` on.
+        ``states[c]`` gets the flag 1 if the step limit was hit, and the flag 2 if a non-simple cycle was discarded.
         """
         self.lengths, self.states, self.nodes, self.classes = lengths, states, nodes, classes
         total = 0
@@ -192,10 +192,10 @@ class Search:
                 return goal
 
     def visit(self, state: int, parent: int, via: int) -> None:
-        """Record how a state was reached, and put it into a queue.
+        """Mark a search state as reached from ``parent`` by an edge of type ``via``, and enqueue it.
 
-        Fans, the nodes that stand for many edges, have a queue of their own, which is emptied first. An edge into a
-        fan and the edge out of it count as one, so the path does not grow when it leaves a fan.
+        Auxiliary (non-transaction) nodes go to a separate stack that is drained first, so they add nothing to the
+        path length.
         """
         self.visited[state] = self.stamp
         self.parent[state] = parent
@@ -208,8 +208,8 @@ class Search:
             self.tail += 1
 
     def leave_fans(self) -> int:
-        """Follow the edges out of all fans (nodes that stand for many edges) that were reached. Returns the state
-        that completes a cycle if one of them leads there, else -1.
+        """Expand all pending auxiliary (non-transaction) nodes. Return the search state that closes the cycle, or
+        -1.
         """
         goal = -1
         while self.held > 0:
@@ -236,7 +236,7 @@ class Search:
         return goal
 
     def follow_edges(self, state: int) -> int:
-        """Follow a transaction's edges. Returns the state that completes a cycle if they reach it, else -1."""
+        """Expand a search state along its dependency edges. Return the state that closes the cycle, or -1."""
         node = state // FLAGS
         flags = state % FLAGS
         for at in range(self.start[node], self.start[node + 1]):
@@ -262,15 +262,18 @@ class Search:
         return -1
 
     def arrive(self, flags: int, state: int, via: int) -> int:
-        """Record the edge by which a path returned to its source, and return the state there."""
+        """Record the edge that leads from ``state`` back to the starting transaction, and return the final search
+        state.
+        """
         goal = self.source * FLAGS + flags
         self.parent[goal] = state
         self.via[goal] = via
         return goal
 
     def follow_time(self, state: int) -> int:
-        """Go on to all transactions that began after the end of the state's transaction. Returns the state that
-        completes a cycle if the transaction where the search began is one of them, else -1.
+        """Expand a search state along real-time order, to all transactions invoked after its transaction completed.
+
+        Returns the state that closes the cycle, or -1.
         """
         end = self.end[state // FLAGS]
         reached = (state % FLAGS & (SECOND | LEVEL)) | self.timed_level
@@ -295,8 +298,8 @@ class Search:
         return -1
 
     def follow_process(self, state: int) -> int:
-        """Go on to the later transactions of the same process. Returns the state that completes a cycle if the
-        transaction where the search began is one of them, else -1.
+        """Expand a search state to the later transactions of its process. Return the state that closes the cycle, or
+        -1.
         """
         reached = (state % FLAGS & (SECOND | LEVEL)) | self.sequential_level
         node = self.after[state // FLAGS]
@@ -316,9 +319,8 @@ class Search:
         return -1
 
     def walk_back(self, goal: int) -> None:
-        """Trace a cycle back from the state that completed it, and keep the cycle if it is the shortest so far.
-
-        An edge into a fan and the edge out of it count as one edge between two transactions.
+        """Reconstruct a cycle by following parent links from ``goal``, skipping auxiliary nodes. Keep it if it is
+        simple and the shortest so far.
         """
         length = 0
         simple = 1

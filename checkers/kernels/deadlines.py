@@ -1,6 +1,6 @@
-"""Deciding whether operations that differ only in their deadlines have an order: the earliest deadline goes first.
+"""Linearizability of locks and counters, by earliest-deadline-first scheduling of interchangeable operations.
 
-A heap is the part of an array from ``low`` on. It holds the ends of operations, the earliest one first.
+An operation's deadline is its completion. Deadlines are kept in binary min-heaps, each a slice of a shared array.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from collections.abc import MutableSequence, Sequence
 
 
 def push(heap: MutableSequence[int], low: int, size: int, item: int) -> None:
-    """Add an item to a heap of ``size`` items."""
+    """Push ``item`` onto the min-heap stored in ``heap[low : low + size]``."""
     at = size
     while at > 0:
         up = (at - 1) >> 1
@@ -21,7 +21,7 @@ def push(heap: MutableSequence[int], low: int, size: int, item: int) -> None:
 
 
 def pop(heap: MutableSequence[int], low: int, size: int) -> int:
-    """Remove and return the first item of a heap of ``size`` items."""
+    """Pop the smallest item from the min-heap stored in ``heap[low : low + size]``."""
     first = heap[low]
     size -= 1
     if size > 0:
@@ -53,14 +53,14 @@ def alternate(
     bad: MutableSequence[int],
     late: int,
 ) -> int:
-    """Check whether acquisitions and releases of locks can alternate. Return the number of keys where they cannot.
+    """Check that each lock's acquires and releases can be linearized alternately. Return the number of invalid keys.
 
-    - ``releases``: 1 for a release, 0 for an acquisition.
-    - ``by_end``: all operations, sorted by key and then by end. Crashed ones come last.
-    - ``late``: the end of crashed operations.
-    - ``bad``: filled for each key with the operation that could not happen before its end, or -1.
-    - ``done``: 0 for each position.
-    - The heaps are working memory, with one entry for each operation.
+    - ``start``, ``begin``, ``end``: the offset of each key's operations, and their invocation and completion times.
+    - ``releases``: 1 for a release, 0 for an acquire.
+    - ``by_end``: the operation indexes, sorted by key and then by completion time.
+    - ``late``: the value of ``end`` for an operation with an unknown outcome.
+    - ``bad``: output; for each key, the operation that could not be linearized, or -1.
+    - ``done`` (zeroed, one entry per history op) and the heaps (one entry per operation) are scratch space.
     """
     count = 0
     for key in range(len(start) - 1):
@@ -85,8 +85,8 @@ def alternate(
                 coming += 1
             if done[end[number]]:
                 continue
-            # This operation must happen next. If one of the other type must come before it, choose the one that ends
-            # first.
+            # This operation is completing, so it must take effect now. If the lock is in the wrong state for it,
+            # first apply the pending opposite operation that completes soonest.
             if releases[number]:
                 if not held:
                     if not acquires:
@@ -126,13 +126,12 @@ def numbered(
     heap: MutableSequence[int],
     bad: MutableSequence[int],
 ) -> int:
-    """Check whether operations that all do the same, such as increments, can happen in time. Return the number of
-    keys where they cannot.
+    """Check that each counter's increments fit the time windows that its reads imply. Return the number of invalid
+    keys.
 
-    Each key has limits for the first operation that happens, for the second one, and so on, whichever operations
-    these are. The first must happen after ``least[start[key]]`` and before ``most[start[key]]``, the second after and
-    before the next entries. Within a key the entries never decrease. ``late[key]`` is later than all ends. ``bad`` is
-    filled for each key with a moment by which it is impossible, or -1.
+    With ``i = start[key] + n``, the n-th increment to take effect must do so between ``least[i]`` and ``most[i]``.
+    These bounds never decrease within a key. ``late[key]`` is later than every completion. ``bad[key]`` is set to the
+    time of a violation, or -1.
     """
     count = 0
     for key in range(len(start) - 1):

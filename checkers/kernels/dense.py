@@ -1,7 +1,7 @@
-"""Numbering values: equal values get equal small numbers, in the order of their first appearance.
+"""Dictionary encoding: equal values get the same small integer id, in order of first appearance.
 
-Lists and maps are compared by content. A value is a pair (kind, word), and the pool has the contents of lists and
-maps (checkers/columns.py).
+A value is a type tag (``kind``) and a payload (``word``). Lists and maps, whose items are stored in ``pool_kind`` and
+``pool_word``, are compared by content (checkers/columns.py).
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ MIX2 = 0xBF58_476D_1CE4_E5B9
 
 
 def mixed(state: int, word: int) -> int:
-    """Take one step of a 64-bit hash (the finalizer of splitmix64 between words)."""
+    """Mix the integer ``word`` into a 64-bit hash state, in the style of splitmix64."""
     state = ((state ^ (word & MASK)) * MIX) & MASK
     state ^= state >> 29
     state = (state * MIX2) & MASK
@@ -28,7 +28,7 @@ def mixed(state: int, word: int) -> int:
 
 
 def hashed(kind: int, word: int, pool_kind: Sequence[int], pool_word: Sequence[int]) -> int:
-    """Return the hash of a value, by content."""
+    """Hash an encoded value, recursing into lists and maps."""
     if kind not in (LIST, MAP):
         return mixed(kind, word)
     size = pool_word[word] * (1 if kind == LIST else 2)
@@ -39,7 +39,7 @@ def hashed(kind: int, word: int, pool_kind: Sequence[int], pool_word: Sequence[i
 
 
 def same(kind: int, left: int, right: int, pool_kind: Sequence[int], pool_word: Sequence[int]) -> bool:
-    """Return whether two values of one kind are equal, by content."""
+    """Return whether two encoded values of type ``kind`` are equal, recursing into lists and maps."""
     if left == right:
         return True
     if kind not in (LIST, MAP):
@@ -66,11 +66,11 @@ def number(
     firsts: MutableSequence[int],
     codes: MutableSequence[int],
 ) -> int:
-    """Number the values, and return how many different ones there are.
+    """Assign consecutive ids to distinct values, given as type tags and payloads. Return the number of ids.
 
-    - ``codes``: filled with each value's number.
-    - ``firsts``: filled with the position of the first value of each number.
-    - ``table``: must be -1 everywhere. Its length is a power of two, and at least twice that of ``words``.
+    - ``codes``: output; the id of each value.
+    - ``firsts``: output; for each id, the index of its first occurrence.
+    - ``table``: a scratch hash table filled with -1, whose length is a power of two and at least ``2 * len(words)``.
     """
     count = 0
     mask = len(table) - 1
@@ -95,9 +95,9 @@ def number(
 
 
 def survey(kinds: Sequence[int], words: Sequence[int], found: MutableSequence[int]) -> None:
-    """Fill ``found`` with the least and the greatest integer, and with a bit for each kind that occurs.
+    """Scan encoded values, and set ``found`` to [smallest integer, largest integer, bit mask of the type tags seen].
 
-    If there is no integer, the least is greater than the greatest.
+    If there are no integers, the range is [0, -1].
     """
     low = 0
     high = -1
@@ -128,11 +128,11 @@ def number_plain(
     firsts: MutableSequence[int],
     codes: MutableSequence[int],
 ) -> int:
-    """Do the same as ``number`` for nil, booleans, integers and strings, without hashing.
+    """Assign consecutive ids to distinct nils, booleans, integers and strings, without hashing. Return the number of
+    ids.
 
-    Each value has a fixed place in ``table``, which must be -1 everywhere: an integer at its word plus the offset
-    ``integers``, a string at its word plus the offset ``texts``. So the places of similar values are neighbours, and
-    often share a cache line.
+    ``table``, filled with -1, is indexed directly, which is cache-friendly: the integer n at ``n + integers``, and
+    the i-th string at ``i + texts``. ``codes`` receives each value's id, and ``firsts`` each id's first occurrence.
     """
     count = 0
     for at in range(len(words)):

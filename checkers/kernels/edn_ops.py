@@ -1,5 +1,5 @@
 # ruff: noqa: PLR1714, SIM109 (loops and comparisons that C compilers like best)
-"""Parsing ops in EDN: maps one after the other, or in a list or vector (checkers/kernels/text.py)."""
+"""The fast-path parser for EDN histories: a sequence, list or vector of op maps (see checkers/kernels/text.py)."""
 
 from __future__ import annotations
 
@@ -23,10 +23,12 @@ UNKNOWN_FIELD = 9
 
 
 class EdnParser(Parser):
-    """A single pass over EDN text."""
+    """A single-pass parser that turns EDN ops into columns."""
 
     def space(self) -> int:
-        """Skip blanks, commas and comments, and return the next byte. Stops at a comment without an end."""
+        """Skip whitespace, commas and comments, and return the next byte. Stop at a comment that the buffer cuts
+        off.
+        """
         while True:
             c = self.data[self.at]
             if c == 32 or c == 10 or c == 44 or c == 13 or c == 9:
@@ -42,8 +44,8 @@ class EdnParser(Parser):
                 return c
 
     def token(self, start: int) -> None:
-        """Find the token that begins at ``start``: set ``token_end``, ``token_hash``, and its highest byte
-        ``token_high``.
+        """Scan the token at ``start``. Set ``token_end``, ``token_hash`` and ``token_high``, the bitwise OR of its
+        bytes (used to detect non-ASCII).
         """
         i = start
         hashed = FNV
@@ -62,7 +64,10 @@ class EdnParser(Parser):
         self.token_high = high
 
     def text(self) -> int:
-        """Parse the string that begins at ``at``. Returns its code, or SLOW or FULL (text.py)."""
+        """Parse the string at the cursor and return its interned id.
+
+        Returns SLOW if it needs the fallback parser, or FULL if the string table is full.
+        """
         start = self.at + 1
         i = start
         hashed = FNV
@@ -80,7 +85,9 @@ class EdnParser(Parser):
         return self.find(start, i - start, hashed, high)
 
     def whole(self) -> int:
-        """Parse an integer into ``word``. Returns DONE or SLOW."""
+        """Parse an integer followed by a delimiter into ``self.word``. Return DONE, or SLOW if it needs the fallback
+        parser.
+        """
         if self.integer() != DONE:
             return SLOW
         c = self.data[self.at]
@@ -89,7 +96,9 @@ class EdnParser(Parser):
         return SLOW
 
     def scalar(self, c: int) -> int:
-        """Parse the scalar at ``at``, whose first byte is ``c``, into ``word``. Returns its kind, or SLOW or FULL."""
+        """Parse the scalar that starts with byte ``c``. Store its payload in ``self.word``, and return its type tag
+        or a negative status code.
+        """
         if c == 34:
             code = self.text()
         elif c == 45 or (48 <= c <= 57):
@@ -127,7 +136,9 @@ class EdnParser(Parser):
         return STR
 
     def value(self) -> int:
-        """Parse the value that begins at ``at`` into ``word``. Returns its kind, or SLOW or FULL."""
+        """Parse the possibly nested value at the cursor. Store its payload in ``self.word``, and return its type tag
+        or a negative status code.
+        """
         depth = 0
         while True:
             c = self.space()
@@ -168,7 +179,9 @@ class EdnParser(Parser):
             self.push(kind, self.word)
 
     def op(self) -> int:
-        """Parse one op into a row. Returns DONE, SLOW or FULL."""
+        """Parse one op into the next row. Return DONE, SLOW (needs the fallback parser) or FULL (string table is
+        full).
+        """
         if self.data[self.at] != 123 or self.by_hand:
             return SLOW
         self.at += 1
@@ -254,10 +267,10 @@ class EdnParser(Parser):
         return DONE
 
     def many(self) -> int:
-        """Parse ops one after the other, or in a list or vector. Returns DONE if the buffer ends between two ops.
+        """Parse a sequence, list or vector of ops, and return DONE at the end of the buffer.
 
-        Otherwise it stops before an op with SLOW, FULL or ROOM, or with BAD at a closing bracket that matches
-        nothing.
+        Stops early with SLOW (the next op needs the fallback parser), FULL (the string table is full), ROOM (the
+        output arrays are full) or BAD (an unmatched closing bracket).
         """
         while True:
             c = self.space()

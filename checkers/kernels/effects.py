@@ -36,10 +36,11 @@ def collect(
     words: MutableSequence[int],
     found: MutableSequence[int],
 ) -> None:
-    """Fill ``kinds`` and ``words`` with the values that operations expect and write.
+    """Extract the value that each register operation expects and the value that it writes.
 
-    Entry 2i is the value that operation i expects in the register, and entry 2i + 1 the value that it writes. For a
-    MISMATCH entry 2i is the value that the register did *not* have. ``roles`` has the role of each function.
+    For operation i they go to entries 2i and 2i + 1 of ``kinds`` (type tags) and ``words`` (payloads).
+    ``roles[f[i]]`` says whether it is a read, a write or a cas. For a failed cas (MISMATCH), entry 2i is the value
+    that the register did *not* have. ``found`` receives summary statistics.
     """
     low = 0
     high = -1
@@ -113,12 +114,11 @@ def number(
     need: MutableSequence[int],
     put: MutableSequence[int],
 ) -> None:
-    """Replace the values by integer codes: fill ``need`` and ``put`` with the value that each operation expects, and
-    the one that it writes.
+    """Convert the values extracted by ``collect`` to ids: ``need[i]`` for what operation i expects, ``put[i]`` for
+    what it writes.
 
-    If ``codes`` is not empty, it has the code of each value, in the order of the entries. Otherwise nil is 0, false
-    is 1 and true is 2, the code of an integer is its word plus the offset ``integers``, that of a string its word
-    plus the offset ``texts``, and that of the initial value is ``initial``.
+    If ``codes`` is not empty, it supplies the ids in order. Otherwise nil, false and true are 0, 1 and 2, the integer
+    n is ``n + integers``, and the j-th string is ``j + texts``. ``initial`` is the id of the initial value.
     """
     given = len(codes) > 0
     met = 0
@@ -149,7 +149,9 @@ def number(
 def set_apart(
     roles: Sequence[int], f: Sequence[int], need: MutableSequence[int], unlike: MutableSequence[int]
 ) -> None:
-    """Move the values of mismatches, which the register did not have, from ``need`` to ``unlike``."""
+    """For each failed compare-and-set, move its expected value from ``need`` (the register must hold it) to
+    ``unlike`` (the register must not hold it).
+    """
     for i in range(len(f)):
         unlike[i] = NONE
         if roles[f[i]] == MISMATCH:

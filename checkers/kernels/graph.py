@@ -16,7 +16,11 @@ def by_source(
     to: MutableSequence[int],
     of: MutableSequence[int],
 ) -> None:
-    """Sort edges by source, stably. ``start`` must be 0 everywhere, and has one entry more than there are nodes."""
+    """Convert an edge list to compressed sparse row form with a stable counting sort.
+
+    The outputs are the offsets ``start`` (zeroed, one more than there are nodes), the targets ``to`` and the types
+    ``of``.
+    """
     nodes = len(start) - 1
     for edge in range(len(src)):
         start[src[edge]] += 1
@@ -47,9 +51,9 @@ def components(
     nexts: MutableSequence[int],
     roots: MutableSequence[int],
 ) -> None:
-    """Number the strongly connected components of the nodes that are ``inside``.
+    """Find the strongly connected components of a graph in compressed sparse row form (``start``, ``to``).
 
-    Only edges count whose class has its bit in ``mask``.
+    Only nodes marked in ``inside`` and edges whose type ``of[e]`` has its bit set in ``mask`` are considered.
 
     Real time would need an edge from each completion to every later invocation. A chain of further nodes, *barriers*,
     saves most of these edges. A transaction leads to the first barrier after its completion. Barrier b leads to

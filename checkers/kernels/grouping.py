@@ -30,23 +30,22 @@ def sift(
     present: MutableSequence[int],
     tally: MutableSequence[int],
 ) -> None:
-    """Select the operations that may have happened: all but definite failures and crashed reads.
+    """Select the operations that may have taken effect, dropping failures and reads with an unknown outcome.
 
-    Given:
+    Inputs:
 
-    - ``f``: the function of each op of the history.
-    - ``reads``: for each function whether it changes nothing.
-    - ``renamed``: empty, or a number for each operation. Some failures show something about the state: a
-      compare-and-set that failed because the state was another one. Such an operation is kept, as a completed one of
-      the function with this number (``Model.refusals``). For other operations the number is -1.
+    - ``f``: the function id of each op in the history.
+    - ``reads``: for each function, whether it is read-only.
+    - ``renamed``: empty, or for each operation a new function id or -1. A failure with a new id, such as a cas
+      mismatch, reveals state and is selected under that id.
 
-    Filled in:
+    Outputs:
 
-    - ``counted``: the beginnings of all operations that ``tally`` counts.
-    - ``kept``: for each of them whether it is selected.
-    - ``begins``, ``ends`` (or CRASHED), ``dones`` (the position of any completion), ``functions``: the selected
-      operations.
-    - ``present``: for each function whether a selected operation has it.
+    - ``begins``, ``ends`` (CRASHED if the outcome is unknown), ``dones`` (the position of any completion) and
+      ``functions``: the selected operations.
+    - ``counted``: the invocation positions of the selected and the failed operations; ``kept`` marks the selected.
+    - ``present``: for each function, whether a selected operation uses it.
+    - ``tally``: operation counts by outcome.
     """
     total = 0
     count = 0
@@ -113,10 +112,11 @@ def deal(
     dones_by_key: MutableSequence[int],
     functions_by_key: MutableSequence[int],
 ) -> int:
-    """Sort the kept operations by key, stably, and return how many keys have any.
+    """Group the operations selected by ``sift`` by key, with a stable counting sort. Return the number of non-empty
+    keys.
 
-    ``codes`` has the keys of all counted operations. ``start`` is filled with the first operation of each key, and
-    the end. ``place`` must be 0 for each key.
+    ``codes`` holds key ids, and ``kept`` marks those of selected operations. The ``*by_key`` arrays receive the
+    sorted columns, and ``start`` the offset of each key. ``place`` is zeroed scratch space, one entry per key.
     """
     for i in range(len(codes)):
         if kept[i]:

@@ -1,11 +1,11 @@
-"""Deciding whether operations on a growing string have an order: puts, appends, and reads of the whole string.
+"""Linearizability of a string that supports put, append and reads of the whole value.
 
-A put replaces the string, and an append extends it. So the texts that were read between two puts are prefixes of
-the longest of them, and this one shows the order of the appends. The put, these appends and the reads are a *block*.
+A put replaces the string, and an append extends it. So the texts that were read between two puts are prefixes of the
+longest of them, and this one shows the order of the appends. The put, these appends and the reads are a *block*.
 Nothing else can happen within a block. An example: "a" is put, "b" is appended, and reads return "a" and "ab". This
 block has four *stages*, which must happen one after the other: the put, the reads of "a", the append, the reads of
-"ab". One block has no put, because it begins with the untouched object. A put or append that no read shows is a block
-of its own: its effect was overwritten, or nobody read it.
+"ab". One block has no put, because it begins with the initial state. A put or append that no read shows is a block of
+its own: its effect was overwritten, or nobody read it.
 
 A block is possible if none of its operations ended before one of an earlier stage began. Whether the blocks can
 happen one after the other depends on two moments of each: ``low``, at which the first of its operations ended, and
@@ -50,10 +50,11 @@ which of them was read
 
 
 class Growth(Pieces):
-    """Decides whether some operations of one key, ``members``, can be put in order. They are sorted by beginning.
+    """A linearizability check of the puts, appends and reads on one string key.
 
-    ``since`` and ``until`` are the beginning and end of each operation, as ``know`` or a caller has set them. A block
-    has the number of its put, or of its only operation; ``start`` is the number of the block without a put.
+    ``members`` lists the operations to check in invocation order; ``since`` and ``until`` hold their intervals. A
+    *block* is a put with the appends and reads that build on it, identified by the index of its put or only
+    operation.
     """
 
     def __init__(
@@ -70,23 +71,22 @@ class Growth(Pieces):
     ) -> None:
         super().__init__(begin, end, f, parts, kind, word, strings, nil, empty)
         count = len(begin) + 2
-        self.looker = len(begin)  # an imaginary read: witness.py adds it to test whether a text was possible
-        self.start = len(begin) + 1  # the number of the block that begins with the untouched object
+        self.looker = len(begin)  # index of a synthetic read, used to probe which values were possible
+        self.start = len(begin) + 1  # id of the block that starts from the initial state, not from a put
         room = numbers(16 * count + CLASH_MAX)
         self.since = room[0:count]
         self.until = room[count : 2 * count]
         self.members = room[2 * count : 3 * count]
-        self.ended = room[3 * count : 4 * count]  # members, in order of their ends
+        self.ended = room[3 * count : 4 * count]  # operations sorted by completion time
         self.block_of = room[4 * count : 5 * count]
-        # for each append that was read: the position of its piece in the text, from 1 on
+        # for each append that a read saw: its 1-based index among the fragments of the string
         self.level = room[5 * count : 6 * count]
-        # ``judge`` may try several times to order the operations. These trials are numbered.
-        # for each append: the number of the last trial in which some read showed this append
+        # for each append: the last linearization attempt (``trial``) in which it was matched to a read
         self.taken = room[6 * count : 7 * count]
         # for each operation: the next one in the linked list of its block's reads or appends, or NONE
         self.beside = room[7 * count : 8 * count]
-        # the arrays from ``met`` to ``high`` have an entry for each block
-        self.met = room[8 * count : 9 * count]  # the last trial in which the block had a read
+        # The next six arrays are indexed by block (a put with the appends and reads that build on it).
+        self.met = room[8 * count : 9 * count]  # the last attempt in which a read was assigned to the block
         self.longest = room[9 * count : 10 * count]  # the block's read that returned the longest text
         # the heads of two linked lists, which ``beside`` continues: the block's reads, and its appends that were read
         self.readers = room[10 * count : 11 * count]
@@ -95,23 +95,23 @@ class Growth(Pieces):
         self.high = room[13 * count : 14 * count]  # the block's operation that began last
         self.blocks = room[14 * count : 15 * count]  # the blocks that have reads
         self.clash = room[15 * count : 16 * count + CLASH_MAX]  # operations that contradict one another
-        # for each node of the tree of texts: equal to ``mark`` if the node is a prefix of the block's longest read
+        # for each trie node: equal to ``mark`` if its string is a prefix of the longest read being checked
         self.marked = room[0:0]
-        # for each stage of the present block: which operation ended first, and which began last
+        # for each step in the order that the reads imply: its first operation to end, and its last to begin
         self.soonest = self.latest = room[0:0]
-        # (block, node) of each piece that several operations may have written
+        # (block, trie node) of each fragment that was read and that several appends could have written
         self.places: list[tuple[int, int]] = []
         self.count = 0
         self.block_count = 0
         self.clashes = 0
         self.trial = 0
         self.mark = 0
-        # the n-th choice among equal operations takes option ``ways[n]``, of ``of[n]`` options
+        # backtracking stack for duplicate writes: the n-th choice takes option ``ways[n]`` out of ``of[n]``
         self.ways: list[int] = []
         self.of: list[int] = []
         self.met_choices = 0
 
-    # ---- whole keys
+    # ---- checking all keys
 
     def decide(
         self,
@@ -120,8 +120,8 @@ class Growth(Pieces):
         position: MutableSequence[int],
         why: MutableSequence[int],
     ) -> None:
-        """Decide for each key whether its operations have an order. If not, ``position`` is set to a completion by
-        which they contradict one another.
+        """Check each key for linearizability and store the verdict in ``status``. ``position`` receives where an
+        invalid key fails, and ``why`` the reason code for an unsupported key.
         """
         for key in range(len(start) - 1):
             first = start[key]
@@ -137,7 +137,7 @@ class Growth(Pieces):
                     position[key] = self.latest_end()
 
     def latest_end(self) -> int:
-        """Return the last end of the operations that contradict one another, or of all if these are unknown."""
+        """Return the latest completion among the conflicting operations, or among all if no conflict was recorded."""
         found = NONE
         for k in range(self.clashes or self.count):
             until = self.until[self.clash[k] if self.clashes else self.members[k]]
@@ -146,7 +146,9 @@ class Growth(Pieces):
         return found
 
     def know(self, first: int, last: int, position: int) -> None:
-        """Select the operations that had begun at a position; those that were open then count as crashed."""
+        """Select the operations in ``first:last`` invoked by ``position``; those still pending get an unknown
+        outcome.
+        """
         self.count = 0
         for i in range(first, last):
             self.since[i] = self.begin[i]
@@ -155,11 +157,12 @@ class Growth(Pieces):
                 self.members[self.count] = i
                 self.count += 1
 
-    # ---- one judgement
+    # ---- checking one set of operations
 
     def judge(self) -> int:
-        """Decide whether the members have an order. If not, ``clash`` gets operations that contradict one another, if
-        they are known.
+        """Check the selected operations: return VALID, INVALID, or DECLINED if it takes too much backtracking.
+
+        For INVALID, ``clash`` receives the conflicting operations if they are known.
         """
         if len(self.marked) < self.nodes:
             self.marked = numbers(2 * self.nodes)
@@ -188,7 +191,7 @@ class Growth(Pieces):
         return DECLINED
 
     def choice(self, options: list[tuple[int, int]]) -> int:
-        """Choose one of several equal operations, given as (end, number): in the first trial the earliest."""
+        """Pick one of several duplicate writes, given as (end, index). Backtracking tries them by earliest end."""
         if len(options) == 1:
             return options[0][1]
         options.sort()
@@ -225,7 +228,7 @@ class Growth(Pieces):
         return self.apart()
 
     def source(self, reader: int) -> int:
-        """Return the block to which a read belongs."""
+        """Return the put that a read's value starts with, ``self.start`` if it needs no put, or NONE if none fits."""
         node = self.node[reader]
         if node == NONE:
             self.against(reader, NONE)
@@ -251,7 +254,7 @@ class Growth(Pieces):
         return self.choice(options) if len(options) > 0 else NONE
 
     def put_over(self, put: int, reader: int) -> bool:
-        """Return whether an equal put certainly came between a put and a read."""
+        """Return whether another put of the same value ran entirely between ``put`` and ``reader``."""
         other = self.put[self.piece[put]]
         while other != NONE:
             if self.until[put] < self.since[other] and self.until[other] < self.since[reader]:
@@ -260,7 +263,7 @@ class Growth(Pieces):
         return False
 
     def from_start(self, piece: int, reader: int) -> bool:
-        """Return whether the text of a read may begin with an append to the empty object."""
+        """Return whether a read's first fragment, ``piece``, could have been appended to the initial empty string."""
         for k in range(self.count):
             i = self.members[k]
             if self.part[i] == PUT and self.until[i] < self.since[reader]:
@@ -287,7 +290,9 @@ class Growth(Pieces):
         self.readers[block] = reader
 
     def chained(self, block: int) -> bool:
-        """Return whether all reads of a block are prefixes of the longest, and each piece has its own append."""
+        """Return whether the reads that follow one put are prefixes of the longest, and an append wrote each
+        fragment.
+        """
         longest = self.longest[block]
         node = self.node[longest]
         least = 0 if block == self.start else 1
@@ -316,7 +321,7 @@ class Growth(Pieces):
         return True
 
     def take(self, writer: int, block: int, node: int) -> None:
-        """Assign an append to its place in a block."""
+        """Record that the append ``writer`` produced the string at trie node ``node`` in ``block``."""
         self.taken[writer] = self.trial
         self.block_of[writer] = block
         self.level[writer] = self.depth[node]
@@ -324,8 +329,8 @@ class Growth(Pieces):
         self.writers[block] = writer
 
     def chosen(self) -> bool:
-        """Choose appends for pieces that were appended more than once, beginning with the place that has fewest
-        candidates.
+        """Match duplicate appends to the fragments that were read, most constrained first. Return False if one has no
+        match.
         """
         count = len(self.places)
         after = numbers(count)
@@ -360,7 +365,9 @@ class Growth(Pieces):
         return True
 
     def window(self, block: int, stage: int) -> tuple[int, int]:
-        """Return the last beginning in a block's stages before this one, and the first end in those after it."""
+        """Return the interval in which step ``stage`` of a put/append/read chain must take effect: after all earlier
+        steps were invoked, and before any later one completed.
+        """
         after = NONE
         before = CRASHED
         for other in range(2 * self.depth[self.node[self.longest[block]]] + 2):
@@ -373,9 +380,9 @@ class Growth(Pieces):
         return after, before
 
     def line_up(self, block: int) -> None:
-        """Find for each stage the operations that ended first and began last.
+        """For each step of a put/append/read chain, find its first operation to complete and its last to be invoked.
 
-        Stage 2n is append n, and stage 2n + 1 has the reads after it.
+        Step 2n is the n-th write, and step 2n + 1 consists of the reads of its result.
         """
         for stage in range(2 * self.depth[self.node[self.longest[block]]] + 2):
             self.soonest[stage] = NONE
@@ -401,7 +408,7 @@ class Growth(Pieces):
             self.latest[stage] = i
 
     def staged(self, block: int) -> bool:
-        """Return whether no operation of a block ended before one of an earlier stage began."""
+        """Return whether the order that reads imply for one put and its appends is consistent with real time."""
         self.line_up(block)
         low = NONE
         high = NONE
@@ -424,9 +431,12 @@ class Growth(Pieces):
         return True
 
     def apart(self) -> bool:
-        """Return whether the blocks can be ordered, by a sweep over all beginnings and ends."""
+        """Return whether the blocks (each a put with its appends and reads) can be linearized without
+        interleaving.
+        """
         done = self.line_of_ends()
-        forward = self.start if self.met[self.start] == self.trial else NONE  # the last forward block so far
+        # the latest block that must span an interval, because one of its operations ended before another began
+        forward = self.start if self.met[self.start] == self.trial else NONE
         begun = 0
         for k in range(done):
             i = self.ended[k]
@@ -444,7 +454,7 @@ class Growth(Pieces):
         return True
 
     def line_of_ends(self) -> int:
-        """Sort the completed members by their ends, and return how many there are."""
+        """Fill ``ended`` with the completed operations in completion order, and return their count."""
         done = 0
         moved = 0
         for k in range(self.count):
@@ -470,13 +480,15 @@ class Growth(Pieces):
         return done
 
     def within(self, block: int, forward: int) -> bool:
-        """Return whether a block that is not forward can happen only at moments within the block ``forward``."""
+        """Return whether ``block`` can only take effect inside the interval that the block ``forward`` must
+        occupy.
+        """
         if forward == NONE or block == forward:  # noqa: PLR1714 (the inner loop)
             return False
         until = self.until[self.low[block]]
         return self.since[self.high[block]] < until < self.since[self.high[forward]]
 
-    # ---- contradictions
+    # ---- recording conflicts
 
     def against(self, one: int, other: int) -> None:
         self.clash[0] = one
@@ -493,7 +505,7 @@ class Growth(Pieces):
         return False
 
     def shown(self, i: int) -> None:
-        """Add an operation to those that contradict one another, and for an append the shortest read that has it."""
+        """Add operation ``i`` to the reported conflict. For an append, also add the shortest read that saw it."""
         self.clash[self.clashes] = i
         self.clashes += 1
         if self.taken[i] == self.trial and self.part[i] == APPEND:

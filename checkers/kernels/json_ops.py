@@ -1,5 +1,5 @@
 # ruff: noqa: PLR1714, SIM109 (loops and comparisons that C compilers like best)
-"""Parsing ops in JSON: one a line, or in an array (checkers/kernels/text.py)."""
+"""The fast-path parser for JSON histories: one op per line, or an array of ops (see checkers/kernels/text.py)."""
 
 from __future__ import annotations
 
@@ -25,10 +25,10 @@ REQUIRED = 31
 
 
 class JsonParser(Parser):
-    """A single pass over JSON text."""
+    """A single-pass parser that turns JSON ops into columns."""
 
     def space(self) -> int:
-        """Skip blanks, and return the next byte. Line ends count as blanks only between the ops of a list."""
+        """Skip whitespace and return the next byte. Newlines are not skipped in one-op-per-line mode."""
         while True:
             c = self.data[self.at]
             if c == 32 or c == 9 or c == 13 or (c == 10 and self.comma >= 0):
@@ -37,7 +37,10 @@ class JsonParser(Parser):
                 return c
 
     def text(self) -> int:
-        """Parse the string that begins at ``at``. Returns its code, or SLOW or FULL (text.py)."""
+        """Parse the string at the cursor and return its interned id.
+
+        Returns SLOW if it needs the fallback parser, or FULL if the string table is full.
+        """
         start = self.at + 1
         i = start
         hashed = FNV
@@ -55,7 +58,9 @@ class JsonParser(Parser):
         return self.find(start, i - start, hashed, high)
 
     def scalar(self, c: int) -> int:
-        """Parse the scalar at ``at``, whose first byte is ``c``, into ``word``. Returns its kind, or SLOW or FULL."""
+        """Parse the scalar that starts with byte ``c``. Store its payload in ``self.word``, and return its type tag
+        or a negative status code.
+        """
         if c == 34:
             code = self.text()
             if code < 0:
@@ -81,7 +86,9 @@ class JsonParser(Parser):
         return SLOW
 
     def key(self) -> int:
-        """Push a map's key, and skip its colon. Returns DONE, SLOW or FULL."""
+        """Parse an object key and its colon, and push the key on the value stack. Return DONE or a negative status
+        code.
+        """
         if self.space() != 34:
             return SLOW
         code = self.text()
@@ -94,7 +101,9 @@ class JsonParser(Parser):
         return DONE
 
     def value(self) -> int:
-        """Parse the value that begins at ``at`` into ``word``. Returns its kind, or SLOW or FULL."""
+        """Parse the possibly nested value at the cursor. Store its payload in ``self.word``, and return its type tag
+        or a negative status code.
+        """
         depth = 0
         while True:
             c = self.space()
@@ -139,7 +148,9 @@ class JsonParser(Parser):
                 kind = self.fold(self.frames[2 * depth], is_map)
 
     def op(self) -> int:
-        """Parse one op into a row. Returns DONE, SLOW or FULL."""
+        """Parse one op into the next row. Return DONE, SLOW (needs the fallback parser) or FULL (string table is
+        full).
+        """
         if self.space() != 123 or self.by_hand:
             return SLOW
         self.at += 1
@@ -234,9 +245,10 @@ class JsonParser(Parser):
         return DONE
 
     def lines(self) -> int:
-        """Parse ops, one a line, to the end of the buffer, which must be the end of a line.
+        """Parse one op per line, and return DONE at the end of the buffer, which must end with a newline.
 
-        Returns DONE, or stops before a line with SLOW, FULL or ROOM.
+        Stops early with SLOW (the next line needs the fallback parser), FULL (the string table is full) or ROOM (the
+        output arrays are full).
         """
         self.comma = -1
         while self.at < self.size:
@@ -257,10 +269,11 @@ class JsonParser(Parser):
         return DONE
 
     def many(self) -> int:
-        """Parse ops of a JSON array, or one after the other. Returns DONE if the buffer ends between two ops.
+        """Parse an array or a sequence of JSON ops, and return DONE at the end of the buffer.
 
-        Otherwise it stops before an op with SLOW, FULL or ROOM, or with BAD at text that may not stand between ops.
-        ``comma``: 0 before the first op of an array, 1 after an op, 2 after a comma.
+        Stops early with SLOW (the next op needs the fallback parser), FULL (the string table is full), ROOM (the
+        output arrays are full) or BAD (a syntax error between ops). ``self.comma`` is 0 before an array's first op, 1
+        after an op and 2 after a comma.
         """
         while True:
             c = self.space()

@@ -1,10 +1,10 @@
-"""Deciding whether elements can have been in one stack (Lee, Mathur, arXiv 2410.04581).
+"""Linearizability of stacks with unique elements (Lee, Mathur, arXiv 2410.04581).
 
 An element certainly was in the stack from the end of its push to the beginning of its pop. If there is a moment
 without any such element, what came before it and what came after it can be decided apart. Otherwise one element must
 have been at the bottom: its push may have come before the rest, and its pop after the rest. Such an element does not
 constrain the others, so it is left out, and the rest is decided in the same way. If no element can have been at the
-bottom, the stack is impossible.
+bottom, the history is not linearizable.
 
 Elements that can be pushed and popped in one moment must have been left out before.
 
@@ -32,7 +32,9 @@ FAR = 0x7FFF_FFFF_FFFF_FFFF
 def cover(
     least: MutableSequence[int], more: MutableSequence[int], size: int, low: int, high: int, change: int
 ) -> None:
-    """Add ``change`` to the gaps from ``low`` to before ``high``."""
+    """Add ``change`` to the leaves ``low:high`` of a segment tree with minima ``least`` and lazy increments
+    ``more``.
+    """
     if low >= high:
         return
     left = low + size
@@ -70,7 +72,10 @@ def uncovered(
     high: int,
     above: int,
 ) -> int:
-    """Return the first gap from ``low`` to before ``high`` that no element covers, or -1."""
+    """Return the first leaf in ``low:high`` of a segment tree whose count is zero (the stack may be empty), or -1.
+
+    ``node`` spans the leaves ``node_low:node_high``, and ``above`` is the sum of its ancestors' lazy increments.
+    """
     if node_high <= low or node_low >= high or least[node] + above > 0:
         return -1
     if node_high - node_low == 1:
@@ -84,7 +89,7 @@ def uncovered(
 
 
 def put(tree: MutableSequence[int], size: int, at: int, value: int) -> None:
-    """Set a leaf of a tree of minima."""
+    """Set leaf ``at`` of a range-minimum segment tree to ``value``."""
     node = at + size
     tree[node] = value
     node >>= 1
@@ -96,7 +101,7 @@ def put(tree: MutableSequence[int], size: int, at: int, value: int) -> None:
 def below(
     tree: Sequence[int], node: int, node_low: int, node_high: int, low: int, high: int, limit: int
 ) -> int:
-    """Return a leaf from ``low`` to ``high`` whose value is less than ``limit``, or -1."""
+    """Return the first segment tree leaf from ``low`` to ``high`` inclusive whose value is below ``limit``, or -1."""
     if node_high <= low or node_low > high or tree[node] >= limit:
         return -1
     if node_high - node_low == 1:
@@ -116,7 +121,9 @@ def plant(
     pops: MutableSequence[int],
     least: MutableSequence[int],
 ) -> None:
-    """Fill the trees with all elements."""
+    """Build three range-minimum segment trees: over push start times (``pushes``), negated pop end times (``pops``)
+    and the number of elements certainly on the stack (``least``).
+    """
     n = len(push_begin)
     size = len(pushes) >> 1
     for node in range(2 * size):
@@ -153,7 +160,9 @@ def tangles(
     ready: MutableSequence[int],
     failed: MutableSequence[int],
 ) -> int:
-    """Find groups of elements in which none can have been at the bottom of the stack. Return how many there are.
+    """Find LIFO violations: groups of overlapping elements, none of which can be the bottom one. Return their count.
+
+    Each of the n elements has two *events*, the end of its push and the start of its pop. Events are sorted by time.
 
     - ``position``: the position of each event.
     - ``order``: the element of each event, plus n for a pop.

@@ -1,8 +1,7 @@
-"""Lists that only grow: which reads agree with the longest one, who appended each element, and the order of
-transactions that follows.
+"""Inner loops of the list-append checker: validating reads, ordering appends and building dependency edges.
 
-A micro-operation is a single read or append of a transaction. It has a number m, and many arrays have an entry for
-each. ``elements`` has a code for each entry of the pool.
+Most arrays are indexed by micro-operation m, a single read or append. An append adds the element ``words[m]``. With
+``p = places[m]``, a read returned the ``pool_word[p]`` elements from ``elements[p + 1]`` on.
 """
 
 from __future__ import annotations
@@ -29,7 +28,6 @@ MIX2 = 0xBF58_476D_1CE4_E5B9
 
 
 def mixed(key: int, word: int) -> int:
-    """Return a 64-bit hash."""
     state = (((key + 1) * MIX) & MASK) ^ (word & MASK)
     state = (state * MIX2) & MASK
     state ^= state >> 29
@@ -143,7 +141,7 @@ def prefixes(
     top: Sequence[int],
     strange: MutableSequence[int],
 ) -> int:
-    """Set ``strange`` to 1 for reads that are no prefix of their key's longest read, and return their number."""
+    """Set ``strange`` to 1 for each read that is not a prefix of its key's longest read. Return their count."""
     count = 0
     for m in range(len(keys)):
         if base[m] == NOTHING:
@@ -170,11 +168,9 @@ def index(
     table: MutableSequence[int],
     ambiguous: MutableSequence[int],
 ) -> None:
-    """Fill the hash ``table`` of appends, by key and element. It must be -1 everywhere, and its length a power of
-    two.
+    """Build a hash table from (key, element) to the append. ``table`` must be all -1, its length a power of two.
 
-    If an element was appended twice, an aborted append does not count. If neither append was aborted,
-    ``ambiguous[key]`` is set to one of the two.
+    Among duplicates a non-aborted append wins. If two are not aborted, ``ambiguous[key]`` is set to the second.
     """
     mask = len(table) - 1
     for m in range(len(fs)):
@@ -198,7 +194,7 @@ def index(
 
 
 def find(key: int, word: int, keys: Sequence[int], words: Sequence[int], table: Sequence[int]) -> int:
-    """Return the append of an element, or -1."""
+    """Look up the micro-operation that appended the element ``word`` to ``key``; return -1 if there is none."""
     mask = len(table) - 1
     slot = mixed(key, word) & mask
     while True:
@@ -219,10 +215,10 @@ def order(
     writers: MutableSequence[int],
     position: MutableSequence[int],
 ) -> None:
-    """Order the appends of each key by its longest read. The keys follow one another from ``offsets`` on.
+    """Find the append behind each element of each key's longest read, ``top[key]``.
 
-    ``writers`` has GARBAGE for an element that nobody appended, and TWICE at an element's second occurrence.
-    ``position`` is filled for each append, and must be -1 before.
+    They are stored in ``writers`` from ``offsets[key]`` on, with GARBAGE for an element that was never appended and
+    TWICE for a duplicate. ``position``, initially -1, receives each append's index in ``writers``.
     """
     for key in range(len(top)):
         low = offsets[key]
@@ -253,13 +249,12 @@ def inspect(
     found: MutableSequence[int],
     strange: MutableSequence[int],
 ) -> None:
-    """Find what is wrong with strange reads, those that are no prefix of the longest read. ``reads`` has their
-    numbers.
+    """Diagnose the ``reads`` that are not a prefix of their key's longest read.
 
     - ``found``: filled for each of the reads with bits: 1 if an element is there twice, 2 if nobody appended an
       element, 4 if the append of an element is among the ``failed`` ones.
     - ``met``: filled for each append with the last of the reads that shows its element. It must be -1 before.
-    - ``strange``: filled for each append with the number of strange reads that show its element. It must be 0 before.
+    - ``strange``: filled for each append with the number of these reads that show its element. It must be 0 before.
     """
     for number in range(len(reads)):
         m = reads[number]
@@ -286,7 +281,7 @@ def earliest(
     offsets: Sequence[int],
     first: MutableSequence[int],
 ) -> None:
-    """Find for each element of each list the first read long enough to have it. ``first`` must be -1 everywhere."""
+    """Fill ``first``, initially all -1, with the earliest read that returned each element of each list."""
     for m in range(len(keys)):
         place = places[m]
         if base[m] == NOTHING or strange[m] or place < 0 or pool_word[place] == 0:
@@ -339,7 +334,7 @@ def around(
 
 
 class Connection:
-    """The ww, wr and rw edges between the appends and reads of all keys.
+    """A builder of the ww, wr and rw dependency edges between list-append transactions.
 
     ``micro`` has arrays with an entry for each micro-operation:
 
@@ -358,7 +353,7 @@ class Connection:
       as the function ``around`` finds them.
     - ``room``: working memory: ``readers`` and ``unread`` for each key, all -1, and ``following`` for each
       micro-operation.
-    - ``nodes``: the first free number for nodes that are no transactions; afterwards the next free one.
+    - ``nodes``: the next free id for auxiliary (non-transaction) nodes.
 
     An rw edge leads from a read to an append that it did not see. It is left out if another anomaly reports the case:
 
@@ -384,7 +379,7 @@ class Connection:
         self.edges = 0
 
     def run(self, src: MutableSequence[int], dst: MutableSequence[int], cls: MutableSequence[int]) -> None:
-        """Count the ``edges``, and write them to ``src``, ``dst`` and ``cls`` while there is room."""
+        """Write all edges to ``src``, ``dst`` and ``cls`` as far as they fit, and count them in ``self.edges``."""
         self.src, self.dst, self.cls = src, dst, cls
         for at in range(1, len(self.before)):
             one = self.before[at - 1]
@@ -404,7 +399,7 @@ class Connection:
                 self.overwrite(key)
 
     def join(self, one: int, two: int, kind: int) -> None:
-        """Add an edge between two nodes."""
+        """Add an edge of type ``kind`` from ``one`` to ``two``, ignoring self-loops."""
         if one == two:
             return
         if self.edges < len(self.src):
@@ -414,8 +409,9 @@ class Connection:
         self.edges += 1
 
     def read(self, m: int, key: int) -> None:
-        """Connect a read with the last append that it saw and the first that it missed. If it saw the whole list,
-        only appends that no read shows can come after it: ``overwrite`` connects it with them.
+        """Add a wr edge from the last append that read ``m`` saw, and an rw edge to the first one it missed.
+
+        A read that saw every observed append is queued for ``overwrite``, which handles the unobserved ones.
         """
         low = self.offsets[key]
         if self.span[m] < 0 or self.strange[m] or self.span[m] > self.offsets[key + 1] - low:
@@ -432,7 +428,7 @@ class Connection:
             self.join(self.txns[m], self.txns[two], RW)
 
     def overwrite(self, key: int) -> None:
-        """Connect appends that no read shows with the last one that was read, and with reads of the whole list."""
+        """Add edges to the appends that no read saw: ww from the last observed append, rw from reads that saw it."""
         one = self.before[self.offsets[key + 1] + key]
         reading = 0
         writing = 0
@@ -455,16 +451,12 @@ class Connection:
             m = self.following[m]
 
     def spread(self, key: int) -> int:
-        """Add two fans to the appends of a key that nobody read, and return the first. A fan is a node that stands
-        for edges to many others (checkers/txn/graph.py).
+        """Add two auxiliary nodes that replace the quadratic number of rw edges from a key's longest reads to its
+        unobserved appends. Return the id of the first.
 
-        A read of the whole list missed these appends, so its transaction precedes all their writers, by rw edges. The
-        second fan leads to all of them. There is one exception: if two transactions read the whole list and then both
-        appended, this is reported as a lost update, and needs no edges. So a transaction that appended after its read
-        uses the first fan. It leads only to the *blind* writers, which appended without reading the whole list
-        before.
-
-        The second fan has an edge to the first one, and edges to the writers that are not blind.
+        The second node leads to all these writers. The first leads only to *blind* ones, which had not read the
+        longest list. Readers that also appended use the first, as their conflicts with each other are reported as
+        lost updates.
         """
         fan = self.nodes
         self.nodes += 2
@@ -476,9 +468,9 @@ class Connection:
         return fan
 
     def miss(self, m: int, one: int, key: int, fan: int) -> None:
-        """Connect a read of the whole list with the appends that no read shows.
+        """Add rw edges from read ``m`` to the appends to ``key`` that no read saw.
 
-        ``one`` is the last append that the read saw, or -1, and ``fan`` the first of the key's two fans, or -1.
+        ``one`` is the last append that it saw, and ``fan`` an auxiliary node to route them through; either may be -1.
         """
         txn = self.txns[m]
         low = self.offsets[key]
@@ -489,9 +481,9 @@ class Connection:
             and self.position[one] == low + self.span[m] - 1
         )
         if fan >= 0 and self.base[m] >= 0 and not middle and (not self.updated[m] or self.grouped(m, key)):
-            # No transaction may get an edge to itself. One that appended after this read is no blind writer, so it
-            # uses the first fan, which leads only to blind writers. If the read contradicts its transaction (``base``
-            # is negative), this is not certain, so such a read gets its edges one by one below.
+            # Avoid a self-edge: a transaction that appended after this read links to ``fan``, which leads only to
+            # writers that had not read the full list. ``fan + 1`` leads to all writers. Internally inconsistent reads
+            # (negative ``base``) get individual edges below.
             self.join(txn, fan if self.updated[m] else fan + 1, RW)
             return
         two = self.unread[key]
@@ -501,12 +493,12 @@ class Connection:
             two = self.following[two]
 
     def grouped(self, m: int, key: int) -> bool:
-        """Return whether ``m`` is a read of the whole list. Returns false for -1, and for strange reads."""
+        """Return whether read ``m`` saw exactly the longest observed list of ``key``; False if ``m`` is -1."""
         return m >= 0 and self.span[m] == self.offsets[key + 1] - self.offsets[key] and not self.strange[m]
 
     def excused(self, m: int, one: int, two: int, low: int) -> bool:
-        """Return whether the rw edge from read ``m`` to append ``two`` is left out, because another anomaly reports
-        the case (see the class). ``one`` is the last append that the read saw, or -1.
+        """Return whether to omit the rw edge from read ``m`` to append ``two``, as it is already reported as an
+        intermediate read or a lost update. ``one`` is the last append that the read saw, or -1.
         """
         same = one >= 0 and self.txns[one] == self.txns[two]
         if same and self.later[one] and self.position[one] == low + self.span[m] - 1:

@@ -1,4 +1,4 @@
-"""Finding the reads of a set that had an element first and last, and the last read that lacked it."""
+"""For each element of a set, the first and last read that contained it and the last read that did not."""
 
 from __future__ import annotations
 

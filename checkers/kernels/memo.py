@@ -1,4 +1,4 @@
-"""A cache of a model's steps, by state and class of operation, so that each step runs only once."""
+"""Memoization of a model's transition function, keyed by state id and operation id."""
 
 from __future__ import annotations
 
@@ -13,7 +13,9 @@ AT_FIRST = 1024
 
 
 class Memo:
-    """A cache of a model's steps. ``step(state, class)`` returns the next state, or -1 if the model forbids it."""
+    """A cache for ``step(state id, operation id)``, which returns the next state's id or -1 if the model rejects
+    it.
+    """
 
     def __init__(self, step: Callable[[int, int], int]) -> None:
         self.step = step
@@ -43,7 +45,9 @@ class Memo:
         return found
 
     def place(self, name: int) -> int:
-        """Return the index at which a step is stored, or would be. ``name`` is its state and class in one number."""
+        """Return the hash bucket that holds the packed (state, operation) key ``name``, or the empty one where it
+        belongs.
+        """
         word = (name * MIX) & MASK
         at = (word >> 20) & self.mask
         while self.states[at] != UNASKED and self.keys[at] != name:

@@ -1,4 +1,4 @@
-"""Copying micro-operations of transactions from nested lists in the pool into flat arrays."""
+"""Flattening of encoded transactions, lists of [function, key, value], into arrays of micro-operations."""
 
 from __future__ import annotations
 
@@ -34,16 +34,18 @@ def extract(
     value_words: MutableSequence[int],
     problem: MutableSequence[int],
 ) -> int:
-    """Fill the arrays of micro-operations. Return the kinds of elements in all lists that were read, as a mask.
+    """Flatten transactions into the output arrays ``txns`` to ``value_words``, one entry per read or write.
 
-    - ``words``: the place of each transaction's list in the pool.
-    - ``known``: whether the transaction's reads are known, because it was ok.
-    - ``names``: the codes of "r", "append" and "w" in the history's strings, or -1 for one that is missing or not
-      allowed.
-    - ``lists``: whether reads must return a list or nothing.
-    - ``offsets``: filled with the first micro-operation of each transaction.
-    - ``problem``: filled with [problem, transaction, micro-operation] of the first malformed one, where this function
-      stops.
+    Returns a bit mask of the element types in the lists that were read.
+
+    - ``words``: the offset of each transaction in ``pool_kind`` and ``pool_word``, which store the items of all
+      lists.
+    - ``known``: whether each transaction succeeded, so that its reads have results.
+    - ``names``: the string ids of "r", "append" and "w", or -1 for one that is absent or not allowed.
+    - ``lists``: whether reads must return a list or nil.
+    - ``offsets``: where each transaction starts in the output arrays.
+    - ``problem``: receives [error code, transaction, micro-operation] for the first malformed one, which ends the
+      pass.
     """
     mask = 0
     for txn in range(len(words)):

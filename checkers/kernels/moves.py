@@ -1,6 +1,7 @@
-"""Linearizing a completing operation, the *target*, in all possible ways (checkers/kernels/search.py).
+"""The branching step of the register search (checkers/kernels/search.py).
 
-Other operations are linearized before the target only if it needs them.
+When an operation (the *target*) completes, this module enumerates the ways to linearize it. Other pending operations
+are linearized before it only as needed.
 """
 
 from __future__ import annotations
@@ -17,14 +18,14 @@ ALLOWANCE = 4
 
 
 class Moves(Steps):
-    """Linearizes a completing operation in every configuration, in all ways that matter: see ``completes``.
+    """The layer of the register search that enumerates the ways to linearize a completing operation.
 
-    search.py defines configurations, and the *shadow* of a write: the moment immediately before it, in which other
-    writes may have happened that nobody could see afterwards.
+    A write may take effect now, or retroactively just before the last write, which then overwrote it. search.py calls
+    that point the last write's *shadow*.
     """
 
     def completes(self, slot: int) -> bool:
-        """Linearize an operation at its completion in every configuration. Returns false if none allows it."""
+        """Handle the completion of the operation in ``slot``. Return False if no search state can linearize it."""
         word = slot >> 6
         bit = ONE << (slot & 63)
         stride = self.stride
@@ -97,8 +98,8 @@ class Moves(Steps):
         return 0
 
     def write(self, slot: int) -> int:
-        """Linearize a completing write in configuration 0 of ``tmp``, in up to two ways: now, or immediately before
-        the last write (in its shadow), which then replaced the value at once.
+        """Try both ways to linearize a completing write: now, or retroactively just before the last write, which then
+        overwrote it. The search state to extend is at the start of ``tmp``.
         """
         masks = self.masks
         value = self.put[slot]
@@ -118,7 +119,9 @@ class Moves(Steps):
         return 0
 
     def demand(self) -> int:
-        """Linearize a completing operation that needs a value, in configuration 0 of ``tmp``."""
+        """Try all ways to give a completing read or cas the value that it expects, from the search state at the start
+        of ``tmp``.
+        """
         slot = self.target
         state = self.tmp[0]
         if state != self.values and self.marked[state] == self.mark:
@@ -141,7 +144,7 @@ class Moves(Steps):
         return 0
 
     def leave(self, at: int, slot: int, value: int, base: int, depth: int) -> int:
-        """Write ``value``: at once, or after compare-and-sets that need the state which this write will replace.
+        """Linearize a write of ``value``, either at once or after a chain of compare-and-sets on the current value.
 
         An example: the state is 1, and a compare-and-set from 1 to 2 is pending. Then 3 may be written at once, or
         after the state has become 2. Every possible path of such states is tried.
@@ -150,9 +153,8 @@ class Moves(Steps):
         operation, ``target``, needs it, perhaps through further compare-and-sets. Then the write of this value that
         ends first is taken.
 
-        ``depth`` is the number of states on the path so far. ``base`` is the last of them at which an operation that
-        will complete was used: since then only crashed operations have extended the path. They must not lead back to
-        a state since ``base``, because that would be a detour (``hop``).
+        ``depth`` is the number of states on the path so far. ``path[base:depth]`` holds those visited since an
+        operation with a known outcome was last linearized; returning to one of them would be a useless loop.
         """
         state = self.tmp[at]
         if self.may_leave(at):
@@ -182,8 +184,10 @@ class Moves(Steps):
         return 0
 
     def onward(self, at: int, base: int, depth: int) -> int:
-        """Linearize compare-and-sets that lead from the present state to the value that the completing operation
-        needs, then this operation. Every possible path is tried; ``leave`` explains ``base`` and ``depth``.
+        """Try every chain of compare-and-sets from the current value to the one that the completing operation
+        expects, then linearize that operation.
+
+        ``at`` is the search state's offset in ``tmp``. ``path[base:depth]`` holds recent values, to avoid loops.
         """
         state = self.tmp[at]
         slot = self.target
@@ -216,9 +220,10 @@ class Moves(Steps):
         return 0
 
     def backward(self, at: int, value: int, base: int, depth: int) -> int:
-        """Linearize compare-and-sets that lead from ``value`` to the value that the completing operation needs, then
-        this operation. All of them happen in the shadow of the last write, immediately before it. ``leave`` explains
-        ``base`` and ``depth``.
+        """Try to linearize the completing operation retroactively, just before the last write, after a chain of
+        compare-and-sets from ``value`` to the value that it expects.
+
+        ``at`` is the search state's offset in ``tmp``. ``path[base:depth]`` holds recent values, to avoid loops.
         """
         slot = self.target
         if value == self.need[slot]:
@@ -244,8 +249,10 @@ class Moves(Steps):
         return 0
 
     def trail(self, at: int, value: int, base: int, depth: int) -> int:
-        """Keep the configuration, and those in which further compare-and-sets followed ``value``, still immediately
-        before the last write (in its shadow). ``leave`` explains ``base`` and ``depth``.
+        """Output the search state at ``tmp[at]``, and each variant in which more compare-and-sets, starting from
+        ``value``, took effect just before the last write.
+
+        ``path[base:depth]`` holds recent values, to avoid loops.
         """
         self.emit(at)
         to = at + self.stride + 1
@@ -262,7 +269,9 @@ class Moves(Steps):
         return 0
 
     def find_reach(self, need: int) -> int:
-        """Find the values from which pending and crashed compare-and-sets may lead to the needed one."""
+        """Fill ``reach`` with the values from which a chain of pending or indeterminate compare-and-sets leads to
+        ``need``.
+        """
         self.mark += 1
         self.marked[need] = self.mark
         self.reach[0] = need

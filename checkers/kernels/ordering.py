@@ -1,4 +1,4 @@
-"""An order that satisfies a growing set of constraints, each of the form "this one before that one".
+"""An incrementally maintained topological order, with cycle detection.
 
 Pearce and Kelly, A dynamic topological sort algorithm for directed acyclic graphs (JEA 11, 2006). A constraint that
 agrees with the present order costs nothing; any other rearranges only what lies between the two members.
@@ -18,7 +18,7 @@ ROOM = 64
 
 
 class Order:
-    """An order that grows by constraints: this member comes before that one.
+    """A topological order of nodes ("members") that is updated as edges ("constraints") are added.
 
     Members are small numbers. A member is placed last at its first constraint. Constraints are numbered from 1, and 0
     means none.
@@ -33,7 +33,7 @@ class Order:
 
     def __init__(self) -> None:
         self.placed = 0
-        # for each member: its place in the order, from 1 on, or 0 if it has none yet
+        # for each node: its 1-based position in the topological order, or 0 if it has none yet
         self.place = numbers(ROOM)
         self.out = numbers(ROOM)
         self.into = numbers(ROOM)
@@ -45,10 +45,10 @@ class Order:
         self.against: list[int] = []
 
     def put(self, first: int, second: int) -> int:
-        """Demand that ``first`` comes before ``second``. Returns the constraint's number, KNOWN or AGAINST.
+        """Add the edge ``first -> second`` and return its id, or KNOWN if it already exists.
 
-        With AGAINST the constraint is not added. Then ``against`` has the constraints on a path from ``second`` to
-        ``first``.
+        If it would close a cycle, return AGAINST instead, and set ``against`` to the edges of a path from ``second``
+        to ``first``.
         """
         self.see(first)
         self.see(second)
@@ -63,7 +63,7 @@ class Order:
         return self.link(first, second)
 
     def ends(self, constraint: int) -> tuple[int, int]:
-        """Return the two members of a constraint, in order."""
+        """Return the source and the target of the edge with id ``constraint``."""
         return self.first[constraint], self.second[constraint]
 
     def see(self, member: int) -> int:
@@ -78,10 +78,9 @@ class Order:
         return 0
 
     def known(self, first: int, second: int) -> bool:
-        """Return whether the constraint exists.
+        """Return whether the edge ``first -> second`` exists.
 
-        Searches the constraints of both members at the same time, and stops at the end of the shorter list. So it is
-        fast even if one of the two members has many constraints.
+        Both adjacency lists are scanned in lockstep, so the cost is that of the shorter one.
         """
         last = self.out[first]
         out = last
@@ -118,8 +117,8 @@ class Order:
         return new
 
     def forward(self, start: int, limit: int) -> dict[int, int]:
-        """Return what must come after ``start``, at places up to ``limit``: member -> the constraint that leads to
-        it.
+        """Return the nodes reachable from ``start`` up to topological position ``limit``, each mapped to the edge
+        that reached it.
         """
         came_by = {start: 0}
         stack = [start]
@@ -137,7 +136,7 @@ class Order:
         return came_by
 
     def backward(self, start: int, limit: int) -> dict[int, int]:
-        """Return the members that must come before ``start``, at places from ``limit`` on, as the keys of a dict."""
+        """Return, as dict keys, the nodes at topological position ``limit`` or later that can reach ``start``."""
         found = {start: 0}
         stack = [start]
         while stack:

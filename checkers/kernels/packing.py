@@ -1,4 +1,4 @@
-"""Packing Python objects into columns (checkers/columns.py)."""
+"""Encoding of ops and their JSON values into the columnar format of checkers/columns.py."""
 
 from __future__ import annotations
 
@@ -41,9 +41,10 @@ def more_kinds(old: MutableSequence[int], count: int) -> MutableSequence[int]:
 
 
 class Packing:
-    """The columns so far. ``put`` returns a value's kind, and leaves its word in ``word``.
+    """An encoder that appends ops to growable arrays.
 
-    ``fixed``, ``kinds`` and ``words`` have ``rows`` rows; ``pool_kinds`` and ``pool_words`` have ``used`` entries.
+    For each of the ``rows`` ops, ``fixed`` holds the integer fields, and ``kinds`` and ``words`` hold the type tags
+    and payloads of key, value and error. The ``pool_*`` arrays hold the items of lists and maps, in ``used`` entries.
     """
 
     def __init__(self) -> None:
@@ -61,7 +62,7 @@ class Packing:
         self.pool_kinds = kinds(ROOM)
         self.pool_words = numbers(ROOM)
         self.word = 0
-        self.top = 0  # entries of the stack, which has the items of unfinished lists
+        self.top = 0  # height of the stack that holds the items of lists still being encoded
         self.stack_kinds = kinds(ROOM)
         self.stack_words = numbers(ROOM)
 
@@ -100,7 +101,7 @@ class Packing:
             self.rows = row + 1
 
     def string(self, text: Any) -> int:
-        """Return the index of a string; equal strings have equal indexes."""
+        """Intern a string and return its index in ``strings``."""
         code = self.codes.get(text)
         if code is None:
             code = self.codes[text] = len(self.strings)
@@ -108,7 +109,10 @@ class Packing:
         return code
 
     def put(self, value: Any, depth: int) -> int:
-        """Pack a value that is nested ``depth`` deep. Raises MalformedHistoryError if it is no JSON value."""
+        """Encode a JSON value at nesting level ``depth``: return its type tag and store its payload in ``self.word``.
+
+        Raises MalformedHistoryError if it is not a JSON value or is nested too deeply.
+        """
         self.word = 0
         if value is None:
             return NIL
@@ -147,7 +151,7 @@ class Packing:
         raise MalformedHistoryError(f"{value!r} is no value of a history: expected what JSON can say")
 
     def hold(self, kind: int) -> None:
-        """Add the value packed last to the unfinished list."""
+        """Push the value just encoded onto the stack of items for the enclosing list or map."""
         at = self.top
         if at == len(self.stack_words):
             self.stack_kinds = more_kinds(self.stack_kinds, 2 * at)
@@ -157,7 +161,10 @@ class Packing:
         self.top = at + 1
 
     def close(self, kind: int, size: int, base: int) -> int:
-        """Move the unfinished list or map to the pool: its items are those from ``base`` on."""
+        """Finish a list or map: move the stack items from ``base`` up to permanent storage, behind a length header.
+
+        Returns ``kind``, and stores the header's offset in ``self.word``.
+        """
         place = self.used
         end = place + 1 + self.top - base
         if end > len(self.pool_words):

@@ -1,6 +1,6 @@
-"""Pairing completions with their invocations while a run goes on.
+"""Incremental matching of completions with their invocations.
 
-``Paired`` is the base of the judges in Python (checkers/running.py), which override ``began`` and ``ended``.
+Online checkers (checkers/running.py) subclass ``Paired`` and override ``began`` and ``ended``.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ NEMESIS = "nemesis"
 
 
 class Paired:
-    """Pairs each invocation with its completion.
+    """A base class that pairs each invocation with its completion.
 
     ``position`` is the number of ops so far. ``open`` has the open invocation of each process, and its position.
     """
@@ -23,7 +23,9 @@ class Paired:
         self.open: dict[int | str, tuple[Any, int]] = {}
 
     def observe(self, op: Any) -> None:
-        """Take an op. Raises MalformedHistoryError if it does not fit."""
+        """Process the next op. Raises MalformedHistoryError if its process invokes twice or completes without
+        invoking.
+        """
         position = self.position
         self.position = position + 1
         process = op.process
@@ -41,7 +43,7 @@ class Paired:
             pair = self.open.pop(process, None)
             if pair is not None:
                 self.ended(pair[0], pair[1], op, position)
-            elif op.type != "info":  # an info without an invocation is a remark, as in Jepsen
+            elif op.type != "info":  # as in Jepsen, an info op without an invocation is only a log entry
                 raise MalformedHistoryError(
                     f"op {op.index}: {op.type} of process {process} completes no invocation"
                 )

@@ -33,7 +33,7 @@ def pair(
     outcome: MutableSequence[int],
     problem: MutableSequence[int],
 ) -> int:
-    """Pair ops, and return the number of operations.
+    """Match invocations with completions, and return the number of operations.
 
     - ``process``: for each op a number up to ``high``, or a number below NEMESIS for a process with a name.
     - ``current``: an entry for each process. ``packed``: an entry for each operation. Both are working memory. In
@@ -45,7 +45,7 @@ def pair(
       what is wrong with it (FINE if all fit), and the second one is its position. The third number counts completions
       whose key is written differently from the invocation's.
 
-    An ``info`` of a process without an open operation is a remark, as in Jepsen, and completes nothing.
+    An ``info`` of a process without an open operation is only a log entry, as in Jepsen, and completes nothing.
     """
     count = 0
     mask = (1 << shift) - 1

@@ -1,13 +1,10 @@
-"""Parts of a register's history that can be judged alone: if a part has no order, the whole history has none.
+"""Sub-histories of a register that can be checked alone: if one is not linearizable, neither is the full history.
 
-A part has some chosen operations, and the writes that they may have seen. For an operation that needs a value, these
-are the writes of this value that began before the operation ended, unless a later write had certainly replaced them
-when the operation began. In this case the part has the later write, which proves that the value was gone. The
-chosen operations cannot have seen any write outside of the part. So an order of the whole history gives one of the
-part.
+A sub-history contains some chosen operations and every write that they could have observed: a write of the expected
+value that began before the operation ended and was not certainly overwritten before it began. If it was overwritten,
+the overwriting write is included as proof.
 
-A compare-and-set may be in a part only because of the value that it wrote. Then the value that it needed does not
-count.
+A compare-and-set that is included only for the value it wrote is treated as a plain write.
 """
 
 from __future__ import annotations
@@ -19,7 +16,7 @@ CRASHED = 1 << 62
 
 
 class Parts:
-    """The operations of one key that began before some position. Those that were open there count as crashed."""
+    """A prefix of one register's history, from which self-contained sub-histories can be extracted."""
 
     def load(
         self,
@@ -33,9 +30,10 @@ class Parts:
         latest: MutableSequence[int],
         room: MutableSequence[int],
     ) -> None:
-        """Load the operations that had begun at ``position``. ``latest`` must be 0 for each position up to this one.
+        """Load the operations invoked before ``position``; those still pending get an unknown outcome.
 
-        ``room`` has five numbers for each operation, and four for each value.
+        ``need`` and ``put`` are the ids, below ``size``, of the values that they expect and write. The scratch array
+        ``latest`` has ``position + 1`` zeros, and ``room`` has five entries per operation plus four per value.
         """
         count = 0
         while count < len(begin) and begin[count] < position:
@@ -46,10 +44,9 @@ class Parts:
         self.end = room[0:count]
         self.need = room[count : 2 * count]
         self.put = room[2 * count : 3 * count]
-        # for each operation: the write that had replaced all earlier ones when the operation began, or NONE. Of the
-        # writes that had ended by then, it is the one that began last.
+        # for each operation: the latest-invoked write that completed before it began, or NONE
         self.replacer = room[3 * count : 4 * count]
-        # for each operation: 1 if it is included only as a write, 2 if the value that it needs counts, too
+        # for each operation: 0 if excluded, 1 if included only as a write, 2 if included with its precondition
         self.kept = room[4 * count : 5 * count]
         at = 5 * count
         # for each value: a write of it may have been seen if it began before ``until`` and ended after ``since``
@@ -83,7 +80,9 @@ class Parts:
         needs: MutableSequence[int],
         puts: MutableSequence[int],
     ) -> int:
-        """Select the operations ``some`` and the writes that matter for them. Returns how many these are together."""
+        """Extract the operations ``some`` and the writes they depend on into the four output arrays. Return the
+        count.
+        """
         for i in range(self.count):
             self.kept[i] = 0
         for k in range(len(some)):
@@ -120,7 +119,7 @@ class Parts:
             if by != NONE and (lost != NONE or value == self.initial):
                 self.kept[by] = max(self.kept[by], 1)
             if lost != NONE and not self.seen[value]:
-                # this write is not needed to decide, but explanations name it
+                # The verdict does not depend on this overwritten write, but the explanation mentions it.
                 self.kept[lost] = max(self.kept[lost], 1)
         count = 0
         for i in range(self.count):

@@ -1,4 +1,6 @@
-"""The configurations of a register's search, with its pending and future operations (checkers/kernels/search.py)."""
+"""The data structures of the register linearizability search (checkers/kernels/search.py): its search states, and its
+bookkeeping of pending and future operations.
+"""
 
 from __future__ import annotations
 
@@ -16,11 +18,15 @@ SLOTS, CLASSES, VALUES = 64, 4, 16
 
 
 class Pending(Slots):
-    """All configurations of one key after the ops so far.
+    """The set of search states ("configurations") of one register, and its pending operations.
 
-    A configuration has ``stride`` words of 64 bits: the state, L and M (``masks`` words each; see search.py), and one
-    word for each class of crashed operations. That word counts the operations of the class that the configuration has
-    not used: in its low half those that began before the last write, in its high half the others.
+    A search state is a row of ``stride`` 64-bit integers:
+
+    - the register's value;
+    - a bit set of the pending operations already linearized (L in search.py; ``masks`` integers);
+    - a bit set of the others that were already pending at the last write (M; the same size);
+    - one counter per *class*, a group of identical operations with an unknown outcome. It counts the unused ones: in
+      the low 32 bits those invoked before the last write, in the high 32 bits the rest.
     """
 
     def __init__(self, look: Callable[[int, int], int]) -> None:
@@ -45,17 +51,17 @@ class Pending(Slots):
         at += CLASSES
         self.class_left = room[at : at + CLASSES]
         at += CLASSES
-        self.coming = room[at : at + VALUES]  # for each value: how many operations yet to begin need it
+        self.coming = room[at : at + VALUES]  # for each value: how many future operations expect it
         at += VALUES
-        # for each value: how many of the operations in ``coming`` will complete
+        # for each value: how many future operations expect it and are known to succeed
         self.duties = room[at : at + VALUES]
         at += VALUES
         self.sources = room[at : at + VALUES]  # for each value: how many operations yet to begin write it
         at += VALUES
-        # for each value: when the next operation that needs it begins
+        # for each value: the invocation time of the next read or cas that expects it
         self.next_need = room[at : at + VALUES]
         at += VALUES
-        # for each state: the first configuration in ``out`` that has it; ``links`` has the next one
+        # for each register value: the head of a linked list (``links``) of the search states in ``out`` that have it
         self.head = room[at : at + VALUES]
         at += VALUES
         self.reach = room[at : at + VALUES]
@@ -68,10 +74,10 @@ class Pending(Slots):
         self.readers = masks[1:2]
         self.writers = masks[2:3]
         at = 3
-        # for each value: the mask of its pending reads, in ``masks`` words
+        # for each value: the bit set of pending reads that return it
         self.reads = masks[at : at + VALUES]
         at += VALUES
-        # for each value: the mask of pending compare-and-sets that need it
+        # for each value: the bit set of pending compare-and-sets that expect it
         self.changes = masks[at : at + VALUES]
         at += VALUES
         self.now = masks[at : at + 64 * 3]
@@ -85,15 +91,15 @@ class Pending(Slots):
         self.reached = 0
         self.stride = 3
         self.count = 0
-        self.earlier = 0  # how many configurations there were before the last completion; ``out`` keeps them
+        self.earlier = 0  # number of search states before the last completion; they remain in ``out``
         self.found = 0
         self.marks = 0
         self.target = 0
         self.exact = False
-        self.endless = False  # whether each crashed operation may happen any number of times
-        self.usable = 0  # how many classes of crashed operations may be used for the completing operation
+        self.endless = False  # relaxation: an operation with an unknown outcome may take effect repeatedly
+        self.usable = 0  # how many groups of identical unknown-outcome operations the current step may use
         self.width = UNBOUNDED
-        self.useful_until = 0  # when the first write that has not begun yet will complete
+        self.useful_until = 0  # earliest completion time of any write not yet invoked
 
     def reset(self, values: int, exact: bool) -> None:
         """Start a new key, whose operations have ``values`` different values. Value 0 is the initial one."""
@@ -136,14 +142,16 @@ class Pending(Slots):
         self.count = 1
 
     def again(self, look: Callable[[int, int], int]) -> None:
-        """Prepare the search for another batch of keys."""
+        """Reset the work counters and install the budget callback ``look``, so that the search can be reused."""
         self.look = look
         self.fuel = look(0, 0)
         self.explored = 0
         self.limit = UNBOUNDED
 
     def reshape(self, masks: int, room: int) -> None:
-        """Enlarge every configuration for more pending operations, or for more classes of crashed ones."""
+        """Resize every search state to track ``64 * masks`` pending operations and ``room`` distinct operations with
+        an unknown outcome.
+        """
         stride = 1 + 2 * masks + room
         size = max(64, 2 * self.count)
         if len(self.out) < size * stride:
@@ -174,7 +182,7 @@ class Pending(Slots):
         self.stride = stride
 
     def widen(self, masks: int) -> None:
-        """Make room for 64 pending operations in each of ``masks`` words."""
+        """Grow the bit sets and per-operation arrays to hold ``64 * masks`` pending operations."""
         old = self.masks
         size = self.values + 1
         reads = words(size * masks)
@@ -193,7 +201,10 @@ class Pending(Slots):
         self.writers = longer_words(self.writers, masks)
 
     def begins(self, need: int, put: int, end: int) -> int:
-        """Begin an operation that will complete, and return its slot."""
+        """Register the invocation of an operation that expects ``need``, writes ``put`` and completes at ``end``.
+
+        Returns its slot, the index that identifies it while it is pending.
+        """
         if self.pending == self.slots:
             self.reshape(self.masks + 1, self.room)
         slot = self.take_slot(end)
@@ -220,7 +231,7 @@ class Pending(Slots):
         return slot
 
     def crashes(self, need: int, put: int) -> None:
-        """Begin an operation that may or may not happen."""
+        """Register an operation with an unknown outcome, which expects the value ``need`` and writes ``put``."""
         which = NONE
         for k in range(self.classes):
             if self.class_left[k] > 0 and self.class_need[k] == need and self.class_put[k] == put:
@@ -253,7 +264,9 @@ class Pending(Slots):
             self.now[i * stride + place] += HALF
 
     def observed(self, value: int) -> bool:
-        """Return whether a pending or future operation needs the value."""
+        """Return whether a pending or future read or cas expects ``value``. Always true if lookahead is off
+        (``exact``).
+        """
         if self.exact or self.coming[value] > 0:
             return True
         at = value * self.masks
@@ -263,7 +276,7 @@ class Pending(Slots):
         return self.crashed_need(value)
 
     def crashed_need(self, value: int) -> bool:
-        """Return whether a crashed operation needs the value."""
+        """Return whether a compare-and-set with an unknown outcome expects ``value``."""
         found = False
         for k in range(self.classes):
             if self.class_left[k] > 0 and self.class_need[k] == value:
@@ -271,7 +284,9 @@ class Pending(Slots):
         return found
 
     def retire(self, value: int) -> None:
-        """Drop crashed operations that write a value which no operation needs any more."""
+        """Discard the unknown-outcome operations that write ``value``, if no operation expects that value any
+        more.
+        """
         if self.classes == 0 or self.observed(value):
             return
         for k in range(self.classes):
@@ -284,5 +299,5 @@ class Pending(Slots):
                     self.retire(self.class_need[k])
 
     def held(self) -> int:
-        """Return the memory used by the configurations, in bytes."""
+        """Return the memory used by the search states, in bytes."""
         return 8 * (len(self.now) + len(self.out) + len(self.links) + len(self.tmp))

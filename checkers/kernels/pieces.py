@@ -1,7 +1,6 @@
-"""Splitting the texts that were read from growing strings into the pieces that were put and appended.
+"""Splitting of the strings that reads returned into the fragments ("pieces") that puts and appends wrote.
 
-The texts form a tree. A node is a text that was read, or a prefix of one: its parent plus one more piece. If no piece
-is a prefix of another one, a text can be split in only one way.
+The strings are stored in a trie whose edges are fragments. The split is unique if no fragment is a prefix of another.
 """
 
 from __future__ import annotations
@@ -24,13 +23,13 @@ prefix of another.
 
 
 class Pieces:
-    """Operations of all keys, numbered as in ``Objects`` (checkers/linearizability/objects.py).
+    """Operations on strings, with each read result stored in a trie of the written fragments ("pieces").
 
-    - ``piece``: what each put or append wrote.
-    - ``node``: what each read returned, or NONE if no pieces make up that text.
-    - ``kind``, ``word``: the value of each op of the history.
-    - ``parts``: the effect of each function.
-    - ``nil``, ``empty``: whether a read of nil, or of an empty text, shows an untouched object.
+    - ``piece``: the fragment id that each put or append wrote.
+    - ``node``: the trie node that each read returned, or NONE if its result cannot be built from fragments.
+    - ``kind``, ``word``: the type tag and payload of each op's value.
+    - ``parts``: READ, APPEND or PUT for each function id.
+    - ``nil``, ``empty``: whether the initial state reads as nil, or as the empty string.
     """
 
     def __init__(
@@ -59,24 +58,25 @@ class Pieces:
         self.part = room[0:count]
         self.piece = room[count : 2 * count]
         self.node = room[2 * count : 3 * count]
-        # for each operation: another put, or append, of the same piece
+        # for each put or append: the previous operation of the same type that wrote the same string, or NONE
         self.same = room[3 * count : 4 * count]
-        # the following arrays have an entry for each piece; there are no more pieces than operations
-        self.appended = room[4 * count : 5 * count]  # an operation that appended this piece
+        # The next four arrays are indexed by fragment (a distinct written string); there is at most one per
+        # operation.
+        self.appended = room[4 * count : 5 * count]  # the last operation that appended this fragment
         self.put = room[5 * count : 6 * count]
-        self.root = room[6 * count : 7 * count]  # the node of the text that is only this piece
-        self.tip = room[7 * count : 8 * count]  # the node of the longest text that begins with this piece
+        self.root = room[6 * count : 7 * count]  # the trie node for this fragment alone
+        self.tip = room[7 * count : 8 * count]  # trie node of the longest read starting with this fragment
         self.pieces = 0
-        self.recent = NONE  # the piece with which the text looked up last began
-        self.tips: list[str] = []  # for each piece: the text of ``tip``
-        self.texts: list[str] = []  # for each piece: its text
-        self.nodes = 1  # node 0 is the empty text
+        self.recent = NONE  # cache: the first fragment of the most recently looked-up string
+        self.tips: list[str] = []  # for each fragment: the longest string read that starts with it
+        self.texts: list[str] = []  # fragment id -> its string
+        self.nodes = 1  # number of trie nodes; node 0 is the empty string
         room = numbers(7 * count)
         self.parent = room[0:count]
-        self.first = room[count : 2 * count]  # for each node: the first piece of its text
+        self.first = room[count : 2 * count]  # for each trie node: the first fragment of its string
         self.last = room[2 * count : 3 * count]
-        self.size = room[3 * count : 4 * count]  # for each node: the length of its text in characters
-        self.depth = room[4 * count : 5 * count]  # for each node: the number of pieces in its text
+        self.size = room[3 * count : 4 * count]  # for each trie node: the length of its string
+        self.depth = room[4 * count : 5 * count]  # for each trie node: its number of fragments
         self.child = room[5 * count : 6 * count]
         self.sibling = room[6 * count : 7 * count]
         self.parent[0] = NONE
@@ -85,7 +85,10 @@ class Pieces:
         self.sizes: list[int] = []
 
     def cut(self, first: int, last: int) -> int:
-        """Split what one key's operations wrote and read. Returns FINE, or the reason why that is impossible."""
+        """Split the read results among operations ``first:last`` into the fragments that were written.
+
+        Returns FINE, or an error code if the key is not supported.
+        """
         self.names = {}
         self.recent = NONE
         for i in range(first, last):
@@ -131,7 +134,7 @@ class Pieces:
         return FINE
 
     def alike(self) -> bool:
-        """Return whether a piece is a prefix of another one."""
+        """Return whether one written fragment is a prefix of another."""
         before = None
         for text in sorted(self.names):
             if before is not None and text.startswith(before):
@@ -140,7 +143,9 @@ class Pieces:
         return False
 
     def placed(self, text: str) -> int:
-        """Return the node of a text that was read."""
+        """Insert ``text`` into the trie and return its node, or NONE if it is not a concatenation of written
+        fragments.
+        """
         length = len(text)
         if length == 0:
             return 0 if self.empty else NONE
@@ -170,14 +175,14 @@ class Pieces:
         return node
 
     def alone(self, piece: int) -> int:
-        """Return the node of a single piece."""
+        """Return the trie node for the string that consists only of the fragment ``piece``, creating it if needed."""
         if self.root[piece] == NONE:
             self.root[piece] = self.tip[piece] = self.grown(0, piece)
             self.tips[piece] = self.texts[piece]
         return self.root[piece]
 
     def next_piece(self, text: str, at: int) -> int:
-        """Return the next piece of a text."""
+        """Return the id of the written fragment that ``text[at:]`` starts with, or NONE."""
         for size in self.sizes:
             found = self.names.get(text[at : at + size])
             if found is not None:
@@ -185,8 +190,8 @@ class Pieces:
         return NONE
 
     def grown(self, node: int, piece: int) -> int:
-        """Return the node of the text that consists of the text of ``node`` and one more piece."""
-        child = self.child[node] if node else NONE  # the children of the empty text are in ``root``
+        """Return the child of trie node ``node`` for the fragment ``piece``, creating it if needed."""
+        child = self.child[node] if node else NONE  # top-level nodes are looked up in ``self.root`` instead
         while child != NONE and self.last[child] != piece:
             child = self.sibling[child]
         if child != NONE:
@@ -213,7 +218,7 @@ class Pieces:
         return child
 
     def text(self, node: int) -> str:
-        """Return the text of a node."""
+        """Return the string that a trie node represents."""
         pieces = []
         while node != 0:
             pieces.append(self.texts[self.last[node]])

@@ -1,7 +1,7 @@
-"""Registers: which write a read saw, how a transaction's own operations relate, and how real time orders versions.
+"""Inner loops of the rw-register checker: matching reads to writes, ordering versions and building dependency edges.
 
-A version is a number. Numbers below the number of keys are the initial states of the keys. A micro-operation is a
-number m.
+A version is an integer id for a (key, value) pair; version k is the initial state of key k. Most arrays are indexed
+by micro-operation m, a single read or write.
 """
 
 from __future__ import annotations
@@ -24,7 +24,6 @@ MIX2 = 0xBF58_476D_1CE4_E5B9
 
 
 def mixed(key: int, word: int) -> int:
-    """Return a 64-bit hash."""
     state = (((key + 1) * MIX) & MASK) ^ (word & MASK)
     state = (state * MIX2) & MASK
     state ^= state >> 29
@@ -43,11 +42,10 @@ def number(
     table: MutableSequence[int],
     version: MutableSequence[int],
 ) -> int:
-    """Number the values of each key, and return the number of versions.
+    """Fill ``version`` with an id for each micro-operation's (key, value) pair, and return the number of ids.
 
-    Numbers begin at ``count``, the number of keys. ``initial`` tells whether a value is that of the initial state.
-    ``table`` must be -1 everywhere, and its length a power of two. Reads of transactions with an unknown outcome get
-    the version -1.
+    A value marked in ``initial`` gets the id of its key, and other ids start at ``count``, the number of keys. Reads
+    of unsuccessful transactions get -1. ``table`` is a scratch hash table, all -1, whose length is a power of two.
     """
     mask = len(table) - 1
     for m in range(len(fs)):
@@ -156,7 +154,10 @@ def count_touches(
     stamp: MutableSequence[int],
     counts: MutableSequence[int],
 ) -> None:
-    """Count the transactions with a ``usable`` micro-operation on each key. ``stamp`` must be -1 for each key."""
+    """Count, per key, the transactions that have a read or write marked in ``usable``.
+
+    ``stamp`` is scratch space with one entry per key, initially -1.
+    """
     for m in range(len(txns)):
         if usable[m] and stamp[keys[m]] != txns[m]:
             stamp[keys[m]] = txns[m]
@@ -174,9 +175,9 @@ def touch(
     first: MutableSequence[int],
     last: MutableSequence[int],
 ) -> None:
-    """Record the first and last version that each transaction used, key by key.
+    """For each key and each transaction that accessed it, record the ``first`` and ``last`` version accessed.
 
-    ``cursor`` has the start of each key's part.
+    The output is grouped by key; ``cursor`` initially holds each key's offset in it.
     """
     for m in range(len(txns)):
         if not usable[m]:
@@ -193,8 +194,9 @@ def touch(
 def distinct(
     one: Sequence[int], two: Sequence[int], table: MutableSequence[int], keep: MutableSequence[int]
 ) -> None:
-    """Mark in ``keep`` where each different pair of ``one`` and ``two`` occurs first. ``table`` must be -1
-    everywhere, and its length a power of two.
+    """Deduplicate the pairs ``(one[i], two[i])`` by setting ``keep[i]`` at each first occurrence.
+
+    ``table`` is a scratch hash table, all -1, whose length is a power of two.
     """
     mask = len(table) - 1
     for pair in range(len(one)):
@@ -221,12 +223,11 @@ def frontier(
     earlier: MutableSequence[int],
     later: MutableSequence[int],
 ) -> int:
-    """Find pairs of versions that real time orders, and return how many there are. Pairs that follow from others are
-    left out.
+    """Find the version pairs that real time orders, omitting transitively implied ones, and return their count.
 
-    The uses of each key are sorted by ``begin``. Each has the ``first`` and ``last`` version that a transaction used;
-    its ``end`` is -1 if the transaction has no known end. Pairs are written while there is room. ``front`` and
-    ``pending`` are working memory, with room for as many entries as any key has uses.
+    The input has one entry per key and transaction, grouped by key (``offsets``) and sorted by ``begin``. It gives
+    the ``first`` and ``last`` version accessed, and an ``end`` of -1 if the outcome is unknown. Pairs are written to
+    ``earlier`` and ``later`` as far as they fit. ``front`` and ``pending`` are scratch space for the largest key.
     """
     count = 0
     room = len(earlier)
@@ -234,9 +235,8 @@ def frontier(
         fronts = 0
         waiting = 0
         for touch in range(offsets[key], offsets[key + 1]):
-            # Uses that ended before this one began move from ``pending`` to ``front``, in the order of their ends.
-            # A use that enters ``front`` replaces the uses there that ended before it began. They precede it, and it
-            # precedes this one, so their pairs follow from others.
+            # Move the transactions that completed before this one began from ``pending`` to ``front``, its immediate
+            # real-time predecessors. Each evicts its own predecessors, whose order follows by transitivity.
             kept = 0
             for nth in range(waiting):
                 other = pending[nth]
@@ -286,11 +286,11 @@ def expand(
     dst: MutableSequence[int],
     cls: MutableSequence[int],
 ) -> int:
-    """Turn pairs of versions into edges between transactions, and return how many there are.
+    """Turn the version pairs ``earlier[i] < later[i]`` into ww and rw edges, and return the edge count.
 
-    Edges are written while there is room. ``ww`` and ``rw`` are the classes of each pair's edges. ``readers`` has the
-    external reads of each version, from ``starts`` on. Transactions that read and overwrote the same version get no
-    rw edges, because that is a lost update.
+    Edges are written to ``src``, ``dst`` and ``cls`` as far as they fit, with the types ``ww[i]`` and ``rw[i]``. The
+    reads of version v are ``readers[starts[v]:starts[v + 1]]``. Transactions that both read and overwrote the same
+    version get no rw edge, because that is reported as a lost update.
     """
     room = len(src)
     count = 0
@@ -335,8 +335,8 @@ def beginnings(
 ) -> None:
     """Add rw edges from the readers of each key's initial state to all writers of the key.
 
-    Edges are written while there is room. ``writes`` has the last write of each transaction, for each key from
-    ``spans`` on. ``sizes`` is filled with the number of edges and of nodes.
+    The committed writes of key k are ``writes[spans[k]:spans[k + 1]]``. Edges are written to ``src``, ``dst`` and
+    ``cls`` as far as they fit, and ``sizes`` receives [edge count, node count].
     """
     room = len(src)
     edges = 0
@@ -347,8 +347,8 @@ def beginnings(
             continue
         fan = -1
         if reading * writing > 2 * (reading + writing) + 16:
-            # Two fans stand for the many edges (checkers/txn/graph.py). ``fan`` leads to the blind writers, which had
-            # not read the initial state; ``fan + 1`` leads to the other writers and to ``fan``.
+            # Avoid readers x writers edges by routing through two auxiliary nodes. ``fan`` leads to the writers that
+            # had not read the initial state; ``fan + 1`` leads to the other writers and to ``fan``.
             fan = nodes
             nodes += 2
             if edges < room:

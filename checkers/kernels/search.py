@@ -1,5 +1,5 @@
-"""The search for registers: just-in-time linearization (Lowe 2017), in which no operation takes effect before it
-must.
+"""The linearizability search for registers, by just-in-time linearization (Lowe 2017): each operation takes effect as
+late as possible.
 
 Operations *need* a value (reads, compare-and-sets; NONE: any) and *put* one (NONE: it stays). Values are numbered by
 key, and the initial one is 0. A configuration stands for a set of linearizations of the ops so far:
@@ -8,7 +8,8 @@ key, and the initial one is 0. A configuration stands for a set of linearization
 - ``L``: the pending operations that have been linearized, a bit each;
 - ``M``: the pending operations that were already pending at the last unconditional write, a bit each (only these can
   have happened before that write);
-- for each class (need, put) of crashed operations, how many are unused: begun before that write, and after it.
+- for each *class* of identical operations with an unknown outcome (*crashed* ones), how many are still unused,
+  counted separately for those invoked before and after that write.
 
 **Shadows.** The *shadow* of an unconditional write is the moment immediately before it. Another unconditional write
 may happen there, followed by operations that need its value: nobody sees their result afterwards, because it is
@@ -31,7 +32,7 @@ in a shadow later.
 **Foresight.** The search knows the future operations. A state is DEAD if no pending operation needs it, and no
 operation that needs it begins before a future write has completed. A state is not replaced if an operation must still
 observe it, and no operation can write it again. Without foresight (``exact``), the completion at which no
-configuration is left is the first at which the ops so far are impossible.
+configuration is left is the first at which the ops so far are not linearizable.
 
 **Dominance.** Configurations that are worse than another one with the same state are dropped. A better one has fewer
 writes, the same compare-and-sets and more reads in L, more in M, and more unused crashed operations.
@@ -64,23 +65,25 @@ NARROW is for keys without crashed operations, and has few configurations.
 
 
 class Search(Moves):
-    """The search for whole keys."""
+    """The top layer of the register linearizability search, which runs through each key's history."""
 
     def load(self, begin: Sequence[int], end: Sequence[int], codes: int, longest: int) -> None:
-        """Load the operations of all keys: positions, the number of codes, and the length of the longest key."""
+        """Set the operations' invocation and completion times, and allocate scratch space for ``codes`` distinct
+        values and up to ``longest`` operations per key.
+        """
         self.begin = begin
         self.end = end
         self.dissecting = False
         room = numbers(3 * codes + 4 * longest + 1)
-        self.local = room[0:codes]  # for each value code: its number in the current key
-        self.codes = room[codes : 2 * codes]  # for each number in the current key: its value code
-        self.stamp = room[2 * codes : 3 * codes]  # for each value code: the key for which ``local`` was set
+        self.local = room[0:codes]  # global value id -> id within the current key
+        self.codes = room[codes : 2 * codes]  # id within the current key -> global value id
+        self.stamp = room[2 * codes : 3 * codes]  # global value id -> 1 + the key that last set ``local``
         at = 3 * codes
         self.needs = room[at : at + longest]
         at += longest
         self.puts = room[at : at + longest]
         at += longest
-        # for each operation: when the next operation that needs the same value begins
+        # for each operation: the invocation time of the next one that expects the same value
         self.next_alike = room[at : at + longest]
         at += longest
         # for each operation: when the first unconditional write ends, among this operation and all that begin later
@@ -89,7 +92,9 @@ class Search(Moves):
     def number(
         self, key: int, first: int, last: int, need: Sequence[int], put: Sequence[int], initial: int
     ) -> int:
-        """Number the values of a key's operations, and return how many there are."""
+        """Renumber the values of operations ``first:last`` densely, with the initial value as 0. Return their
+        count.
+        """
         stamp = key + 1
         self.local[initial] = 0
         self.stamp[initial] = stamp
@@ -101,7 +106,7 @@ class Search(Moves):
         return self.met
 
     def numbered(self, code: int, stamp: int) -> int:
-        """Return the number of a value in the current key, a new one at its first occurrence."""
+        """Map the global value id ``code`` to its id within the current key, assigning one on first use."""
         if code == NONE:
             return NONE
         if self.stamp[code] != stamp:
@@ -112,8 +117,8 @@ class Search(Moves):
         return self.local[code]
 
     def foresee(self, first: int, last: int) -> None:
-        """Count for each value the future operations that need and write it. The method ``key`` subtracts each
-        operation when it begins.
+        """Build the lookahead tables used for pruning: how many of the operations ``first:last`` expect and write
+        each value, and when.
         """
         soonest = CRASHED
         self.first_end[last - first] = CRASHED
@@ -146,10 +151,10 @@ class Search(Moves):
         status: MutableSequence[int],
         position: MutableSequence[int],
     ) -> None:
-        """Decide each key whose status is UNKNOWN, beginning with key number ``key``.
+        """Check every key from index ``key`` on whose status is UNKNOWN, and fill in ``status`` and ``position``.
 
-        ``current`` is the present key; ``proved`` is the position before which its operations are known to have an
-        order.
+        If the budget callback raises, ``self.current`` is the interrupted key, and its history is linearizable up to
+        ``self.proved``.
         """
         keys = len(start) - 1
         while key < keys:
@@ -167,7 +172,9 @@ class Search(Moves):
             key += 1
 
     def settle(self, first: int, last: int, values: int) -> bool:
-        """Return whether a key's operations have an order."""
+        """Return whether operations ``first:last`` are linearizable. Cheap bounded searches run before the exhaustive
+        one.
+        """
         crashed = False
         for i in range(first, last):
             if self.end[i] == CRASHED:
@@ -184,9 +191,9 @@ class Search(Moves):
         return self.verdict == NONE
 
     def attempt(self, first: int, last: int, values: int, which: int, effort: int) -> bool:
-        """Return whether an attempt decided the key.
+        """Run the search strategy ``which`` for at most ``effort`` states, and return whether it was conclusive.
 
-        Then ``verdict`` is the position at which the key is impossible, or NONE.
+        If so, ``self.verdict`` is the position of the violation, or NONE if the key is linearizable.
         """
         width, thrift, endless = UNBOUNDED, False, False
         if which == THRIFTY:
@@ -211,7 +218,10 @@ class Search(Moves):
         return endless or not self.narrowed
 
     def first_impossible(self, first: int, last: int, values: int, effort: int) -> int:
-        """Return the first impossible completion of an invalid key. If the effort runs out, return the last one."""
+        """Return the position of an invalid key's first completion that cannot be linearized.
+
+        Falls back to its last completion if that takes more than ``effort`` search states.
+        """
         self.limit = self.explored + effort
         try:
             found = self.key(first, last, values, UNBOUNDED, True, False, False)
@@ -227,9 +237,11 @@ class Search(Moves):
     def key(
         self, first: int, last: int, values: int, width: int, exact: bool, thrift: bool, endless: bool
     ) -> int:
-        """Search the operations from ``first`` to before ``last``, with at most ``width`` configurations.
+        """Search for a linearization of operations ``first:last``, keeping at most ``width`` states at a time.
 
-        Returns the position of the completion at which no configuration is left, or NONE.
+        Returns the position of the completion at which no state survives, or NONE on success. ``exact`` disables
+        lookahead pruning. Operations with an unknown outcome are used sparingly with ``thrift``, and may take effect
+        repeatedly with ``endless``.
         """
         self.reset(values, exact)
         self.width = width
@@ -277,13 +289,10 @@ class Search(Moves):
         positions: MutableSequence[int],
         states: MutableSequence[int],
     ) -> int:
-        """Find the completions at which the operations are impossible, and return how many there are.
+        """Find several violations on one key by continuing after each, and return their count. Call ``number`` first.
 
-        The operations must be those of a single key, and numbered (``number``). After an impossible completion the
-        search goes on without the operation; of a compare-and-set it keeps the write. ``positions`` is filled with
-        the completions, and its length limits their number. ``states`` is filled with the codes of the values that
-        were possible before the first of them, and ``state_count`` is their number. If the effort runs out, fewer
-        completions are found.
+        ``positions`` receives the completions that cannot be linearized, until it is full or ``effort`` states were
+        explored. ``states`` receives the ``self.state_count`` values that were possible before the first of them.
         """
         self.failures = 0
         self.state_count = 0
@@ -301,9 +310,9 @@ class Search(Moves):
         return self.failures
 
     def failed(self, slot: int) -> bool:
-        """Continue after an impossible completion, to find further ones. Returns false to stop.
+        """Record that the operation in ``slot`` cannot be linearized, and return whether to look for more violations.
 
-        A read is left out. A compare-and-set becomes a plain write, which needs no value.
+        To continue, a read is dropped and a compare-and-set is treated as a plain write.
         """
         if not self.dissecting:
             return False
@@ -327,7 +336,7 @@ class Search(Moves):
         return self.count > 0
 
     def states_before(self, codes: MutableSequence[int]) -> int:
-        """Collect the values that the register may have had before the impossible completion, and count them."""
+        """Fill ``codes`` with the register's possible values just before the violation, and return their count."""
         count = 0
         self.mark += 1
         for i in range(self.earlier):
@@ -339,8 +348,8 @@ class Search(Moves):
         return count
 
     def thin(self) -> None:
-        """Keep the ``width`` most promising configurations: those with few writes and crashed operations used, and
-        many reads linearized.
+        """Prune to the ``width`` best search states, as in beam search. Prefer states that have linearized many
+        reads, and few writes or operations with an unknown outcome.
         """
         self.narrowed = True
         stride = self.stride

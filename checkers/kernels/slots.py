@@ -1,4 +1,4 @@
-"""Pending operations, each with a slot, and the effort spent: the shared base of the searches."""
+"""The shared base of the linearizability searches: tracking of pending operations and of the work done."""
 
 from __future__ import annotations
 
@@ -34,16 +34,18 @@ def longer_words(old: MutableSequence[int], count: int) -> MutableSequence[int]:
 
 
 class EffortError(Exception):
-    """An attempt explored more configurations than its limit."""
+    """A search attempt exceeded its limit on explored states."""
 
 
 class Slots:
-    """What all searches for a linearization share.
+    """The base class of the linearizability searches. It gives each pending operation a *slot*, its index in bit
+    sets.
 
-    ``look(explored, bytes)`` is called from time to time, to keep a budget. It returns the number of configurations
-    until the next call, and may raise an error to end the search. A slot is a bit in the ``masks`` words of a
-    configuration, which say which pending operations are linearized in it. ``room`` is the number of classes of
-    crashed operations that a configuration can count.
+    A search state has bit sets of ``masks`` 64-bit integers, and ``room`` counters for operations with an unknown
+    outcome.
+
+    The budget callback ``look(states explored, bytes used)`` is called periodically. It returns how many states to
+    explore before the next call, or raises to abort the search.
     """
 
     def __init__(self, look: Callable[[int, int], int]) -> None:
@@ -57,17 +59,17 @@ class Slots:
         self.at = NONE  # the position in the history that the search has reached
         self.narrowed = False
         self.denied = False
-        self.thrift = False  # limited search: crashed operations are used only when needed
-        self.allowance = 0  # crashed operations that may be used for the current completion
+        self.thrift = False  # heuristic mode: use operations with an unknown outcome only when needed
+        self.allowance = 0  # how many unknown-outcome operations may be linearized at the current completion
         room = numbers(4 * SLOTS)
         self.kind = room[0:SLOTS]
-        self.until = room[SLOTS : 2 * SLOTS]  # for each slot: when its operation completes
+        self.until = room[SLOTS : 2 * SLOTS]  # completion time of each pending operation
         self.free = room[2 * SLOTS : 3 * SLOTS]
-        self.queue = room[3 * SLOTS : 4 * SLOTS]  # slots of pending operations, by end
+        self.queue = room[3 * SLOTS : 4 * SLOTS]  # pending operations, sorted by completion time
         self.vacate()
 
     def vacate(self) -> None:
-        """Clear all slots."""
+        """Forget all pending operations."""
         self.masks = 1
         self.room = 0
         self.slots = SLOTS
@@ -87,7 +89,7 @@ class Slots:
         self.slots = slots
 
     def take_slot(self, end: int) -> int:
-        """Take a free slot for an operation that completes at ``end``."""
+        """Add a pending operation that completes at ``end``, and return the index (slot) allocated to it."""
         slot = self.free[self.slots - self.pending - 1]
         self.until[slot] = end
         at = self.pending
@@ -108,7 +110,9 @@ class Slots:
         self.free[self.slots - self.pending - 1] = slot
 
     def spend(self) -> int:
-        """Count a configuration. Raises EffortError if an attempt exceeds its effort, and any error of ``look``."""
+        """Count one explored state, and call the budget callback if it is due. Raises EffortError beyond
+        ``limit``.
+        """
         self.explored += 1
         if self.explored > self.limit:
             raise EffortError
@@ -118,5 +122,5 @@ class Slots:
         return 0
 
     def held(self) -> int:
-        """Return the memory used by the configurations, in bytes."""
+        """Return the memory used by the search states, in bytes. Subclasses override this."""
         return 0

@@ -1,9 +1,8 @@
-"""Deciding whether the takes of a priority queue are possible (Lee, Mathur, arXiv 2410.04581).
+"""Linearizability of priority queues with unique elements (Lee, Mathur, arXiv 2410.04581).
 
-A take returns the smallest element. So it needs a moment at which no smaller element was certainly inside. A take
-that found the queue empty needs a moment at which no element at all was certainly inside. If each take has such a
-moment, the queue is possible (checkers/linearizability/datatypes/containers.py). Moments are gaps between events; an
-element covers the gaps at which it was certainly inside.
+The history is linearizable if every dequeue spans a moment at which no smaller element was certainly in the queue (no
+element at all, if it found the queue empty). Time is divided into the *gaps* between events, and an element *covers*
+the gaps in which it was certainly present.
 """
 
 from __future__ import annotations
@@ -12,7 +11,7 @@ from collections.abc import MutableSequence, Sequence
 
 
 def free_after(parent: MutableSequence[int], gap: int) -> int:
-    """Return the first gap from ``gap`` on that no element covers."""
+    """Return the first time slot at or after ``gap`` that no element occupies, by union-find with path halving."""
     while parent[gap] != gap:
         parent[gap] = parent[parent[gap]]
         gap = parent[gap]
@@ -27,12 +26,12 @@ def blocked(
     parent: MutableSequence[int],
     bad: MutableSequence[int],
 ) -> int:
-    """Mark the takes that have no possible moment in ``bad``, and return how many there are.
+    """Mark in ``bad`` the dequeues throughout which a smaller element was certainly present. Return their count.
 
-    Takes are sorted by element, the smallest first. Takes that found nothing come last. Take i may happen in the gaps
-    ``start[i]`` to ``stop[i]``. If ``stop[i]`` is -1, nobody took the element, so the take can wait until the end.
-    The element of take i, if any, covers the gaps from ``cover_from[i]`` to before ``cover_to[i]``. ``parent`` must
-    be 0, 1, 2, ..., with one entry more than there are gaps.
+    Entries are sorted by element, smallest first, followed by the dequeues that found the queue empty. Dequeue i
+    spans the time slots ``start[i]`` to ``stop[i]`` (-1 if the element was never dequeued), and its element is
+    present in ``cover_from[i]:cover_to[i]``. ``parent`` is a union-find array 0, 1, 2, ... with one more entry than
+    slots.
     """
     count = 0
     for take in range(len(start)):

@@ -1,4 +1,4 @@
-"""Steps of a single configuration in a register's search, on a stack of copies (checkers/kernels/search.py)."""
+"""Primitive transitions on a single state of the register linearizability search (checkers/kernels/search.py)."""
 
 from __future__ import annotations
 
@@ -16,14 +16,15 @@ SCANNED = 192
 
 
 class Steps(Pending):
-    """A stack of configurations. Each has one word more: how many crashed operations the current completion has used.
+    """The layer of the register search that applies single operations to a search state.
 
-    ``tmp`` is the stack. ``out`` has the configurations in which the completing operation, the *target*, is
-    linearized. search.py explains L, M and shadows.
+    ``tmp`` is the backtracking stack of states, and the parameter ``at`` is an offset into it. Each entry has one
+    extra counter, of the unknown-outcome operations used so far for the current completion. States in which the
+    completing operation is linearized are collected in ``out``.
     """
 
     def deeper(self, at: int) -> int:
-        """Push a copy of the configuration at index ``at`` onto the stack, and return the index of the copy."""
+        """Push a copy of the search state at offset ``at`` onto the stack, and return the offset of the copy."""
         wide = self.stride + 1
         to = at + wide
         self.spend()
@@ -43,12 +44,10 @@ class Steps(Pending):
         return 0
 
     def hop(self, base: int, depth: int, value: int) -> bool:
-        """Return whether it is useful that a crashed compare-and-set changes the state to ``value``, though no
-        pending read needs this value.
+        """Return whether a chain of compare-and-sets with unknown outcomes should be extended to ``value``.
 
-        ``path`` has the values so far, ``depth`` of them, and since value number ``base`` only crashed operations
-        have extended it. It is useless to come back to one of the values since then: the path would be a detour. If
-        crashed operations are endless, a value that another path from there has reached is useless, too.
+        It should not if ``value`` is already in the chain, ``path[base:depth]``. If such operations may repeat
+        (``endless``), it also should not if another chain from the same start has reached ``value``.
         """
         for i in range(base, depth):
             if self.path[i] == value:
@@ -60,7 +59,11 @@ class Steps(Pending):
         return True
 
     def written(self, at: int, value: int) -> int:
-        """Apply an unconditional write. Then M has all pending operations that are not linearized."""
+        """Apply a write of ``value`` to the search state at ``tmp[at]``, and linearize the pending reads of that
+        value.
+
+        The other pending operations are marked as concurrent with the write, so they can still be placed before it.
+        """
         masks = self.masks
         self.tmp[at] = value
         for k in range(masks):
@@ -85,8 +88,7 @@ class Steps(Pending):
         return gained
 
     def glimpse(self, at: int, value: int) -> bool:
-        """Linearize the reads that may have found ``value`` immediately before the last write (in its shadow). These
-        are reads in M, which were already pending at that write.
+        """Retroactively linearize reads of ``value`` just before the last write, if they were already pending then.
 
         Returns whether there were any.
         """
@@ -114,11 +116,10 @@ class Steps(Pending):
         return False
 
     def take_write(self, at: int, value: int, shadow: bool) -> bool:
-        """Linearize a write of ``value``: the pending one that ends first, or else a crashed one. Returns false if
-        there is none.
+        """Linearize a write of ``value``: the pending one that completes first, or else one with an unknown outcome.
+        Return False if there is none.
 
-        With ``shadow`` it happens immediately before the last write (in its shadow). So it must be in M, the
-        operations that were already pending at that write.
+        With ``shadow``, it is placed just before the last write, so it must have been invoked by then.
         """
         for i in range(self.pending):
             slot = self.queue[i]
@@ -136,7 +137,11 @@ class Steps(Pending):
         return False
 
     def take_crashed(self, at: int, place: int, shadow: bool) -> bool:
-        """Use a crashed operation of the class counted at ``place``, if the allowance permits it."""
+        """Consume one unknown-outcome operation from the counter ``tmp[place]``. Return False if none is left or the
+        limit per completion is reached.
+
+        With ``shadow``, only operations invoked before the last write qualify.
+        """
         unused = self.tmp[place]
         fresh = not shadow and unused >= HALF
         if not fresh and not unused & LOW:
@@ -151,17 +156,17 @@ class Steps(Pending):
         return True
 
     def change(self, at: int, which: int, state: int, shadow: bool) -> int:
-        """Linearize a compare-and-set that needs ``state``, in a copy of the configuration. Returns the new value, or
-        NONE if that is impossible.
+        """Linearize a compare-and-set that expects ``state``, in a new copy of the search state at ``tmp[at]``.
 
-        ``which`` is an index in the queue of pending operations. If it is ``pending`` or more, it means a class of
-        crashed operations: number ``which - pending``. Equal operations that end earlier must already be linearized.
+        Returns the value written, or NONE if it does not apply or an identical operation should go first. ``which``
+        indexes the pending operations, followed by the groups of identical unknown-outcome operations. With
+        ``shadow``, the operation is placed just before the last write.
         """
         masks = self.masks
         put = NONE
         place = at + 1 + 2 * masks + which - self.pending
         until = which
-        fresh = True  # whether the operation is not in M
+        fresh = True  # whether the operation was invoked after the last write took effect
         if which < self.pending:
             slot = self.queue[which]
             if self.kind[slot] != CAS or self.need[slot] != state or slot == self.target:
@@ -209,7 +214,9 @@ class Steps(Pending):
         return put
 
     def may_leave(self, at: int) -> bool:
-        """Return whether the state may be replaced: no operation still has to see it, or it can be written again."""
+        """Return whether the register's value may be overwritten: nothing must still observe it, or it can be
+        rewritten.
+        """
         state = self.tmp[at]
         if self.exact or state == self.values:
             return True
@@ -230,7 +237,7 @@ class Steps(Pending):
         return False
 
     def promising(self, at: int, value: int) -> bool:
-        """Return whether any operation may observe the value if it is there from now on."""
+        """Return whether a pending or future operation could observe ``value`` if the register held it now."""
         if self.exact or self.next_need[value] < self.useful_until:
             return True
         masks = self.masks
@@ -240,7 +247,7 @@ class Steps(Pending):
         return self.crashed_need(value)
 
     def emit(self, at: int) -> int:
-        """Keep a configuration with the completing operation linearized, unless another is at least as good."""
+        """Add the search state at ``tmp[at]`` to the successors in ``out``, unless one of them dominates it."""
         stride = self.stride
         masks = self.masks
         slot = self.target
@@ -285,7 +292,10 @@ class Steps(Pending):
         return 0
 
     def dominates(self, a: int, b: int) -> bool:
-        """Return whether a configuration of ``out`` is at least as good as another one with the same state."""
+        """Return whether the search state at ``out[a]`` allows every continuation that the one at ``out[b]`` does.
+
+        Both must have the same register value.
+        """
         masks = self.masks
         for k in range(masks):
             done = self.out[a + 1 + k]

@@ -1,4 +1,7 @@
-"""The search for any model: just-in-time linearization (Lowe 2017). States and operations are small numbers.
+"""The linearizability search for arbitrary models, by just-in-time linearization (Lowe 2017).
+
+Model states are integer ids. Identical operations share an id, their *class*. A *crashed* operation has an unknown
+outcome, and a *configuration* is a state of the search.
 
 A configuration is a row of words: the state, the pending operations that have been linearized (a bit each, in
 ``masks`` words), and how many crashed operations of each class are unused. When an operation completes, it must be
@@ -15,7 +18,7 @@ pair.
 - A crashed operation that would not change the state is not used.
 
 The search looks at the future only for the order in which pending operations end. So the completion at which no
-configuration is left is the first impossible one: the ops before it have an order.
+configuration is left is the earliest violation: the history before it is linearizable.
 """
 
 from __future__ import annotations
@@ -39,9 +42,10 @@ WIDTH = 32
 
 
 class Table(Slots):
-    """All configurations of one key after the ops so far.
+    """A linearizability search for any model, given as a memoized transition function ``step(state, operation)``.
 
-    If more than ``steps_max`` steps are known, ``sweep(states)`` is called with the states that are still in use.
+    When more than ``steps_max`` transitions are cached, the cache is cleared and ``sweep`` is called with the model
+    states still in use, so that the caller can free the others.
     """
 
     def __init__(
@@ -57,22 +61,23 @@ class Table(Slots):
         self.sweep = sweep
         self.steps_max = steps_max
         self.stride = 2
-        self.pure = numbers(64)  # for each slot: whether the operation never changes the state
+        self.pure = numbers(64)  # for each pending operation: whether it is read-only
         self.crashed = 0
         self.crashed_kind = numbers(4)
         self.now = Configurations()
         self.seen = Configurations()
         self.out = Configurations()
-        self.spent = numbers(64)  # by row of ``seen``: crashed operations used for the current completion
+        # for each state in ``seen``: the unknown-outcome operations used to reach it
+        self.spent = numbers(64)
         self.tmp = words(64)
         self.reads: Sequence[int] = bytes(1)
 
     def tidy(self) -> None:
-        """Forget all steps, and the states that no configuration has."""
+        """Clear the transition cache, and free the model states that the search no longer refers to."""
         self.sweep(self.states())
         self.memo.forget()
 
-    # ---- events
+    # ---- handling invocations and completions
 
     def reset(self, initial: int) -> None:
         self.vacate()
@@ -86,7 +91,9 @@ class Table(Slots):
         self.now.add(self.tmp, 0)
 
     def reshape(self, masks: int, room: int) -> None:
-        """Enlarge every configuration for more pending operations, or for more classes of crashed ones."""
+        """Resize every search state to track ``64 * masks`` pending operations and ``room`` distinct operations with
+        an unknown outcome.
+        """
         stride = 1 + masks + room
         old = self.stride
         if len(self.tmp) < stride:
@@ -114,7 +121,9 @@ class Table(Slots):
         self.stride = stride
 
     def begins(self, kind: int, pure: bool, end: int) -> int:
-        """Begin an operation that will complete, and return its slot. ``pure``: it never changes the state."""
+        """Register the invocation of the operation with id ``kind``, which completes at ``end`` and is read-only if
+        ``pure``. Return its index (slot) among the pending operations.
+        """
         if self.pending == self.slots:
             self.reshape(self.masks + 1, self.room)
         slot = self.take_slot(end)
@@ -123,7 +132,7 @@ class Table(Slots):
         return slot
 
     def crashes(self, kind: int) -> None:
-        """Begin an operation that may or may not happen."""
+        """Register an operation with an unknown outcome, which may take effect at any later time or never."""
         which = 0
         while which < self.crashed and self.crashed_kind[which] != kind:
             which += 1
@@ -138,9 +147,9 @@ class Table(Slots):
             self.now.rows[i * self.stride + 1 + self.masks + which] += 1
 
     def completes(self, slot: int) -> bool:
-        """Linearize an operation at its completion in every configuration. Returns false if none allows it.
+        """Handle the completion of the operation in ``slot``, by linearizing it in every search state.
 
-        Then ``now`` has the configurations before the completion.
+        Returns False if no state allows that; the states in ``now`` are then left unchanged.
         """
         word = 1 + (slot >> 6)
         bit = ONE << (slot & 63)
@@ -190,8 +199,8 @@ class Table(Slots):
         return 0
 
     def arrive(self, word: int, bit: int, spent: int) -> int:
-        """Keep the configuration in ``tmp``: in ``out`` if the completing operation is linearized in it, else in
-        ``seen``. ``word`` and ``bit`` say where a configuration marks that operation.
+        """Add the search state in ``tmp`` to the results (``out``) if it has linearized the completing operation, and
+        to the work list (``seen``) otherwise. ``tmp[word] & bit`` is that operation's flag.
         """
         self.allow_reads()
         if self.tmp[word] & bit:
@@ -208,7 +217,7 @@ class Table(Slots):
         return 0
 
     def expand(self, row: int, word: int, bit: int) -> int:
-        """Apply one more operation to a configuration, in every way."""
+        """Generate the successors of search state ``row``, by linearizing each eligible operation next."""
         stride = self.stride
         spent = self.spent[row]
         for i in range(self.pending):
@@ -234,7 +243,11 @@ class Table(Slots):
     def follow(
         self, row: int, state: int, place: int, done: int, crashed: int, word: int, bit: int, spent: int
     ) -> int:
-        """Build the configuration after one more operation: a pending one, or one of a crashed class."""
+        """Add the successor of search state ``row`` in which one more operation has led to the model state ``state``.
+
+        For a pending operation, the bit ``done`` is set at index ``place``. For one with an unknown outcome, the
+        counter at index ``crashed`` is decremented.
+        """
         stride = self.stride
         for k in range(stride):
             self.tmp[k] = self.seen.rows[row * stride + k]
@@ -247,7 +260,9 @@ class Table(Slots):
         return 0
 
     def first_of_class(self, row: int, place: int) -> bool:
-        """Return whether a pending operation is not linearized, and the first of these in its class to end."""
+        """Return whether the pending operation ``queue[place]`` may be linearized next: it has not been yet, and all
+        identical operations that complete earlier have.
+        """
         slot = self.queue[place]
         if self.seen.rows[row + 1 + (slot >> 6)] & (ONE << (slot & 63)):
             return False
@@ -261,7 +276,7 @@ class Table(Slots):
         return first
 
     def allow_reads(self) -> int:
-        """Linearize the pending reads that the state of the configuration in ``tmp`` allows."""
+        """Linearize every pending read whose result matches the model state in ``tmp``."""
         for i in range(self.pending):
             slot = self.queue[i]
             if self.pure[slot]:
@@ -272,10 +287,10 @@ class Table(Slots):
         return 0
 
     def held(self) -> int:
-        """Return the memory used by configurations and known steps, in bytes."""
+        """Return the memory used by the search states and the transition cache, in bytes."""
         return self.now.held() + self.seen.held() + self.out.held() + self.memo.held()
 
-    # ---- whole keys
+    # ---- checking all keys
 
     def decide(
         self,
@@ -288,11 +303,10 @@ class Table(Slots):
         status: MutableSequence[int],
         position: MutableSequence[int],
     ) -> None:
-        """Decide all keys from ``key`` on. The initial state is number 0. ``reads``: classes that never change the
-        state.
+        """Check every key from index ``key`` on, and fill in ``status`` and ``position``.
 
-        ``current`` is the present key; ``proved`` is the position before which its operations are known to have an
-        order.
+        ``kinds`` holds each operation's id, and ``reads`` marks the read-only ids. If the budget callback raises,
+        ``self.current`` is the interrupted key, and its history is linearizable up to ``self.proved``.
         """
         self.reads = reads
         keys = len(start) - 1
@@ -322,9 +336,9 @@ class Table(Slots):
         thrift: bool,
         effort: int,
     ) -> bool:
-        """Return whether the attempt decided the key.
+        """Search for at most ``effort`` states, heuristically if ``thrift``, and return whether that was conclusive.
 
-        Then ``verdict`` is the position at which the key is impossible, or NONE.
+        If so, ``self.verdict`` is the position of the violation, or NONE if the key is linearizable.
         """
         self.limit = UNBOUNDED if effort == UNBOUNDED else self.explored + effort
         self.thrift = thrift
@@ -340,9 +354,9 @@ class Table(Slots):
     def key(
         self, begin: Sequence[int], end: Sequence[int], kinds: Sequence[int], first: int, last: int
     ) -> int:
-        """Search the operations from ``first`` to before ``last``.
+        """Search for a linearization of the operations ``first:last``, starting from model state 0.
 
-        Returns the position of the completion at which no configuration is left, or NONE.
+        Returns the position of the completion at which no search state survives, or NONE on success.
         """
         self.reset(0)
         i = first
@@ -363,5 +377,5 @@ class Table(Slots):
             i += 1
 
     def states(self) -> list[int]:
-        """Return the states of all configurations, each once."""
+        """Return the distinct model states that are currently possible."""
         return list({self.now.rows[i * self.stride]: None for i in range(self.now.count)})

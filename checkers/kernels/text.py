@@ -6,8 +6,9 @@ booleans, and lists and maps of these. At anything else it stops before the op w
 this op with a complete parser, which alone decides what is valid.
 
 Equal strings are stored once. A hash table with open addressing finds them, by FNV-1a hashes of 32 bits, and
-``arena`` has their bytes one after the other. Maps are sorted by key. In the pool a value's nested lists come before
-it (checkers/columns.py). After the text the buffer has a byte 0, so no loop needs to check the length.
+``arena`` has their bytes one after the other. Maps are sorted by key. The items of lists and maps go to the
+``pool_*`` arrays, innermost first (checkers/columns.py). After the text the buffer has a byte 0, so no loop needs to
+check the length.
 """
 
 from __future__ import annotations
@@ -24,8 +25,8 @@ LEN = 8
 
 DONE = 0
 SLOW = -1
-FULL = -2  # the table of strings is full; nothing of the op was taken
-ROOM = -3  # no room for another row
+FULL = -2  # the string table is full; the current op was not consumed
+ROOM = -3  # the output arrays are full
 BAD = -4  # invalid text between two ops
 
 DIGITS_MAX = 18
@@ -37,7 +38,7 @@ FNV = 2166136261
 FNV_PRIME = 16777619
 MASK32 = 0xFFFFFFFF
 
-# the names of fields, types and the nemesis, one after the other; the code has the index of each
+# All keywords, concatenated. The parsers refer to each by a hard-coded offset and length.
 NAMES = b"indextimeprocesstypefkeyvaluenodeerrorinvokeokfailinfonemesis#jepsen.history.Op{niltruefalsenull"
 INDEX, TIME, PROCESS, TYPE, F, KEY, VALUE, NODE, ERROR = 0, 1, 2, 3, 4, 5, 6, 7, 8
 REQUIRED = 31
@@ -47,11 +48,11 @@ UNKNOWN_FIELD = 9
 
 
 class Parser:
-    """A single pass over a text that comes in pieces. It fills the caller's arrays, which are named like the columns.
+    """The base of the streaming JSON and EDN parsers, which write ops into column arrays supplied by the caller.
 
     - ``at``: the position in the buffer.
-    - ``rows``, ``pool_used``: how many entries are filled.
-    - ``row_base``, ``pool_base``: how many entries earlier arrays have.
+    - ``rows``, ``pool_used``: how many ops and list entries have been written.
+    - ``row_base``, ``pool_base``: the same counts for all previous chunks.
     - ``close``: the bracket that ends the current list of ops, or 0.
     - ``default_f``: the code of the function that ops without one have. If it is negative, ops must have an index, a
       time, a process and a function; the caller parses all others.
@@ -105,10 +106,10 @@ class Parser:
         stack_word: MutableSequence[int],
         frames: MutableSequence[int],
     ) -> None:
-        """Set the arrays for n ops.
+        """Set the output and scratch arrays, with capacity for n ops.
 
-        ``kinds`` and ``words`` have 3 n entries (key, value, error). The pool and the stack have as many as the
-        buffer has bytes, and ``frames`` has 2 * DEPTH_MAX.
+        ``kinds`` and ``words`` need 3n entries, for the type tags and payloads of key, value and error. The
+        ``pool_*`` and ``stack_*`` arrays need one entry per input byte, and ``frames`` needs ``2 * DEPTH_MAX``.
         """
         self.index = index
         self.time = time
@@ -132,7 +133,7 @@ class Parser:
         starts: MutableSequence[int],
         arena: MutableSequence[int],
     ) -> None:
-        """Set the arrays of the string table.
+        """Install new arrays for the string interning table, and rehash the existing strings into ``slots``.
 
         ``slots`` must be 0 everywhere. Its length is a power of two, and at least twice that of ``hashes``. The other
         arrays keep their contents.
@@ -149,7 +150,9 @@ class Parser:
             slots[place] = code + 1
 
     def pass_over(self, passed: Sequence[int], count: int) -> None:
-        """Skip the fields whose names have these codes. Ops with other unknown fields are left to the caller."""
+        """Set the fields to ignore, as ``count`` interned names. Any other unknown field needs the fallback
+        parser.
+        """
         self.passed = passed
         self.passed_count = count
 
@@ -165,11 +168,12 @@ class Parser:
                     return True
         return False
 
-    # strings
+    # ---- string interning
 
     def find(self, start: int, size: int, hashed: int, high: int) -> int:
-        """Return the code of ``data[start : start + size]``. A new string is added. Returns SLOW if it is not ASCII,
-        or FULL.
+        """Intern ``data[start : start + size]`` and return its id. ``high`` is the bitwise OR of its bytes.
+
+        For a new string, returns SLOW if it is not ASCII, or FULL if the table has no space.
         """
         mask = len(self.slots) - 1
         place = hashed & mask
@@ -195,7 +199,9 @@ class Parser:
         return self.insert(place, size, hashed)
 
     def insert(self, place: int, size: int, hashed: int) -> int:
-        """Add a string whose bytes stand at the end of the arena, and return its code."""
+        """Register the ``size`` bytes just written to ``arena`` as a new string in hash bucket ``place``. Return its
+        id.
+        """
         code = self.count
         self.count += 1
         self.arena_used += size
@@ -205,7 +211,7 @@ class Parser:
         return code
 
     def intern(self, size: int) -> int:
-        """Return the code of the string whose bytes the caller wrote at ``arena[arena_used:]``."""
+        """Intern the ``size`` bytes that the caller wrote at ``arena[arena_used:]``, and return the string's id."""
         hashed = FNV
         for i in range(size):
             hashed = ((hashed ^ self.arena[self.arena_used + i]) * FNV_PRIME) & MASK32
@@ -248,24 +254,24 @@ class Parser:
     def field(self, start: int, size: int) -> int:
         """Return the field that ``data[start : start + size]`` names."""
         c = self.data[start]
-        if c == 105:  # i
+        if c == 105:  # 'i': index
             found, name, length = 0, 0, 5
-        elif c == 116:  # t
+        elif c == 116:  # 't': time or type
             if self.data[start + 1] == 105:
                 found, name, length = 1, 5, 4
             else:
                 found, name, length = 3, 16, 4
-        elif c == 112:  # p
+        elif c == 112:  # 'p': process
             found, name, length = 2, 9, 7
-        elif c == 102:  # f
+        elif c == 102:  # 'f': the field f
             found, name, length = 4, 20, 1
-        elif c == 107:  # k
+        elif c == 107:  # 'k': key
             found, name, length = 5, 21, 3
-        elif c == 118:  # v
+        elif c == 118:  # 'v': value
             found, name, length = 6, 24, 5
-        elif c == 110:  # n
+        elif c == 110:  # 'n': node
             found, name, length = 7, 29, 4
-        elif c == 101:  # e
+        elif c == 101:  # 'e': error
             found, name, length = 8, 33, 5
         else:
             return UNKNOWN_FIELD
@@ -274,7 +280,9 @@ class Parser:
         return found
 
     def type_of(self, start: int, size: int) -> int:
-        """Return the code of the type that ``data[start : start + size]`` names, or SLOW."""
+        """Parse an op type: return 0 to 3 for invoke, ok, fail and info, or SLOW (use the fallback parser)
+        otherwise.
+        """
         if size == 2 and self.is_name(start, 44, 2):
             return 1
         if size == 6 and self.is_name(start, 38, 6):
@@ -286,9 +294,12 @@ class Parser:
         return SLOW
 
     def integer(self) -> int:
-        """Parse an integer into ``word``. Returns DONE or SLOW. The caller must check what follows."""
+        """Parse an integer into ``self.word``. Return DONE, or SLOW if it needs the fallback parser.
+
+        The caller must check the byte that follows.
+        """
         negative = 0
-        if self.data[self.at] == 45:  # -
+        if self.data[self.at] == 45:  # minus sign
             negative = 1
             self.at += 1
         start = self.at
@@ -300,7 +311,7 @@ class Parser:
             if self.at - start >= DIGITS_MAX and (
                 self.at - start > DIGITS_MAX or number >= 922337203685477580
             ):
-                return SLOW  # it may be beyond 64 bits
+                return SLOW  # may overflow 64 bits, so leave it to the fallback parser
             number = number * 10 + (c - 48)
             self.at += 1
         if self.at == start:
@@ -310,7 +321,7 @@ class Parser:
         self.word = -number if negative else number
         return DONE
 
-    # values
+    # ---- building lists and maps
 
     def push(self, kind: int, word: int) -> None:
         self.stack_kind[self.top] = kind
@@ -318,8 +329,9 @@ class Parser:
         self.top += 1
 
     def fold(self, start: int, is_map: int) -> int:
-        """Turn the values ``stack[start:]`` into a list or map in the pool, and set ``word`` to its place there.
-        Returns its kind, or SLOW.
+        """Pop the stack values from ``start`` up and store them as one list or map, with its offset in ``self.word``.
+
+        Returns LIST or MAP, or SLOW for a map that needs the fallback parser.
         """
         size = self.top - start
         if is_map:
@@ -337,7 +349,9 @@ class Parser:
         return MAP if is_map else LIST
 
     def sort(self, start: int, size: int) -> bool:
-        """Sort the pairs of a map by key. Returns false if keys are no strings, occur twice, or are too many."""
+        """Sort a map's entries on the stack by key. Return False for non-string or duplicate keys, or too many
+        entries.
+        """
         if size > 2 * SORTED_MAX:
             return False
         i = 0
@@ -370,7 +384,9 @@ class Parser:
         f: int,
         node: int,
     ) -> None:
-        """Finish a row whose key, value and error are already in ``kinds`` and ``words``."""
+        """Store an op's integer fields and advance to the next row. Its key, value and error must already be
+        stored.
+        """
         row = self.rows
         self.index[row] = index
         self.time[row] = time

@@ -34,8 +34,8 @@ def fractured(
 ) -> int:
     """Find fractured reads: a transaction saw one write of another transaction, and missed another one of its writes.
 
-    Returns the number of pairs (writer, read), and writes them while there is room. ``writes`` has the first write of
-    each transaction, and ``wrote`` the keys of the writes. ``met`` must be -1 for each key.
+    Returns the number of pairs (writer, read), and stores as many as fit in ``writer`` and ``read``. Transaction t
+    wrote the keys ``wrote[writes[t]:writes[t + 1]]``. ``met`` must be -1 for each key.
     """
     room = len(writer)
     count = 0
@@ -149,10 +149,10 @@ def lacking(
     writer: MutableSequence[int],
     read: MutableSequence[int],
 ) -> int:
-    """Find reads that missed a write which their own transaction must have seen.
+    """Find reads that missed a write from their transaction's causal past, using the vector clocks in ``clock``.
 
-    Returns the number of pairs (writer, read), and writes them while there is room. Of each process only the last
-    such write counts.
+    Returns the number of pairs (writer, read), and stores as many as fit in ``writer`` and ``read``. Of each process
+    only the last such write counts.
 
     ``wrote`` has the writers, grouped by key and process, each group in process order. Group g is
     ``wrote[groups[g]:groups[g + 1]]``, and key k has the groups from ``spans[k]`` to before ``spans[k + 1]``.

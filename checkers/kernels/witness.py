@@ -1,5 +1,5 @@
-"""Explaining why operations on a growing string have no order: the first completion at which they have none, the
-fewest operations that contradict one another, and the texts that were possible before.
+"""Counterexamples for non-linearizable histories of string puts, appends and reads: the first failing completion, a
+minimal set of conflicting operations, and the values that were possible just before.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ FEW = 8
 
 
 class Witness(Growth):
-    """A search for the fewest operations of one key that cannot be put in order together.
+    """A search for a minimal non-linearizable subset of the operations on one string.
 
-    ``look(operations, 0)`` is called before each try, and may raise an error to end the search.
+    The budget callback ``look`` is called before each check, and may raise to abort the search.
     """
 
     def attend(self, look: Callable[[int, int], None]) -> None:
@@ -32,7 +32,9 @@ class Witness(Growth):
         return self.judge()
 
     def earliest(self, position: int) -> int:
-        """Return the first completion at which the operations are impossible."""
+        """Binary-search for the first completion that cannot be linearized. ``position`` is the expected upper
+        bound.
+        """
         last = len(self.begin)
         ends = sorted([end for end in self.end if end != CRASHED])
         low = 0
@@ -41,7 +43,7 @@ class Witness(Growth):
         if self.tried() == INVALID:
             while ends[high] > position:
                 high -= 1
-        at = high - 1  # in most histories the prefix without the last completion is possible
+        at = high - 1  # the upper bound is usually tight, so probe just below it first
         while low < high:
             self.know(0, last, ends[at])
             if self.tried() == INVALID:
@@ -53,10 +55,9 @@ class Witness(Growth):
         return found
 
     def fewest(self, position: int) -> None:
-        """Find operations that have no order, whatever the others did. None of them can be left out.
+        """Store in ``kept`` a minimal set of operations that is non-linearizable regardless of the others.
 
-        They are written to ``kept``. If ``look`` raises an error, the search ends early, and ``kept`` still has
-        operations that could be left out.
+        If the budget callback raises, ``kept`` may not be minimal.
         """
         self.know(0, len(self.begin), position)
         self.tried()
@@ -86,7 +87,9 @@ class Witness(Growth):
         self.until[i] = CRASHED
 
     def impossible(self, some: list[int], position: int) -> bool:
-        """Return whether these operations have no order even if all others may happen at any time, or never."""
+        """Return whether the operations ``some`` are non-linearizable even if all others may happen at any time or
+        never.
+        """
         self.count = 0
         for each in some:
             i: int = each
@@ -96,11 +99,10 @@ class Witness(Growth):
             self.count += 1
         return self.tried() == INVALID
 
-    # ---- possible texts
+    # ---- possible values before the violation
 
     def held(self, position: int, most: int) -> list[str]:
-        """Return some texts that the object may have had before the completion at ``position``, the first impossible
-        one.
+        """Return up to ``most`` values that the string may have had just before the first violation, at ``position``.
 
         They contain everything that had been appended by then, and perhaps one of the open appends.
         """
@@ -148,5 +150,7 @@ class Witness(Growth):
         return [self.text(each) for each in found]
 
     def deepest(self, block: int, node: int) -> int:
-        """Return the node of the longest text that was read from a block, or ``node`` if there is none."""
+        """Return the trie node of the longest string read on top of the put ``block``, or ``node`` if none was
+        read.
+        """
         return self.node[self.longest[block]] if self.met[block] == self.trial else node

@@ -1,4 +1,4 @@
-"""Deciding registers whose values are written once, in linear time (Gibbons, Korach 1997, with chains of cas).
+"""Linear-time linearizability of registers with unique writes (Gibbons and Korach 1997, extended to compare-and-set).
 
 - An operation *needs* a value (a read, a cas) and *puts* one (a write, a cas).
 - The *source* of an observed value is the one operation that can have put it.
@@ -31,9 +31,10 @@ An example: 1 is written from 0 to 2 and read from 8 to 9, and 2 is written from
 forward zone [2, 8], and that of 2 the backward zone [4, 5]. The second lies inside the first: 2 must have replaced 1
 before 1 was read, so there is no order.
 
-Whether a crashed operation happened is open. It *counts* only if an operation that counts observed its value; then it
-has no end. All completed operations count. If a value has several writers, those that began after every observer had
-ended cannot be its source, and have their own clusters. If more than one remains, the key is declined.
+An operation with an unknown outcome ("crashed") may or may not have happened. It *counts* only if an operation that
+counts observed its value; then it has no end. All completed operations count. If a value has several writers, those
+that began after every observer had ended cannot be its source, and have their own clusters. If more than one remains,
+the key is DECLINED and left to the general search.
 """
 
 from __future__ import annotations
@@ -86,7 +87,10 @@ def decide(
     status: MutableSequence[int],
     witness: MutableSequence[int],
 ) -> int:
-    """Decide each key, with its result in ``status``. Return the number of invalid keys.
+    """Check each register for linearizability and store the verdict in ``status``. Return the number of invalid keys.
+
+    Operation i expects the value ``need[i]`` and writes ``put[i]``. A *cluster* is a write with the reads of its
+    value, and a *block* is a chain of clusters linked by compare-and-sets.
 
     There are m operations in k keys, sorted by key (``start``) and beginning. The ``put`` of a read and the ``need``
     of a write are -1. ``witness`` is filled with three numbers for each invalid key: the reason, and two operations
@@ -171,8 +175,8 @@ def only(
     head: Sequence[int],
     following: Sequence[int],
 ) -> int:
-    """Return the operation, or the initial state, that can have put a value. Returns -1 if none can, SEVERAL if
-    several can.
+    """Return the only write that an observed ``value`` can have come from; -1 if there is none, SEVERAL if it is
+    ambiguous. The id ``beginning`` stands for the initial state.
     """
     found = -1
     if value == initial:
@@ -203,11 +207,10 @@ def gather(
     witness: MutableSequence[int],
     key: int,
 ) -> int:
-    """Find the sources of the values that operations need, as far as these operations count (see the module).
+    """Fill ``source`` with the write that produced each observed value of one key.
 
-    If somebody read a value that was never written, the key is certainly invalid. But if the source of another value
-    is in doubt, the key is declined all the same. Otherwise a history could be decided although a prefix of it was
-    declined.
+    Returns DECLINED if a value has several possible writers, else INVALID if one has none, else VALID. DECLINED takes
+    precedence so that a history is never decided when one of its prefixes was not.
     """
     what = VALID
     doubtful = False
@@ -242,7 +245,8 @@ def gather(
         if value < 0 or end[i] == CRASHED:
             continue
         at = i
-        # if a crashed cas wrote the value, it happened, so the value that it needed must have a source, too
+        # A cas with an unknown outcome must have succeeded if its value was observed, so trace its expected value
+        # too.
         while value >= 0:
             writer = source[value]
             if writer < 0:
@@ -287,8 +291,11 @@ def cluster(
     witness: MutableSequence[int],
     key: int,
 ) -> int:
-    """Compute the bounds of each cluster, and which cluster follows which. ``block`` is set to the cluster's own
-    number if its operation counts, else to -1.
+    """Group each write with the reads of its value, and compute the group's earliest completion (``low``) and latest
+    invocation (``high``).
+
+    ``child`` receives the cas that replaced the value, and ``block[i]`` is i if write i took effect, else -1. Returns
+    INVALID if a read precedes its write or two compare-and-sets replaced the same value, else VALID.
     """
     low[beginning] = -1
     high[beginning] = -1
@@ -349,7 +356,11 @@ def chain(
     witness: MutableSequence[int],
     key: int,
 ) -> int:
-    """Compute ``low`` and ``high`` of each block, and store them at the index of its first cluster."""
+    """Merge each chain of compare-and-sets into the write that it starts from, updating that write's ``low``
+    (earliest completion) and ``high`` (latest invocation).
+
+    Returns INVALID if a chain contradicts real time or is circular, else VALID.
+    """
     waiting = 0
     for i in range(first, last):
         if block[i] == i and need[i] >= 0:
@@ -398,7 +409,11 @@ def draw(
     mark: MutableSequence[int],
     now: MutableSequence[int],
 ) -> None:
-    """Mark the beginnings of zones with 2 * (block + 1), and 1 more for backward ones."""
+    """Record in ``mark`` where the zone of each write i starts, for the sweep in ``scan``.
+
+    The zone is the interval between the earliest completion (``low``) and the latest invocation (``high``) of the
+    write and the operations that depend on it. The mark is ``2 * (i + 1)``, plus 1 if ``high`` comes first.
+    """
     if high[beginning] > low[beginning]:
         now[key] = beginning
     for i in range(first, last):
@@ -418,7 +433,10 @@ def scan(
     status: MutableSequence[int],
     witness: MutableSequence[int],
 ) -> int:
-    """Scan all zones in order of their beginnings, and return the number of keys that this finds invalid."""
+    """Sweep through time to find two writes that, with their reads, must each precede the other.
+
+    Marks their keys INVALID and returns the number of such keys.
+    """
     found = 0
     several = len(now) > 1
     for at in range(len(mark)):
