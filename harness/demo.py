@@ -31,10 +31,9 @@ from nodes.bugs import BUGS
 
 BUG = "no-sessions"
 SEEDS_MAX = 60
-"""attempts at catching the broken build: a bug needs the right moment"""
+"""The maximum number of seeds tried to expose the planted bug, which only shows with the right timing."""
 STRIDE = 1_000_003
-"""The distance between the seeds of two attempts. It is great, so that demos with seeds close to each other do not
-repeat the same runs."""
+"""The step between the seeds of successive attempts. It is large so that demos with nearby seeds share no runs."""
 SEED_BOUND = 1 << 63
 TRIES_MAX = 300
 """how many runs may be tried to shrink the failing run of the broken build"""
@@ -43,7 +42,7 @@ FAULTS = ["partition", "kill", "pause"]
 
 
 def command() -> str:
-    """Return how ``splitbrain`` is called here: by its name if it is on the path, else by its file."""
+    """Return the command to print for ``splitbrain``: its name if it is on PATH, otherwise the executable's path."""
     if shutil.which("splitbrain"):
         return "splitbrain"
     path = Path(sys.executable).with_name("splitbrain")
@@ -51,7 +50,7 @@ def command() -> str:
     return str(path.relative_to(here) if path.is_relative_to(here) else path)
 
 
-def _argument(text: str) -> int:
+def _parse_seed(text: str) -> int:
     seed = int(text)
     if not 0 <= seed < SEED_BOUND:
         raise ValueError
@@ -59,7 +58,7 @@ def _argument(text: str) -> int:
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """Play all acts and return the exit code."""
+    """Run the demonstration and return the exit code."""
     parser = argparse.ArgumentParser(prog="python -m harness.demo", description="The demonstration.")
     parser.add_argument("--seed", default="7", help="the number all plans follow from")
     parser.add_argument("--bug", default=BUG, help="what is broken in the broken build; none: nothing")
@@ -67,7 +66,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     parser.add_argument("--process-s", type=float, default=15.0, help="seconds of the run on real processes")
     given = parser.parse_args(argv)
     try:
-        seed = _argument(given.seed)
+        seed = _parse_seed(given.seed)
     except ValueError:
         say_error(f"SEED: expected a number from 0 to {SEED_BOUND - 1}, got {given.seed!r}")
         return USAGE
@@ -90,7 +89,7 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 
 class Demo:
-    """The five acts of one demonstration. ``failures`` has a line for each result that is not as it must be."""
+    """The five scenarios of the demonstration. ``failures`` collects a message for each unexpected result."""
 
     def __init__(self, store: Store, seed: int) -> None:
         self.store = store
@@ -104,18 +103,18 @@ class Demo:
         say(f"seed {self.seed}; again: make demo SEED={self.seed}")
         sound = RunSpec(name="demo-sound", nemesis=FAULTS, seed=self.seed)
         say("\n1. A sound build: five nodes of Raft in simulation, split, killed and paused for 10 s", "bold")
-        self._sound(sound)
+        self._expect_valid(sound)
         say(f"\n2. The same build as five real processes, for {process_s:g} s", "bold")
         live = replace(sound, name="demo-processes", env="process", time_limit=process_s, interval=3.0)
-        self._sound(live)
+        self._expect_valid(live)
         what = f"{bug}: {BUGS[bug].defect}" if bug else "none: the sound build in its place"
         say(f"\n3. A broken build in simulation ({what})", "bold")
-        self._broken(bug)
+        self._expect_invalid(bug)
         say(
             "\n4. Gossip: ten members without a leader take writes on both sides of a split, and are equal after it",
             "bold",
         )
-        self._sound(
+        self._expect_valid(
             RunSpec(
                 name="demo-gossip",
                 system="gossip",
@@ -126,8 +125,8 @@ class Demo:
                 seed=self.seed,
             )
         )
-        say("\n5. Byzantine consensus: one of four members tells others other things", "bold")
-        self._lying(
+        say("\n5. Byzantine consensus: one of four members sends conflicting votes", "bold")
+        self._expect_liar(
             RunSpec(
                 name="demo-liar",
                 system="bft",
@@ -163,10 +162,13 @@ class Demo:
         bite = ", ".join(
             f"{n.get('bit', 0)} {family}" for family, n in sorted(figures.get("bite", {}).items())
         )
-        say(f"   {outcome.verdict}: {counts}; faults that bit: {bite or 'none'}", STYLES[outcome.verdict])
+        say(
+            f"   {outcome.verdict}: {counts}; faults that bit: {bite or 'none'}",
+            STYLES[outcome.verdict],
+        )
         return outcome, folder
 
-    def _keep(self, folder: Path, spec: RunSpec) -> None:
+    def _list_and_replay(self, folder: Path, spec: RunSpec) -> None:
         self.pages.append(str(folder / "report.html"))
         self.commands.append(f"{command()} replay {folder}")
         if not spec.simulated:
@@ -179,39 +181,37 @@ class Demo:
             say(f"   {line}")
         self.failures.append(f"{folder} did not repeat")
 
-    def _sound(self, spec: RunSpec) -> Outcome:
+    def _expect_valid(self, spec: RunSpec) -> Outcome:
         outcome, folder = self._run(spec)
         if outcome.verdict != "valid":
             for result in outcome.results:
                 if result.verdict != "valid":
                     say(f"   {result.verdict} {result.checker}: {result.why}")
             self.failures.append(f"the sound build of {spec.system} is {outcome.verdict} in {spec.env}")
-        self._keep(folder, spec)
+        self._list_and_replay(folder, spec)
         return outcome
 
-    def _lying(self, spec: RunSpec) -> None:
-        """Play a run in which clients see nothing wrong, but two contradictory messages with one member's signature
-        prove that this member lied.
-        """
-        outcome = self._sound(spec)
+    def _expect_liar(self, spec: RunSpec) -> None:
+        """Run ``spec``, and check that the run is valid and that its Byzantine member is identified."""
+        outcome = self._expect_valid(spec)
         judged = next(result for result in outcome.results if result.checker == "accountability")
         say(f"   {judged.why}")
         if not judged.coverage.get("guilty"):
             self.failures.append("nobody was proved to have lied")
 
-    def _broken(self, bug: str | None) -> None:
+    def _expect_invalid(self, bug: str | None) -> None:
         for attempt in range(SEEDS_MAX):
             seed = (self.seed + attempt * STRIDE) % SEED_BOUND
             spec = RunSpec(name="demo-broken", bug=bug, nemesis=FAULTS, seed=seed)
             outcome, folder = self._run(spec)
             if outcome.verdict == "invalid":
-                self._keep(folder, spec)
+                self._list_and_replay(folder, spec)
                 self._explain(folder)
                 return
         self.failures.append(f"the broken build was not caught with {SEEDS_MAX} seeds")
 
     def _explain(self, folder: Path) -> None:
-        """Look for the smallest run that fails in the same way, and say what went wrong in it."""
+        """Shrink the failed run in ``folder``, rewrite its report, and print the summary."""
         say("   looking for the smallest run that fails in the same way")
         shrink(folder, os.cpu_count() or 1, lambda *_: None, tries=TRIES_MAX)
         self.caught = run_report(folder)

@@ -9,7 +9,11 @@
 | `case` | the data of a page: a judged history, and what is known about its run |
 | `page` | draws a case as a page |
 | `headline` | the first lines of a failure: what was promised, what broke, and by which fault |
-| `verdict` | the one sentence of any other verdict |
+| `verdict` | the one-sentence summary of a valid or unknown run |
+| `findings` | the analysis of a case: faults, roles, anomalies and diagnosis |
+| `suspicion` | the diagnosis of a failure, and the evidence it is drawn from |
+| `wrong_steps` | diagnoses a failure from the first protocol violation in the trace |
+| `wrong_answers` | diagnoses a failure from a wrong response to a client |
 | `anomalies` | each anomaly with everything that the page shows of it |
 | `rows` | the witnesses of an anomaly, row by row, in words |
 | `timeline` | the small timeline of an anomaly |

@@ -1,4 +1,7 @@
-"""The anomalies as the page shows them: in words, as a table of the ops that prove each, and as a small timeline."""
+"""Prepare anomalies for display: a description, a table of witnesses, and a small timeline.
+
+A witness is an operation, fault or trace event that a checker cites as proof of an anomaly.
+"""
 
 from __future__ import annotations
 
@@ -17,21 +20,28 @@ from harness.report.case import Case
 from harness.report.cycle import Ring, ring
 from harness.report.faults import Fault
 from harness.report.operations import Operation
-from harness.report.rows import VALUE_CHARS, Row, event_row, fault_row, last, lines, operation_row
+from harness.report.rows import (
+    VALUE_CHARS,
+    Row,
+    end_time,
+    event_row,
+    fault_row,
+    history_indexes,
+    operation_row,
+)
 from harness.report.silence import SILENCES, silent_since
-from harness.report.suspected_faults import suspects, weight
-from harness.report.timeline import Band, Tick, place
+from harness.report.suspected_faults import relevance_key, suspects
+from harness.report.timeline import Band, Tick, lay_out
 
 ROWS_MAX = 60
 ANOMALIES_MAX = 200
 FAULTS_MAX = 6
 
 MISREADS = ("duplicate-elements", "G1a", "G1b")
-"""Anomalies in which a transaction read something wrong. Their data name the transaction that wrote it, and then the
-one that read it."""
+"""Anomaly types in which a transaction read an invalid value. ``data["txns"]`` lists the writer, then the reader."""
 LOSSES = ("lost", "missing-update")
-"""anomalies of lost data: the first witness is the acknowledged write, the others are reads without it"""
-RETURNS = ("resurrected", "resurrected-element")
+"""Anomaly types for lost data. They cite the acknowledged write first, then the reads that lack it."""
+RESURRECTIONS = ("resurrected", "resurrected-element")
 """anomalies in which removed data was read again"""
 
 
@@ -67,7 +77,7 @@ class View(msgspec.Struct):
     rows_left_out: int
     bands: list[Band]
     ticks: list[Tick]
-    bent: bool
+    is_compressed: bool
     ops: list[int]
     data: list[tuple[str, str]]
     marks: list[tuple[int, str]]
@@ -76,11 +86,13 @@ class View(msgspec.Struct):
     answered: list[str]
     lacking: list[str]
     was_read: bool
-    """if data were lost: whether a client had read them before, although their write was never acknowledged"""
+    """True if the lost value is known to have existed only because a client read it; its write was never
+    acknowledged.
+    """
     written: list[str]
     keys: frozenset[str]
     suspects: list[Fault]
-    """the faults that the text names: those that the failure needs, or the nearest ones"""
+    """The faults blamed for the anomaly: those that shrinking proved necessary, or else the closest in time."""
 
     @property
     def when(self) -> str:
@@ -98,13 +110,14 @@ def witnesses(results: Sequence[Result]) -> tuple[frozenset[int], frozenset[int]
     )
 
 
-def weightiest(faults: Sequence[Fault]) -> list[Fault]:
-    """Sort faults so that the first few show as many families as possible: one fault of each family, then a second of
-    each. Faults without a visible effect come last.
+def by_relevance(faults: Sequence[Fault]) -> list[Fault]:
+    """Sort faults by relevance, alternating between fault families so that the first few are diverse.
+
+    Faults that had no observed effect come last.
     """
     seen: dict[str, int] = {}
     ranked = []
-    for fault in sorted(faults, key=weight):
+    for fault in sorted(faults, key=relevance_key):
         rank = seen[fault.family] = seen.get(fault.family, -1) + 1
         ranked.append((rank, fault))
     ranked.sort(key=lambda pair: (pair[1].bite != "bit", pair[0]))
@@ -144,20 +157,21 @@ def kinds(views: Sequence[View]) -> list[list[View]]:
     return list(found.values())
 
 
-def more(case: Case, alike: Sequence[View], views: Sequence[View]) -> int:
-    """Return how many anomalies like the first of ``alike`` were found in addition to it. Those that the page does
-    not show count too.
+def count_similar(case: Case, group: Sequence[View], views: Sequence[View]) -> int:
+    """Return N for the label "N more like this" below the first anomaly of the group ``group``.
+
+    The count includes anomalies that were found but are not displayed.
     """
-    first = alike[0]
+    first = group[0]
     same = [view for view in views if (view.checker, view.type) == (first.checker, first.type)]
     result = next(result for result in case.results if result.checker == first.checker)
     # The checker counts all anomalies of a type together. Its count can be used only if all anomalies of that type on
     # the page are alike. The first one itself is subtracted.
-    return (cases(result, first.type) if len(same) == len(alike) else len(alike)) - 1
+    return (count_of_type(result, first.type) if len(same) == len(group) else len(group)) - 1
 
 
-def cases(result: Result, kind: str) -> int:
-    """Return how many anomalies of a type there are, with those that the checker did not keep."""
+def count_of_type(result: Result, kind: str) -> int:
+    """Return how many anomalies of type ``kind`` the checker found, including those it counted but did not store."""
     kept = sum(anomaly.type == kind for anomaly in result.anomalies)
     for counted in (result.coverage.get("by_type"), result.coverage.get("anomalies")):
         if isinstance(counted, dict):
@@ -180,20 +194,24 @@ def _view(
     ordered = [proving[index] for index in sorted(proving)]
     traced = [events[index] for index in sorted(set(anomaly.trace_indexes)) if index in events]
     named = set(anomaly.op_indexes)
-    accused = [fault for fault in faults if fault.start is not None and not named.isdisjoint(fault.indexes)]
-    times = _times(anomaly, ordered, traced, accused)
+    cited_faults = [
+        fault for fault in faults if fault.start is not None and not named.isdisjoint(fault.indexes)
+    ]
+    times = _times(anomaly, ordered, traced, cited_faults)
     start, stop = (min(times), max(times)) if times else (0, case.end)
-    shown, left_out = _middle_out(_rows(anomaly, ordered, traced, accused, stop))
+    shown, left_out = _truncate_middle(_rows(anomaly, ordered, traced, cited_faults, stop))
     active = [fault for fault in faults if times and fault.active(start, stop)]
-    damaged, seen = _moments(anomaly, ordered, stop)
+    damaged, seen = _caused_and_observed(anomaly, ordered, stop)
     if (since := silent_since(case.history, anomaly, faults)) is not None:
         damaged = since
     wrong, answered, lacking = _answers(anomaly, ordered)
     accountable = suspects(faults, start, damaged, seen, are_needed=case.is_smallest and number == 1)
     near = [fault for fault in accountable if fault in active]
-    around = [fault for fault in _few([*near, *weightiest(active)]) if fault not in accused]
+    around = [fault for fault in _first_distinct([*near, *by_relevance(active)]) if fault not in cited_faults]
     drawn_to = max([stop, *(row.start + int(row.width) for row in shown)])
-    bands, ticks, bent = place(shown, around, min([start, *(row.start for row in shown)]), drawn_to)
+    bands, ticks, is_compressed = lay_out(
+        shown, around, min([start, *(row.start for row in shown)]), drawn_to
+    )
     drawn = ring(anomaly.data.get("cycle"))
     return View(
         number=number,
@@ -211,111 +229,119 @@ def _view(
         rows_left_out=left_out,
         bands=bands,
         ticks=ticks,
-        bent=bent,
-        ops=[line for o in ordered for line in lines(o)],
-        data=_details(anomaly, besides=() if drawn is None else ("cycle",)),
+        is_compressed=is_compressed,
+        ops=[line for o in ordered for line in history_indexes(o)],
+        data=_details(anomaly, exclude=() if drawn is None else ("cycle",)),
         marks=[(event.time, event.node) for event in traced],
         ring=drawn,
         wrong=wrong,
         answered=answered,
         lacking=lacking,
-        was_read=bool(lacking) and _known(ordered)[0] is not ordered[0],
-        written=_who([o for o in ordered if o.invoke.index in _reader(anomaly)[:-1]]),
+        was_read=bool(lacking) and _from_first_success(ordered)[0] is not ordered[0],
+        written=_responding_nodes([o for o in ordered if o.invoke.index in _writer_and_reader(anomaly)[:-1]]),
         keys=_keys(anomaly),
         suspects=accountable,
     )
 
 
 def _times(
-    anomaly: Anomaly, ordered: Sequence[Operation], traced: Sequence[TraceEvent], accused: Sequence[Fault]
+    anomaly: Anomaly,
+    ordered: Sequence[Operation],
+    traced: Sequence[TraceEvent],
+    cited_faults: Sequence[Fault],
 ) -> list[int]:
-    """Return when the anomaly's witnesses began and ended."""
-    times = [time for o in ordered for time in (o.invoke.time, last(o))]
+    """Return the start and end times of the operations, trace events and faults that the anomaly cites."""
+    times = [time for o in ordered for time in (o.invoke.time, end_time(o))]
     # harness/leaders.py adds events that only show who led before and after: they are no witnesses of the anomaly
     times += [event.time for event in traced if not (ordered and "leaders" in anomaly.data)]
-    return times + [time for f in accused for time in (f.start, f.stop) if time is not None]
+    return times + [time for f in cited_faults for time in (f.start, f.stop) if time is not None]
 
 
 def _rows(
     anomaly: Anomaly,
     ordered: Sequence[Operation],
     traced: Sequence[TraceEvent],
-    accused: Sequence[Fault],
+    cited_faults: Sequence[Fault],
     stop: int,
 ) -> list[Row]:
-    """Return a row for each witness, in the order of time."""
+    """Return a table row for each operation, trace event and fault that the anomaly cites, sorted by time."""
     rows = [operation_row(o, _impossible(anomaly)) for o in ordered] + [event_row(event) for event in traced]
-    rows += [fault_row(fault, stop) for fault in accused]
+    rows += [fault_row(fault, stop) for fault in cited_faults]
     return sorted(rows, key=lambda row: row.start)
 
 
-def _few(faults: Sequence[Fault]) -> list[Fault]:
+def _first_distinct(faults: Sequence[Fault]) -> list[Fault]:
     """Return the first FAULTS_MAX different faults, in the order of time."""
     found = {fault.number: fault for fault in faults}
     return sorted(list(found.values())[:FAULTS_MAX], key=lambda fault: fault.start or 0)
 
 
-def _details(anomaly: Anomaly, besides: Collection[str]) -> list[tuple[str, str]]:
-    """Return the checker's data by name, except the names in ``besides``, which the page shows in another way."""
+def _details(anomaly: Anomaly, exclude: Collection[str]) -> list[tuple[str, str]]:
+    """Format ``anomaly.data`` as (name, text) pairs, skipping the names in ``exclude``."""
     return [
         (str(name), words.shorten(words.compact(value), VALUE_CHARS))
         for name, value in anomaly.data.items()
-        if name not in besides
+        if name not in exclude
     ]
 
 
-def _moments(anomaly: Anomaly, ordered: Sequence[Operation], stop: int) -> tuple[int, int]:
-    """Return when the damage was done (for lost data: when it was acknowledged), and when it first showed."""
-    if anomaly.type in LOSSES and len(ordered) > 1:
-        known, *later = _known(ordered)
-        return last(known), later[0].invoke.time if later else stop
-    removed = [o for o in ordered if anomaly.type in RETURNS and o.invoke.f == "remove"]
-    if removed:
-        return last(removed[-1]), stop
-    named = _named(anomaly, ordered)
-    return (stop, stop) if named is None else (named.invoke.time, last(named))
+def _caused_and_observed(anomaly: Anomaly, ordered: Sequence[Operation], stop: int) -> tuple[int, int]:
+    """Return two times in ns: when the anomaly was caused, and when a client first observed it.
 
-
-def _known(ordered: Sequence[Operation]) -> Sequence[Operation]:
-    """Return the operations from the first successful one on. For lost data, that one is the first proof that they
-    existed: the acknowledged write, or a read that found them.
+    For lost data, the first is the time at which the write was acknowledged.
     """
+    if anomaly.type in LOSSES and len(ordered) > 1:
+        known, *later = _from_first_success(ordered)
+        return end_time(known), later[0].invoke.time if later else stop
+    removed = [o for o in ordered if anomaly.type in RESURRECTIONS and o.invoke.f == "remove"]
+    if removed:
+        return end_time(removed[-1]), stop
+    named = _wrong_operation(anomaly, ordered)
+    return (stop, stop) if named is None else (named.invoke.time, end_time(named))
+
+
+def _from_first_success(ordered: Sequence[Operation]) -> Sequence[Operation]:
+    """Drop the operations that precede the first successful one; if none succeeded, return them all."""
     first = next((n for n, o in enumerate(ordered) if o.complete is not None and o.complete.type == "ok"), 0)
     return ordered[first:]
 
 
-def _named(anomaly: Anomaly, ordered: Sequence[Operation]) -> Operation | None:
+def _wrong_operation(anomaly: Anomaly, ordered: Sequence[Operation]) -> Operation | None:
     """Return the operation whose answer cannot be right, or None if that is unclear.
 
     In a cycle, it is the transaction that missed a write, if only one did.
     """
-    named = [anomaly.data.get("op"), *_reader(anomaly)[-1:]]
+    named = [anomaly.data.get("op"), *_writer_and_reader(anomaly)[-1:]]
     cycle = anomaly.data.get("cycle")
     if isinstance(cycle, list) and all(isinstance(step, dict) for step in cycle):
         missed = [step.get("ops") for step in cycle if step.get("edge") == "rw"]
         named += missed[0] if len(missed) == 1 and isinstance(missed[0], list) else []
-    return next((o for o in ordered if not set(lines(o)).isdisjoint(named)), None)
+    return next((o for o in ordered if not set(history_indexes(o)).isdisjoint(named)), None)
 
 
 def _answers(anomaly: Anomaly, ordered: Sequence[Operation]) -> tuple[int | None, list[str], list[str]]:
     """Return the operation with the wrong answer, the nodes that answered, and those that lack the lost data."""
     if anomaly.type in SILENCES or not ordered or (anomaly.trace_indexes and ENTRIES in anomaly.data):
-        return None, [], []  # members differ in an entry of the log, whoever was asked to write it
+        return None, [], []  # the replicas' logs differ: the node that the client contacted is not to blame
     if anomaly.type in LOSSES and len(ordered) > 1:
-        known, *later = _known(ordered)
-        return None, _who([known]), _who(later)
+        known, *later = _from_first_success(ordered)
+        return None, _responding_nodes([known]), _responding_nodes(later)
     only = ordered[0] if len(ordered) == 1 and not anomaly.trace_indexes else None
-    named = _named(anomaly, ordered) or only
-    return (None, _who(ordered), []) if named is None else (named.invoke.index, _who([named]), [])
+    named = _wrong_operation(anomaly, ordered) or only
+    return (
+        (None, _responding_nodes(ordered), [])
+        if named is None
+        else (named.invoke.index, _responding_nodes([named]), [])
+    )
 
 
-def _reader(anomaly: Anomaly) -> list[Any]:
-    """Return the op that wrote what no read should see, and the op that read it; nothing for other anomalies."""
+def _writer_and_reader(anomaly: Anomaly) -> list[Any]:
+    """Return the history indexes [writer, reader] for an anomaly type in ``MISREADS``, else an empty list."""
     txns = anomaly.data.get("txns")
     return [txn[0] for txn in txns] if anomaly.type in MISREADS and isinstance(txns, list) else []
 
 
-def _who(operations: Sequence[Operation]) -> list[str]:
+def _responding_nodes(operations: Sequence[Operation]) -> list[str]:
     nodes = [(o.complete.node if o.complete is not None else None) or o.invoke.node for o in operations]
     return sorted({node for node in nodes if node is not None})
 
@@ -335,7 +361,7 @@ _SENTENCE = re.compile(r"(?<=[.!?]) +(?=[A-Z0-9])")
 
 
 def _sentences(text: str) -> list[str]:
-    """Split text into sentences, because a paragraph of facts is hard to read."""
+    """Split text into sentences, each capitalized and ending in punctuation."""
     return [sentence(part) for part in sentences(text)]
 
 
@@ -352,17 +378,17 @@ def sentence(text: str) -> str:
 
 
 def _meaning(anomaly: Anomaly) -> str:
-    """Describe the anomaly by the kind that the checker names, or else by its type."""
+    """Return a plain-language description of the anomaly, or an empty string if its type is not known."""
     kind = anomaly.data.get("kind")
-    told = (words.meaning(kind) if isinstance(kind, str) else "") or words.meaning(anomaly.type)
+    description = (words.meaning(kind) if isinstance(kind, str) else "") or words.meaning(anomaly.type)
     if type(term := anomaly.data.get("term")) is int:
-        told = told.replace("in one term", f"in term {term}")
+        description = description.replace("in one term", f"in term {term}")
     for name, subject, called in (("element", "an element", "element "), ("member", "a member", "")):
         value = anomaly.data.get(name)
-        if value is not None and told.startswith(f"{subject} "):
+        if value is not None and description.startswith(f"{subject} "):
             shown = value if isinstance(value, str) and not called else words.compact(value)
-            return f"{called}{words.shorten(shown, 40)}{told.removeprefix(subject)}"
-    return told
+            return f"{called}{words.shorten(shown, 40)}{description.removeprefix(subject)}"
+    return description
 
 
 def _key(anomaly: Anomaly, ordered: Sequence[Operation]) -> str:
@@ -373,8 +399,8 @@ def _key(anomaly: Anomaly, ordered: Sequence[Operation]) -> str:
     return words.shorten(min(keys).strip('"'), 80) if len(keys) == 1 else ""
 
 
-def _middle_out(rows: list[Row]) -> tuple[list[Row], int]:
-    """Leave out the middle of many rows, and keep the beginning and the end. Return also how many are left out."""
+def _truncate_middle(rows: list[Row]) -> tuple[list[Row], int]:
+    """Truncate ``rows`` to ``ROWS_MAX`` by dropping the middle. Return the remaining rows and the number dropped."""
     if len(rows) <= ROWS_MAX:
         return rows, 0
     half = ROWS_MAX // 2
@@ -382,7 +408,7 @@ def _middle_out(rows: list[Row]) -> tuple[list[Row], int]:
 
 
 def _impossible(anomaly: Anomaly) -> frozenset[int]:
-    """Return the indexes of the ops that fit into no order, as the checker says."""
+    """Return the history indexes of the operations that the checker could not linearize."""
     named = anomaly.data.get("impossible")
     return (
         frozenset(index for index in named if isinstance(index, int))

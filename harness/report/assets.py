@@ -1,4 +1,4 @@
-"""Templates, style and script, put together into one file."""
+"""Render templates into self-contained HTML pages, with the CSS and JavaScript inlined."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def render(template: str, scripts: tuple[str, ...], **values: Any) -> str:
 
     The policy in the page's head allows this script only, by its hash, and no connections.
     """
-    from markupsafe import Markup  # noqa: PLC0415 (as below)
+    from markupsafe import Markup  # noqa: PLC0415 (imported late for a fast start)
 
     script = "\n".join(["(() => {", '"use strict";', *(_text(name) for name in scripts), "})();"])
     digest = base64.b64encode(sha256(script.encode()).digest()).decode()

@@ -1,4 +1,4 @@
-"""The report of a campaign: the outcome of its gate, and every run on one page.
+"""The HTML report of a campaign: whether it passed, and a table of its runs.
 
 It is made from ``campaign.json``. Missing fields are shown as not known. So a campaign that is still running, or that
 an earlier version wrote, has a page too.
@@ -27,7 +27,7 @@ VERDICTS = ("valid", "invalid", "unknown")
 
 
 class Row(msgspec.Struct):
-    """A run in the table. ``expected`` tells whether it came out as it should."""
+    """One run in the campaign's table. ``expected`` is True if its verdict is the one the campaign expects."""
 
     link: str
     seed: str
@@ -60,7 +60,7 @@ def campaign_report(folder: Path) -> Path:
     hunted = [hunt for hunt in _list(state.get("hunts")) if isinstance(hunt, dict)]
     caught = {hunt.get("cell") for hunt in hunted if hunt.get("caught") is True}
     rows = [_row(run, folder, caught) for run in runs]
-    kept, dropped = _kept(rows)
+    kept, dropped = _limit_rows(rows)
     passed = gate.get("passed") is True and state.get("state") != "running"
     text = assets.render(
         "campaign.html.j2",
@@ -73,13 +73,13 @@ def campaign_report(folder: Path) -> Path:
         running=state.get("state") == "running",
         sentence=sentence(runs, hunted),
         failures=_failures(runs, folder, caught),
-        known=_known(state.get("known"), folder),
-        often=_often(runs),
+        known=_tracked_failures(state.get("known"), folder),
+        often=_failure_rate(runs),
         lines=[str(line) for line in _list(gate.get("lines"))],
         cells=_cells(runs, caught),
         hunts=_hunts(hunted),
         families=_families(runs),
-        tried=_tried(state.get("tried")),
+        tried=_coverage(state.get("tried")),
         rows=kept,
         dropped=dropped,
         total=len(rows),
@@ -109,8 +109,10 @@ def _list(v: Any) -> list[Any]:
 
 
 def _expected(run: dict[str, Any], caught: AbstractSet[Any]) -> bool:
-    """Return whether a run came out as expected. For a run that must catch a planted bug, it is enough if another run
-    of its cell caught the bug.
+    """Return whether a run had the expected verdict.
+
+    ``caught`` holds the cells (configurations run with several seeds) in which some seed detected the planted bug.
+    All runs of such a cell count as expected.
     """
     if run.get("failed"):
         return False
@@ -118,7 +120,7 @@ def _expected(run: dict[str, Any], caught: AbstractSet[Any]) -> bool:
 
 
 def sentence(runs: Sequence[dict[str, Any]], hunted: Sequence[dict[str, Any]]) -> str:
-    """Sum up the campaign in one sentence, without the gate's verdict at its front."""
+    """Summarize the campaign's runs in one sentence, which the page prints after "Passed:" or "Not passed:"."""
     if not runs:
         return "no run has ended yet."
     counts = {verdict: sum(run.get("verdict") == verdict for run in runs) for verdict in VERDICTS}
@@ -130,9 +132,9 @@ def sentence(runs: Sequence[dict[str, Any]], hunted: Sequence[dict[str, Any]]) -
     bugs = "planted bug" if all(hunt.get("bug") for hunt in hunted) else "broken system"
     hunting = f"; {caught} of {words.count(len(hunted), bugs)} caught" if hunted else ""
     failed = sum(bool(run.get("failed")) for run in runs)
-    spoiled = f"; the harness itself failed in {failed}" if failed else ""
+    harness_errors = f"; the harness itself failed in {failed}" if failed else ""
     head = f"{words.count(len(runs), 'run')}: {words.listing(parts)}"
-    return f"{head}; {words.count(operations, 'operation')}{share}{hunting}{spoiled}."
+    return f"{head}; {words.count(operations, 'operation')}{share}{hunting}{harness_errors}."
 
 
 def _int(v: Any) -> int:
@@ -142,16 +144,16 @@ def _int(v: Any) -> int:
 def _row(run: dict[str, Any], folder: Path, caught: AbstractSet[Any]) -> Row:
     operations, ok = _int(run.get("operations")), _int(run.get("ok"))
     path = str(run.get("folder", ""))
-    there = bool(path) and (folder / path / "report.html").is_file()
+    has_report = bool(path) and (folder / path / "report.html").is_file()
     bite = run.get("bite") if isinstance(run.get("bite"), dict) else {}
     assert isinstance(bite, dict)
     elapsed = run.get("elapsed_s")
     return Row(
-        link=f"{quote(path)}/report.html" if there else "",
+        link=f"{quote(path)}/report.html" if has_report else "",
         seed=str(run.get("seed", "")),
         system=str(run.get("system", "")),
         bug=str(run.get("bug") or ""),
-        workload=_task(run),
+        workload=_workload_label(run),
         nemesis=_nemesis(run),
         env=str(run.get("env", "")),
         verdict=str(run.get("verdict", "unknown")),
@@ -162,13 +164,13 @@ def _row(run: dict[str, Any], folder: Path, caught: AbstractSet[Any]) -> Row:
         else ", ".join(str(a) for a in _list(run.get("anomalies"))),
         operations=operations,
         ok=f"{100 * ok / operations:.1f} %" if operations else "",
-        bite=", ".join(_bite(family, bite[family]) for family in sorted(bite)),
+        bite=", ".join(_effect_count(family, bite[family]) for family in sorted(bite)),
         elapsed=f"{elapsed:.1f}" if isinstance(elapsed, int | float) else "",
         replay=str(run.get("replay") or ""),
     )
 
 
-def _task(run: dict[str, Any]) -> str:
+def _workload_label(run: dict[str, Any]) -> str:
     setting = f" ({run['setting']})" if run.get("setting") else ""
     return f"{run.get('workload', '')}{setting}"
 
@@ -177,13 +179,13 @@ def _nemesis(run: dict[str, Any]) -> str:
     return ", ".join(str(name) for name in _list(run.get("nemesis"))) or "none"
 
 
-def _bite(family: str, counts: Any) -> str:
+def _effect_count(family: str, counts: Any) -> str:
     counts = counts if isinstance(counts, dict) else {}
     return f"{family} {_int(counts.get('bit'))} of {sum(_int(n) for n in counts.values())}"
 
 
-def _kept(rows: list[Row]) -> tuple[list[Row], int]:
-    """Return the rows that fit on a page, unexpected ones first, and how many do not."""
+def _limit_rows(rows: list[Row]) -> tuple[list[Row], int]:
+    """Return at most ``ROWS_MAX`` rows, unexpected verdicts first, and the number of rows omitted."""
     ordered = sorted(rows, key=lambda row: (row.expected, row.verdict != "invalid"))
     return ordered[:ROWS_MAX], max(len(rows) - ROWS_MAX, 0)
 
@@ -192,7 +194,7 @@ def _cell(run: dict[str, Any]) -> tuple[str, str, str, str]:
     """Return the combination that a run tests: system with its bug, workload, nemesis, environment."""
     bug = f", bug {run['bug']}" if run.get("bug") else ""
     system = f"{run.get('system', '')}{bug}"
-    return system, _task(run), _nemesis(run), str(run.get("env", ""))
+    return system, _workload_label(run), _nemesis(run), str(run.get("env", ""))
 
 
 def _cells(
@@ -213,7 +215,7 @@ def _cells(
 
 
 def _failures(runs: Sequence[dict[str, Any]], folder: Path, caught: AbstractSet[Any]) -> list[dict[str, str]]:
-    """Return each kind of failure once: its meaning, its number of runs, the first run, and the smallest."""
+    """Group unexpected failures by anomaly type, and return a table row for each group."""
     kinds: dict[str, list[dict[str, Any]]] = {}
     for run in runs:
         if run.get("verdict") == "invalid" and not _expected(run, caught):
@@ -238,19 +240,21 @@ def _failures(runs: Sequence[dict[str, Any]], folder: Path, caught: AbstractSet[
     return found
 
 
-def _known(known: Any, folder: Path) -> list[tuple[str, str]]:
-    """Return (line, link of a run that showed it) for each failure that was known before, or is new."""
+def _tracked_failures(known: Any, folder: Path) -> list[tuple[str, str]]:
+    """Return (status text, report URL) for each failure that is tracked from one execution of the campaign to the
+    next.
+    """
     found = []
     for item in _list(known):
         with suppress(msgspec.ValidationError):
             one = msgspec.convert(item, Recurrence)
-            there = bool(one.folder) and (folder / one.folder / "report.html").is_file()
-            found.append((one.line, f"{quote(one.folder)}/report.html" if there else ""))
+            has_report = bool(one.folder) and (folder / one.folder / "report.html").is_file()
+            found.append((one.line, f"{quote(one.folder)}/report.html" if has_report else ""))
     return found
 
 
-def _often(runs: Sequence[dict[str, Any]]) -> str:
-    """Say how many of the runs that had to be valid failed, and how often such runs fail at most."""
+def _failure_rate(runs: Sequence[dict[str, Any]]) -> str:
+    """Describe the failure rate, with its confidence bound, of the runs that were expected to be valid."""
     judged = [
         run.get("verdict") == "invalid"
         for run in runs
@@ -260,7 +264,10 @@ def _often(runs: Sequence[dict[str, Any]]) -> str:
 
 
 def _hunts(hunted: Sequence[dict[str, Any]]) -> list[tuple[str, list[tuple[str, str]], int, bool]]:
-    """Return (cell, [(sign that had to be seen, first seed that showed it, or nothing)], runs, caught)."""
+    """Return a table row for each configuration that is expected to fail.
+
+    A row is (name, [(expected anomaly, first seed that showed it or "")], number of runs, whether it was caught).
+    """
     out = []
     for hunt in hunted:
         seeds = hunt.get("seeds")
@@ -272,10 +279,8 @@ def _hunts(hunted: Sequence[dict[str, Any]]) -> list[tuple[str, list[tuple[str, 
     return out
 
 
-def _tried(found: Any) -> dict[str, Any] | None:
-    """Return what a hunt has tried so far: (name, count) of workloads and of kinds of faults, the lowest counts
-    first.
-    """
+def _coverage(found: Any) -> dict[str, Any] | None:
+    """Return template values for a hunt's coverage: how often each workload and each kind of fault was exercised."""
     if not isinstance(found, dict):
         return None
 
@@ -318,7 +323,7 @@ def _families(runs: Sequence[dict[str, Any]]) -> list[tuple[str, int, int, int, 
 
 
 def _trend(trend: Any) -> list[dict[str, str]]:
-    """Return the executions of this campaign as text, the newest last."""
+    """Format the statistics of past executions of this campaign as table rows, oldest first."""
     rows = [row for row in _list(trend) if isinstance(row, dict)][-TREND_MAX:]
     out = []
     for row in rows:
@@ -340,7 +345,10 @@ def _trend(trend: Any) -> list[dict[str, str]]:
 
 
 def bars(trend: Any) -> list[tuple[float, float, float, float, float]]:
-    """Return a bar for each execution: (left, width, valid, invalid, unknown), in percent of the plot."""
+    """Return the stacked bars of the trend chart, one per execution of the campaign.
+
+    A bar is (left, width, valid height, invalid height, unknown height), in percent of the chart.
+    """
     rows = [row for row in _list(trend) if isinstance(row, dict)][-60:]
     if len(rows) < 2:
         return []

@@ -1,4 +1,4 @@
-"""The data of a page: a judged history of any origin, and what is known about its run."""
+"""The input of a report page: a history, the checkers' results, and metadata about the run."""
 
 from __future__ import annotations
 
@@ -15,9 +15,7 @@ from nodes.description import LED, Roles
 
 
 class Smallest(msgspec.Struct):
-    """The smallest run that fails in the same way: itself, its size in words, its page, and the command that replays
-    it.
-    """
+    """The result of shrinking a failed run: its data, its size as text, its report's URL, and its replay command."""
 
     case: Case
     size: str
@@ -26,10 +24,10 @@ class Smallest(msgspec.Struct):
 
 
 class Case(msgspec.Struct, kw_only=True):
-    """A judged history, and what is known about its run.
+    """Everything that one report displays: a history, the checkers' results, and metadata about the run.
 
-    ``rows`` maps each process to its row in the timeline. ``commands`` are pairs of a description and a command that
-    shows the run again. ``notes`` are sentences for the reader about what is missing or cut off.
+    ``rows`` maps each process to its row in the timeline. ``commands`` lists (description, shell command) pairs that
+    reproduce the run. ``notes`` are warnings about missing or truncated files.
     """
 
     title: str
@@ -48,16 +46,16 @@ class Case(msgspec.Struct, kw_only=True):
     """the roles that members of the system can have; by default those of Raft"""
     schedule: list[dict[str, Any]] = []
     means: dict[str, str] = {}
-    """family of faults -> how the environment made them"""
+    """Maps each fault family to the mechanism that injected it, such as ``netem``."""
     is_smallest: bool = False
-    """whether the run no longer fails if any one of its faults is left out; this was tried for each of them"""
+    """True if shrinking verified that the failure disappears when any one of the faults is removed."""
     smallest: Smallest | None = None
     defect: str = ""
     """the bug that was planted in the system, in words"""
     is_led: bool = False
     """whether members pass requests on to the leader, which decides on the answer"""
     is_run: bool = True
-    """whether the harness itself ran the nodes; if so, the page also says if there were no faults"""
+    """True for a run made by the harness, False for an imported history."""
     is_timed: bool = True
     """whether the history has real times; otherwise each op counts as one second"""
 

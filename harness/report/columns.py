@@ -32,7 +32,7 @@ from harness.report.operations import Chosen, Operations
 
 VALUE_CHARS_OF_WITNESSES = 2000
 OPERATIONS_MAX = 300_000
-"""A page never has room for more operations than this, so at most this many of a long history are encoded."""
+"""The maximum number of operations embedded in a page. Longer histories are sampled."""
 
 
 def _varints(numbers: Int64) -> bytes:
@@ -100,13 +100,16 @@ def pack(
 
 
 def _codes(history: History, column: Column, lines: Int64) -> tuple[Int64, list[Any]]:
-    """Return a number for each line's value, and the values. 1, 1.0 and True are different values."""
+    """Dictionary-encode ``column`` at the rows ``lines``: return a code per row, and the distinct values.
+
+    1, 1.0 and True count as distinct.
+    """
     codes, firsts = history.codes(column, lines)
     return codes, [history.decode(column.kind[at], column.word[at]) for at in firsts.tolist()]
 
 
 def _values(chosen: Chosen, limit: int, witnesses: frozenset[int]) -> tuple[Int64, list[str]]:
-    """Return the column of values, and the texts in the order of their first use."""
+    """Encode the ``value`` column as described in the module docstring. Return the codes and their string table."""
     history, lines = chosen.history, chosen.lines
     codes, _ = history.codes(history.value, lines)
     # a value's text depends on the function, on whether a read found nothing, and on whether it must be shown

@@ -10,9 +10,10 @@ from harness.comparing import sentences
 from harness.comparing.comparison import Answer, Comparison
 from harness.report import assets
 
-EDGES = (1.5, 2, 4, 10)
-"""Possible scales of the pictures, which show the second side's figure as a multiple of the first's. With the scale 2
-they reach from a half to twice. The smallest scale is taken that has room for all intervals."""
+AXIS_LIMITS = (1.5, 2, 4, 10)
+"""Axis limits available for the charts of ratios; 2 means an axis from 0.5x to 2x. The smallest limit that fits all
+confidence intervals is used.
+"""
 
 TAGS = {"worse": "invalid", "better": "valid", "unsure": "unknown", "same": ""}
 
@@ -23,12 +24,10 @@ def comparison_report(found: Comparison, path: Path) -> Path:
 
 
 def comparison_page(found: Comparison, links: tuple[str, str] | None = None) -> str:
-    """Make the page that shows how two sides compare. ``links`` lead to the pages of the two sides, if there are such
-    pages.
-    """
+    """Return the HTML that compares two campaigns. ``links`` optionally gives the URLs of their own reports."""
     ends = [abs(math.log1p(end)) for a in found.answers for end in (a.low, a.high) if end is not None]
-    edge = next((edge for edge in EDGES if math.log(edge) > max(ends, default=0.0)), EDGES[-1])
-    calm = [_place(sign * math.log1p(found.tolerance), edge) for sign in (-1, 1)]
+    edge = next((edge for edge in AXIS_LIMITS if math.log(edge) > max(ends, default=0.0)), AXIS_LIMITS[-1])
+    calm = [_axis_percent(sign * math.log1p(found.tolerance), edge) for sign in (-1, 1)]
     return assets.render(
         "comparison.html.j2",
         (),
@@ -57,17 +56,16 @@ def _row(answer: Answer, tolerance: float, edge: float) -> dict[str, Any]:
 
 
 def _bar(answer: Answer, edge: float) -> tuple[float, float, float] | None:
-    """Return the left end and the width of the interval, and the position of the difference, in percent of the
-    picture.
+    """Lay out a confidence interval: return (left, width, position of the estimate) in percent of the chart's width.
 
-    ``edge`` is the picture's scale, one of ``EDGES``.
+    The axis shows ratios from 1/``edge`` to ``edge``. Return None if there is no estimate.
     """
     if answer.change is None:
         return None
-    low = 0.0 if answer.low is None else _place(math.log1p(answer.low), edge)
-    high = 100.0 if answer.high is None else _place(math.log1p(answer.high), edge)
-    return low, round(max(high - low, 0.5), 2), _place(math.log1p(answer.change), edge)
+    low = 0.0 if answer.low is None else _axis_percent(math.log1p(answer.low), edge)
+    high = 100.0 if answer.high is None else _axis_percent(math.log1p(answer.high), edge)
+    return low, round(max(high - low, 0.5), 2), _axis_percent(math.log1p(answer.change), edge)
 
 
-def _place(log_ratio: float, edge: float) -> float:
+def _axis_percent(log_ratio: float, edge: float) -> float:
     return round(50 + 50 * max(-1.0, min(1.0, log_ratio / math.log(edge))), 2)

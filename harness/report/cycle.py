@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 
 BOXES_MAX = 8
-"""a longer cycle is described in words only"""
+"""The maximum number of transactions in a drawn cycle. Longer cycles are only described in text."""
 WIDTH, BOX_WIDTH, BOX_HEIGHT = 860, 232, 62
 GAP = 9
 """the distance between a box and the ends of its arrows"""
@@ -23,7 +23,7 @@ KINDS = {
     "process": "the same process did it later",
     "realtime": "it began after the first was done",
 }
-"""kind of an arrow -> what it says about the transaction that it leads to"""
+"""Legend text for each kind of dependency. "It" is the transaction that the arrow points to."""
 
 
 class Box(msgspec.Struct):
@@ -75,12 +75,12 @@ def ring(cycle: Any) -> Ring | None:
         for part in cycle
     ]
     n = len(parts)
-    centres, height = _places(n)
+    centres, height = _centres(n)
     boxes = [_box(part, *centre) for part, centre in zip(parts, centres, strict=True)]
     arrows = []
     for number, part in enumerate(parts):
-        here, there = centres[number], centres[(number + 1) % n]
-        arrows.append(_curve(part, here, there) if n == 2 else _straight(part, here, there))
+        source, target = centres[number], centres[(number + 1) % n]
+        arrows.append(_curve(part, source, target) if n == 2 else _straight(part, source, target))
     names = [part["txn"] for part in parts]
     steps = [
         f"{a} before {b} ({part['edge']})"
@@ -90,7 +90,7 @@ def ring(cycle: Any) -> Ring | None:
     return Ring(WIDTH, height, boxes, arrows, f"A cycle of {n} transactions: {', '.join(steps)}.", legend)
 
 
-def _places(n: int) -> tuple[list[tuple[float, float]], int]:
+def _centres(n: int) -> tuple[list[tuple[float, float]], int]:
     """Return the centres of ``n`` boxes, clockwise from the top, and the picture's height. If there are only two,
     they stand side by side.
     """
@@ -103,40 +103,40 @@ def _places(n: int) -> tuple[list[tuple[float, float]], int]:
 
 
 def _box(part: Mapping[str, str], x: float, y: float) -> Box:
-    lines = [_cut(part["micro"]), _cut(part["when"])]
-    who = _cut(f"{part['txn']}  {part['who']}")
+    lines = [_truncate(part["micro"]), _truncate(part["when"])]
+    who = _truncate(f"{part['txn']}  {part['who']}")
     title = f"{part['txn']}: {part['who']}, {part['when']}: {part['micro']}"
     return Box(who, round(x - BOX_WIDTH / 2), round(y - BOX_HEIGHT / 2), lines, title)
 
 
-def _cut(text: str) -> str:
+def _truncate(text: str) -> str:
     return text if len(text) <= LINE_CHARS else f"{text[: LINE_CHARS - 1]}\u2026"
 
 
-def _curve(part: Mapping[str, str], here: tuple[float, float], there: tuple[float, float]) -> Arrow:
+def _curve(part: Mapping[str, str], source: tuple[float, float], target: tuple[float, float]) -> Arrow:
     """Draw an arrow between two boxes that stand side by side: above them if it points to the right, below them
     otherwise.
     """
-    side = -1 if here[0] < there[0] else 1
-    (x1, y), (x2, _) = here, there
+    side = -1 if source[0] < target[0] else 1
+    (x1, y), (x2, _) = source, target
     start, end = y + side * (BOX_HEIGHT / 2 + GAP), y + side * (BOX_HEIGHT / 2 + GAP)
     bend = y + side * 105
     path = f"M{x1:.0f} {start:.0f} C{x1:.0f} {bend:.0f} {x2:.0f} {bend:.0f} {x2:.0f} {end:.0f}"
     return _arrow(part, path, (x1 + x2) / 2, y + side * 86)
 
 
-def _straight(part: Mapping[str, str], here: tuple[float, float], there: tuple[float, float]) -> Arrow:
-    (x1, y1), (x2, y2) = _edge(here, there), _edge(there, here)
+def _straight(part: Mapping[str, str], source: tuple[float, float], target: tuple[float, float]) -> Arrow:
+    (x1, y1), (x2, y2) = _border_point(source, target), _border_point(target, source)
     return _arrow(part, f"M{x1:.0f} {y1:.0f} L{x2:.0f} {y2:.0f}", (x1 + x2) / 2, (y1 + y2) / 2)
 
 
-def _edge(here: tuple[float, float], there: tuple[float, float]) -> tuple[float, float]:
+def _border_point(source: tuple[float, float], target: tuple[float, float]) -> tuple[float, float]:
     """Return the point just outside a box where the line to another box leaves it."""
-    dx, dy = there[0] - here[0], there[1] - here[1]
+    dx, dy = target[0] - source[0], target[1] - source[1]
     share = min(
         BOX_WIDTH / 2 / abs(dx) if dx else 1.0, BOX_HEIGHT / 2 / abs(dy) if dy else 1.0
     ) + GAP / hypot(dx, dy)
-    return here[0] + dx * share, here[1] + dy * share
+    return source[0] + dx * share, source[1] + dy * share
 
 
 def _arrow(part: Mapping[str, str], path: str, x: float, y: float) -> Arrow:

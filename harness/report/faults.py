@@ -24,12 +24,11 @@ from nemeses.words import Phrase, mapping
 
 
 class Fault(msgspec.Struct):
-    """A fault as the page shows it.
+    """A fault, prepared for display.
 
-    ``start`` and ``stop`` are in ns, or None if it never began or was never healed. ``phrase`` says what happened.
-    ``bite`` says whether the fault had a visible effect, by the checker of that name. ``seen`` is the evidence in
-    words. ``after`` says in words what the availability checker measured around the fault. ``indexes`` are those of
-    its ops in the history.
+    ``start`` and ``stop`` are in ns, or None if it never began or was never healed. ``phrase`` describes the fault.
+    ``bite`` is "bit" if it had an observed effect, and ``seen`` describes that effect. ``after`` describes throughput
+    during the fault and the recovery time. ``indexes`` are its entries in the history.
     """
 
     number: int
@@ -44,7 +43,7 @@ class Fault(msgspec.Struct):
     after: str = ""
     indexes: list[int] = []
     takes: tuple[str, ...] = ()
-    """what the fault takes from its targets while it is in force, such as ``MESSAGES``"""
+    """The capabilities that the targets lose during the fault, such as ``MESSAGES`` for a partition."""
     rank: int = 0
     """Faults with a low rank are shown first."""
 
@@ -55,7 +54,7 @@ class Fault(msgspec.Struct):
 
     @property
     def leader(self) -> str | None:
-        """Return the node that the nemesis hit as the leader, if it did."""
+        """Return the target that was known to be the leader when the fault was injected, or None."""
         named = self.detail.get("leader")
         return named if isinstance(named, str) and named in self.targets else None
 
@@ -73,36 +72,36 @@ class Fault(msgspec.Struct):
 
 def faults(case: Case) -> list[Fault]:
     """Return the faults in the order of their numbers."""
-    measured = _measured(case.results)
-    counted = {family: "packet" for family, how in case.means.items() if how in BY_PACKETS}
+    measured = _availability_by_fault(case.results)
+    units = {family: "packet" for family, how in case.means.items() if how in BY_PACKETS}
     recorded = checkers.faults.faults(of_nemesis(case.history))
-    said = {family: told(family) for family in {fault.family for fault in recorded}}
+    wording = {family: family_words(family) for family in {fault.family for fault in recorded}}
     found = [
-        _fault(fault, outcome, said[fault.family], measured.get(fault.number, {}), case.nodes, counted)
+        _fault(fault, outcome, wording[fault.family], measured.get(fault.number, {}), case.nodes, units)
         for fault, outcome in zip(recorded, checkers.runs.bite.outcomes(recorded), strict=True)
     ]
     known = {fault.number for fault in found}
-    found.extend(_never(n, planned) for n, planned in enumerate(case.schedule) if n not in known)
+    found.extend(_unfired(n, planned) for n, planned in enumerate(case.schedule) if n not in known)
     return sorted(found, key=lambda fault: fault.number)
 
 
-_FOREIGN = (AttributeError, LookupError, TypeError, ValueError)
-"""errors that a family's functions may raise for a record that another program or version wrote"""
+_FORMAT_ERRORS = (AttributeError, LookupError, TypeError, ValueError)
+"""Exceptions that formatting a fault may raise if another tool or version recorded it."""
 BY_PACKETS = ("packet filter", "netem")
-"""means that count packets instead of messages"""
+"""Fault injection mechanisms whose statistics count packets rather than messages."""
 
 
 def _fault(
     fault: checkers.faults.Fault,
     outcome: str,
-    said: Words,
+    wording: Words,
     measured: dict[str, Any],
     nodes: list[str],
-    counted: dict[str, str],
+    units: dict[str, str],
 ) -> Fault:
     evidence = fault.evidence
-    if fault.family in counted:
-        evidence = {**evidence, "unit": counted[fault.family]}
+    if fault.family in units:
+        evidence = {**evidence, "unit": units[fault.family]}
     bite = outcome.replace("_", " ")
     seen = "its trigger never came" if fault.start is None else "the recording ends before its evidence"
     return Fault(
@@ -113,16 +112,16 @@ def _fault(
         stop=fault.stop.time if fault.stop else None,
         detail=fault.detail,
         bite=bite,
-        phrase=_phrase(said, fault, nodes),
-        seen=_observed(said, evidence) if fault.stop else seen,
-        after=_after(measured),
+        phrase=_phrase(wording, fault, nodes),
+        seen=_observed(wording, evidence) if fault.stop else seen,
+        after=_describe_availability(measured),
         indexes=[op.index for op in (fault.start, fault.stop, fault.unfired) if op is not None],
         takes=fault.takes,
-        rank=said.rank,
+        rank=wording.rank,
     )
 
 
-def _measured(results: Sequence[Result]) -> dict[int, dict[str, Any]]:
+def _availability_by_fault(results: Sequence[Result]) -> dict[int, dict[str, Any]]:
     """Return what the availability checker measured around each fault, by the fault's number."""
     rows = [
         row
@@ -133,7 +132,7 @@ def _measured(results: Sequence[Result]) -> dict[int, dict[str, Any]]:
     return {row["fault"]: row for row in rows if isinstance(row, dict) and isinstance(row.get("fault"), int)}
 
 
-def _after(row: dict[str, Any]) -> str:
+def _describe_availability(row: dict[str, Any]) -> str:
     parts = []
     before, during = row.get("rate_before_milli"), row.get("rate_during_milli")
     if isinstance(before, int) and isinstance(during, int):
@@ -148,7 +147,7 @@ def _after(row: dict[str, Any]) -> str:
     return "; ".join(parts)
 
 
-def _never(number: int, planned: dict[str, Any]) -> Fault:
+def _unfired(number: int, planned: dict[str, Any]) -> Fault:
     """Describe a planned fault that the history lacks, because the run ended first."""
     family = str(planned.get("family", "fault"))
     shape, target = planned.get("shape"), planned.get("target")
@@ -156,7 +155,9 @@ def _never(number: int, planned: dict[str, Any]) -> Fault:
     phrase = Phrase(aim or "the cluster", "", f"{family}{f' ({shape})' if shape else ''}")
     detail = mapping(planned.get("parameters"))
     seen = "planned, but the recording ends before it"
-    return Fault(number, family, [], None, None, detail, "unfired", phrase, seen, rank=told(family).rank)
+    return Fault(
+        number, family, [], None, None, detail, "unfired", phrase, seen, rank=family_words(family).rank
+    )
 
 
 def _names(v: Any) -> list[str]:
@@ -168,29 +169,30 @@ def _names(v: Any) -> list[str]:
 # --- in words ---------------------------------------------------------------------------------------------
 
 
-def told(family: str) -> Words:
-    """Return the words of a family for its faults; empty ones if the family is not installed."""
+def family_words(family: str) -> Words:
+    """Return the formatters that describe faults of this family, or defaults if the family is not installed."""
     try:
         return registry.get(family).words
     except ValueError:
         return Words()
 
 
-def _phrase(said: Words, fault: checkers.faults.Fault, nodes: Sequence[str]) -> Phrase:
-    """Return the clause that says what happened, in three parts: "n2", "was", "cut off from all others". ``nodes``
-    are all members.
+def _phrase(wording: Words, fault: checkers.faults.Fault, nodes: Sequence[str]) -> Phrase:
+    """Describe a fault as subject, verb and complement: "n2", "was", "cut off from all others".
+
+    ``nodes`` lists all members of the cluster.
     """
     targets = fault.targets
     if len(nodes) > 2 and sorted(targets) == sorted(nodes):
         targets = ["all nodes"]
-    if said.phrase is not None:
-        with suppress(*_FOREIGN):
-            return said.phrase(targets, fault.detail)
+    if wording.phrase is not None:
+        with suppress(*_FORMAT_ERRORS):
+            return wording.phrase(targets, fault.detail)
     return Phrase(words.listing(targets) or "the cluster", "suffered", fault.family)
 
 
-def _observed(said: Words, evidence: dict[str, Any]) -> str:
-    if said.observed is not None:
-        with suppress(*_FOREIGN):
-            return said.observed(evidence)
+def _observed(wording: Words, evidence: dict[str, Any]) -> str:
+    if wording.observed is not None:
+        with suppress(*_FORMAT_ERRORS):
+            return wording.observed(evidence)
     return words.compact(evidence)

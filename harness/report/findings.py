@@ -1,4 +1,4 @@
-"""What is found out about a case: its faults, roles and anomalies, and the suspicion that follows from them."""
+"""Analyze a run for its report: collect faults, node roles and anomalies, and diagnose the failure."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from harness.report.anomalies import View
 from harness.report.case import Case
 from harness.report.faults import Fault
 from harness.report.roles import Roles
-from harness.report.suspected_node import where
-from harness.report.suspicion import Scenery, Suspicion
+from harness.report.suspected_node import fallback_suspicion
+from harness.report.suspicion import Evidence, Suspicion
 from harness.report.wrong_answers import from_answer
 from harness.report.wrong_steps import first_wrong_step
 
@@ -22,7 +22,7 @@ _KINDS = roles_.KINDS | {"vote"}
 
 
 class Findings(msgspec.Struct):
-    """The findings about a case. ``labels`` are the system's names for roles."""
+    """The analysis of a run. ``views`` are its anomalies, worst first; ``labels`` are display names of node roles."""
 
     faults: list[Fault]
     roles: Roles
@@ -32,7 +32,7 @@ class Findings(msgspec.Struct):
 
 
 def findings(case: Case, notes: list[str]) -> Findings:
-    """Read the trace and look into the anomalies. What is missing is added to ``notes``."""
+    """Analyze the history and trace of ``case``. Append warnings about a missing or damaged trace to ``notes``."""
     op_indexes, trace_indexes = anomalies.witnesses(case.results)
     events = [] if case.trace is None else list(folder.trace(case.trace, _KINDS, trace_indexes, notes))
     faults = faults_.faults(case)
@@ -43,19 +43,19 @@ def findings(case: Case, notes: list[str]) -> Findings:
     views = anomalies.views(case, operations, by_index, faults)
     suspicion = Suspicion()
     if case.verdict == "invalid" and views:
-        suspicion = _suspicion(views, Scenery(case, roles, labels, events, operations))
+        suspicion = _diagnose(views, Evidence(case, roles, labels, events, operations))
     return Findings(faults, roles, labels, views, suspicion)
 
 
 def is_first(views: Sequence[View]) -> bool:
-    """Return whether there are several anomalies of the worst one's type, and the worst one did its damage first."""
+    """Return whether ``views[0]`` is the earliest of two or more anomalies of the same type."""
     worst = views[0]
     alike = [view for view in views if (view.checker, view.type) == (worst.checker, worst.type)]
     return len(alike) > 1 and worst.damaged == min(view.damaged for view in alike)
 
 
-def _suspicion(views: Sequence[View], run: Scenery) -> Suspicion:
-    """Return the best suspicion that the evidence about the worst anomaly allows."""
+def _diagnose(views: Sequence[View], run: Evidence) -> Suspicion:
+    """Diagnose the worst anomaly from the trace, or else from the wrong response, or else by a generic rule."""
     worst = views[0]
     found = first_wrong_step(worst, run) or from_answer(worst, run)
-    return found or where(worst, run, is_first=is_first(views))
+    return found or fallback_suspicion(worst, run, is_first=is_first(views))

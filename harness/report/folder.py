@@ -35,20 +35,23 @@ class Run(msgspec.Struct):
 
     def lanes(self) -> int:
         """Return the number of client threads. Process p belongs to thread p mod that number."""
-        shape = self._shape()
+        shape = self._cluster_spec()
         if shape is not None:
             return shape.clients()
         process = self.history.process
         return min(max(len(np.unique(process[process >= 0])), 1), 64)
 
     def nodes(self) -> list[str]:
-        shape = self._shape()
+        shape = self._cluster_spec()
         if shape is not None:
             return list(shape.node_names())
         return nodes_in(self.history)
 
-    def _shape(self) -> RunSpec | None:
-        """Return the nodes and clients of the specification. Its other fields may come from another version."""
+    def _cluster_spec(self) -> RunSpec | None:
+        """Return a ``RunSpec`` with only this run's node and client counts, or None if they are missing or invalid.
+
+        Other fields are ignored because another version of Splitbrain may have written them.
+        """
         known = {name: self.spec[name] for name in ("nodes", "concurrency") if name in self.spec}
         try:
             return msgspec.convert(known, RunSpec) if known else None
@@ -96,7 +99,7 @@ def _history(path: Path, notes: list[str]) -> History:
     try:
         return read_run(path.parent)
     except history.MalformedHistoryError:
-        pass  # reading line by line saves what comes before the damage
+        pass  # fall back to reading line by line, up to the first malformed one
     try:
         return History.from_ops(_ops(path, notes))
     except history.MalformedHistoryError as e:

@@ -1,8 +1,7 @@
-"""The first lines about a run that failed: what was promised, what broke and how much, and by which fault.
+"""The summary at the top of a failed run's report: the guarantee, the violation, and the fault behind it.
 
-They name a fault as the cause only if the run was also tried without it (``shrunk.json``). Otherwise they say which
-faults were in force when the damage was done. They never name a fault that began after the damage was seen. If
-smaller runs that fail in the same way are known, the events that led to the damage are told from the smallest one.
+A fault is called the cause only if shrinking showed that the run passes without it. Otherwise the summary lists the
+faults that were active at the time. If the run was shrunk, the fault and the diagnosis come from the shrunk run.
 """
 
 from __future__ import annotations
@@ -14,27 +13,26 @@ import msgspec
 from checkers.result import Result
 from harness.failure_signs import signs, worst_first
 from harness.report import words
-from harness.report.anomalies import View, cases, sentence, sentences
+from harness.report.anomalies import View, count_of_type, sentence, sentences
 from harness.report.case import Case
 from harness.report.faults import Fault
 from harness.report.findings import Findings, is_first
 from harness.report.silence import SILENCES
-from harness.report.suspected_faults import named
+from harness.report.suspected_faults import describe_fault
 from harness.report.suspicion import Suspicion
 from harness.report.verdict import promise
 
 KINDS_MAX = 3
-"""kinds of damage that are named before the evidence"""
+"""The maximum number of anomaly types listed in the summary."""
 CAUSES_MAX = 3
 """if a failure needs several faults together, at most this many of them are named"""
 
 
 class Headline(msgspec.Struct):
-    """The first lines about a failure.
+    """The summary of a failed run.
 
-    ``broken`` has a line for each kind of damage, the worst first. ``cause`` names the fault, and begins with
-    "Because" only if the run was tried without it. ``suspicion`` says how the fault led to the damage, and what the
-    evidence tells of the defect. ``planted`` is the defect that was planted on purpose.
+    ``promise`` is the violated guarantee. ``broken`` has one line per anomaly type, worst first. ``cause`` describes
+    the responsible faults, ``suspicion`` is the diagnosis, and ``planted`` describes the bug enabled with ``--bug``.
     """
 
     promise: str
@@ -60,63 +58,65 @@ class Headline(msgspec.Struct):
 
 
 def headline(case: Case, found: Findings, smallest: Findings | None = None) -> Headline | None:
-    """Return the first lines about a failure, or None if no anomaly is named.
+    """Summarize a failed run. Return None if it did not fail or has no anomalies.
 
-    The cause and the suspicion are those of the smallest run that fails in the same way, if there is one.
+    If ``smallest``, the analysis of the shrunk run, is given, it supplies the cause and the diagnosis.
     """
     if case.verdict != "invalid" or not found.views:
         return None
-    told, of = (found, case) if smallest is None or case.smallest is None else (smallest, case.smallest.case)
+    analysis, source = (
+        (found, case) if smallest is None or case.smallest is None else (smallest, case.smallest.case)
+    )
     return Headline(
         promise(worst_first(case.results)[0][0]),
-        _broken(case, found.views),
-        _cause(of, told),
-        told.suspicion,
+        _describe_anomalies(case, found.views),
+        _cause(source, analysis),
+        analysis.suspicion,
         case.defect,
     )
 
 
-def strayed(faults: Sequence[Fault]) -> list[str]:
+def missed_target_warnings(faults: Sequence[Fault]) -> list[str]:
     """Warn of faults that did not hit the node they were aimed at, with one line for each reason."""
     missed: dict[str, list[Fault]] = {}
     for fault in faults:
         if isinstance(why := fault.detail.get("fallback"), str):
             missed.setdefault(why.split(":", 1)[0], []).append(fault)
     return [
-        f"warning: {'fault' if len(those) == 1 else 'faults'} {words.listing([str(f.number) for f in those], 12)} "
-        f"{'was' if len(those) == 1 else 'were'} aimed at the leader and drew any node: {why}"
-        for why, those in missed.items()
+        f"warning: {'fault' if len(group) == 1 else 'faults'} {words.listing([str(f.number) for f in group], 12)} "
+        f"{'was' if len(group) == 1 else 'were'} aimed at the leader and drew any node: {why}"
+        for why, group in missed.items()
     ]
 
 
 # --- how much -----------------------------------------------------------------------------------------------
 
 
-def _broken(case: Case, views: Sequence[View]) -> list[str]:
+def _describe_anomalies(case: Case, views: Sequence[View]) -> list[str]:
     found = worst_first(case.results)
     traced = bool(found[0][1].trace_indexes) and not found[0][1].op_indexes
-    told = []
+    descriptions = []
     for sign in signs(case.results):
         result = next(r for r, a in found if f"{r.checker}:{a.type}" == sign)
         view = next((v for v in views if f"{v.checker}:{v.type}" == sign), None)
         if view is not None:
-            told.append(_sized(result, view))
-    told = list(dict.fromkeys(told))
+            descriptions.append(_describe_extent(result, view))
+    descriptions = list(dict.fromkeys(descriptions))
     if case.is_run and traced:
-        told[0] += "; clients saw no wrong answer"
-    more = len(told) - KINDS_MAX
-    return told[:KINDS_MAX] + (
+        descriptions[0] += "; clients saw no wrong answer"
+    more = len(descriptions) - KINDS_MAX
+    return descriptions[:KINDS_MAX] + (
         [f"{words.count(more, 'more kind', 'more kinds')} of damage"] if more > 0 else []
     )
 
 
-def _sized(result: Result, view: View) -> str:
-    """Describe one kind of damage with its size, as in ``4 of 734 acknowledged elements are lost``."""
-    size = _SIZES.get((result.checker, view.type))
-    if size is not None and (told := size(result, view)):
-        return told
+def _describe_extent(result: Result, view: View) -> str:
+    """Describe an anomaly type and its extent, as in ``4 of 734 acknowledged elements are lost``."""
+    size = _EXTENT_FORMATTERS.get((result.checker, view.type))
+    if size is not None and (text := size(result, view)):
+        return text
     lead = view.meaning or _first_sentence(result, view.type) or view.type
-    n = cases(result, view.type)
+    n = count_of_type(result, view.type)
     if n > 1:  # describe the type, not its first case
         lead = words.meaning(view.kind) or words.meaning(view.type) or lead
     if result.checker == "linearizability":
@@ -135,22 +135,19 @@ def _sized(result: Result, view: View) -> str:
 
 
 def _first_sentence(result: Result, kind: str) -> str:
-    """Return how the explanation of the first such anomaly begins, as its checker wrote it: in small letters."""
+    """Return the first sentence, without its period, of the checker's explanation of an anomaly of type ``kind``."""
     text = next((a.explanation for a in result.anomalies if a.type == kind), "")
     return sentences(text)[0].rstrip(".") if text.strip() else ""
 
 
-def _lost(result: Result, view: View) -> str:
-    """Say how many of a set's acknowledged elements were lost. The checker's figures are ``lost`` for these elements
-    and ``stable`` for all others.
-
-    In the checker's list, elements that no member has any more come before those that only some members lack.
-    """
+def _describe_loss(result: Result, view: View) -> str:
+    """Describe how many of a set's elements were lost, or return an empty string if the checker gave no counts."""
     lost, stable = result.coverage.get("lost"), result.coverage.get("stable")
     if not isinstance(lost, int) or not isinstance(stable, int):
         return ""
     all_ = lost + stable
     is_ = "is" if lost == 1 else "are"
+    # The checker lists completely lost elements first, so if some node has the first one, none is completely lost.
     partly = next((a.data.get("had") for a in result.anomalies if a.type == "lost"), None)
     fate = f"{is_} missing on some members" if partly else f"{is_} lost"
     if view.was_read:
@@ -158,16 +155,16 @@ def _lost(result: Result, view: View) -> str:
     return f"{lost:,} of {words.count(all_, 'acknowledged element')} {fate}"
 
 
-def _stopped(result: Result, _: View) -> str:
+def _describe_outage(result: Result, _: View) -> str:
     asked = result.coverage.get("invoked_since_heal")
     if not isinstance(asked, int) or asked < 2 or result.coverage.get("answered_since_heal"):
         return ""
     return f"none of the last {words.count(asked, 'operation')} succeeded, though every fault was healed"
 
 
-_SIZES: dict[tuple[str, str], Callable[[Result, View], str]] = {
-    ("set-full", "lost"): _lost,
-    ("progress", "no-progress-after-heal"): _stopped,
+_EXTENT_FORMATTERS: dict[tuple[str, str], Callable[[Result, View], str]] = {
+    ("set-full", "lost"): _describe_loss,
+    ("progress", "no-progress-after-heal"): _describe_outage,
 }
 """(checker, anomaly) -> a function that describes the damage with the checker's counts"""
 
@@ -184,29 +181,30 @@ def _cause(case: Case, found: Findings) -> str:
         return f"This was at {when}."
     if not faults:
         return "No fault led to it: the run fails without any."
-    told = [named(fault, found.roles) for fault in view.suspects]
+    descriptions = [describe_fault(fault, found.roles) for fault in view.suspects]
     if case.is_smallest:
-        return _proved(told)
-    if not told:
+        return _proven_cause(descriptions)
+    if not descriptions:
         return f"No fault was in force then, at {when}."
     moment, last = view.damaged, view.suspects[0]
     if view.type in SILENCES:
         order = "after" if last.stop is not None and last.stop < moment else "when"
-        return f"Since {words.seconds(moment)} s, {order} {told[0]}."
+        return f"Since {words.seconds(moment)} s, {order} {descriptions[0]}."
     if not last.gap(moment):
-        text = f"while {words.listing(told)}"
+        text = f"while {words.listing(descriptions)}"
     else:
         # The fault may begin after the damage was done: a write that was acknowledged just before the fault may not
         # have reached the other members.
         order = "just before" if (last.start or 0) > moment else "after"
-        text = f"at {words.seconds(moment)} s, {order} {told[0]}"
+        text = f"at {words.seconds(moment)} s, {order} {descriptions[0]}"
     return f"It began {text}." if is_first(found.views) else f"{text[:1].upper()}{text[1:]}."
 
 
-def _proved(told: Sequence[str]) -> str:
-    """Name the faults that caused the failure, if the run fails only with all of them."""
-    if len(told) == 1:
-        return f"Because {told[0]}. Without it, the run does not fail."
-    shown = "; ".join(told[:CAUSES_MAX])
-    more = f"; and {len(told) - CAUSES_MAX} more" if len(told) > CAUSES_MAX else ""
-    return f"Because of {len(told)} faults together: {shown}{more}. Leave out any of them, and the run does not fail."
+def _proven_cause(descriptions: Sequence[str]) -> str:
+    """Return the "Because ..." sentence, given descriptions of the faults that shrinking proved necessary."""
+    if len(descriptions) == 1:
+        return f"Because {descriptions[0]}. Without it, the run does not fail."
+    shown = "; ".join(descriptions[:CAUSES_MAX])
+    more = f"; and {len(descriptions) - CAUSES_MAX} more" if len(descriptions) > CAUSES_MAX else ""
+    together = f"{len(descriptions)} faults together"
+    return f"Because of {together}: {shown}{more}. Leave out any of them, and the run does not fail."

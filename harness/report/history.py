@@ -1,4 +1,4 @@
-"""The report of a history alone, of any origin: it shows the history and the checkers' results."""
+"""The HTML report of a standalone history file, such as one recorded by another tool."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def history_headline(history: History, results: Sequence[Result], trace: Path | 
 def _case(history: History, results: Sequence[Result], name: str, command: str, trace: Path | None) -> Case:
     is_timed = untimed.is_timed(history)
     if not is_timed:
-        history, results = _by_place(history), [untimed.told(result) for result in results]
+        history, results = _with_synthetic_times(history), [untimed.told(result) for result in results]
     operations = Operations(history)
     verdict = merge(results)
     return Case(
@@ -67,7 +67,7 @@ def _facts(name: str, operations: Operations, *, is_timed: bool) -> list[tuple[s
     history = operations.history
     clients = np.unique(history.process[history.process != NEMESIS])
     functions = [history.fs[code] for code in np.unique(history.f[operations.begin]).tolist()]
-    nodes, foreign = nodes_in(history), _foreign(history)
+    nodes, foreign = nodes_in(history), _foreign_nemesis_functions(history)
     span = (
         words.span(int(history.time.min()), last_time(history))
         if is_timed
@@ -84,8 +84,8 @@ def _facts(name: str, operations: Operations, *, is_timed: bool) -> list[tuple[s
     ]
 
 
-def _foreign(history: History) -> list[str]:
-    """Return the functions of another tool's nemesis. Its ops do not say when a fault was in force."""
+def _foreign_nemesis_functions(history: History) -> list[str]:
+    """Return the names of nemesis operations recorded by another tool, which cannot be drawn as fault intervals."""
     ops = of_nemesis(history)
     return [] if faults(ops) else sorted({op.f for op in ops} - {PHASE})
 
@@ -93,8 +93,8 @@ def _foreign(history: History) -> list[str]:
 # --- histories without times --------------------------------------------------------------------------------
 
 
-def _by_place(history: History) -> History:
-    """Give each op a time one second after the one before, because only the order of the ops is known."""
+def _with_synthetic_times(history: History) -> History:
+    """Return a copy of an untimed history with synthetic timestamps, one second apart."""
     found = copy(history)
     found.time = history.index * words.SECOND
     return found

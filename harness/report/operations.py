@@ -1,4 +1,4 @@
-"""The clients' operations of a history. This also works for a malformed one, which can still be shown."""
+"""Pair the invocations in a history with their completions. Malformed histories are tolerated."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from checkers.columns import INFO, INVOKE, NEMESIS, TYPES, History, Int64
 from checkers.history import Op
 
 GOLDEN = 0x9E3779B9
-"""2**32 divided by the golden ratio: ``Operations.chosen`` spreads its choice by it"""
+"""2**32 divided by the golden ratio: the multiplier of the Fibonacci hash used to sample operations."""
 
 
 class Operation(msgspec.Struct, gc=False):
@@ -29,11 +29,10 @@ class Operation(msgspec.Struct, gc=False):
 
 
 class Chosen(NamedTuple):
-    """A choice of operations.
+    """A sample of a history's operations.
 
-    ``lines`` are the positions in the history of the invocations and completions of the chosen operations. ``begin``
-    has an entry for each operation: the index in ``lines`` of its invocation. ``end`` has the same for its
-    completion.
+    ``lines`` holds the history positions of their invocations and completions. For each completed operation,
+    ``begin`` and ``end`` hold the indexes into ``lines`` of its invocation and its completion.
     """
 
     history: History
@@ -72,7 +71,7 @@ class Operations:
         return dict(zip(TYPES, types, strict=True)) | {"open": int((self.end < 0).sum())}
 
     def named(self, indexes: Collection[int]) -> np.ndarray[tuple[int], np.dtype[np.bool_]]:
-        """Return for each operation whether one of its ops has one of these indexes."""
+        """Return a mask of the operations whose invocation or completion has a history index in ``indexes``."""
         # For an operation without a completion ``end`` is -1, which selects the last element of ``lines``. This extra
         # element belongs to no op, and stays False.
         lines = np.zeros(len(self.history) + 1, np.bool_)
@@ -80,7 +79,7 @@ class Operations:
         return lines[self.begin] | lines[self.end]
 
     def by_index(self, indexes: Collection[int]) -> dict[int, Operation]:
-        """Return the operations of which an op has one of these indexes, under the indexes of both their ops."""
+        """Look up operations by history index. Each is keyed by both its invocation's and its completion's index."""
         found = {}
         for number in np.flatnonzero(self.named(indexes)).tolist():
             begin, end = self.begin.item(number), self.end.item(number)
@@ -91,14 +90,12 @@ class Operations:
         return found
 
     def chosen(self, share: int, witnesses: Collection[int]) -> Chosen:
-        """Choose about one operation in ``share``, and all that have an op whose index is in ``witnesses``.
+        """Sample about one in ``share`` operations, plus all whose history index is in ``witnesses``.
 
-        The choice must not be regular. If two clients take turns, for example, every second operation would show only
-        one of them. So operations are chosen by multiples of the golden ratio, which are spread evenly, but without a
-        pattern that repeats itself.
+        Sampling uses a hash rather than a fixed stride, which could hide one of two clients that alternate.
         """
-        turns = np.arange(len(self), dtype=np.uint64) * np.uint64(GOLDEN) & np.uint64(0xFFFFFFFF)
-        kept = self.named(witnesses) | (turns * np.uint64(share) < 1 << 32)
+        hashes = np.arange(len(self), dtype=np.uint64) * np.uint64(GOLDEN) & np.uint64(0xFFFFFFFF)
+        kept = self.named(witnesses) | (hashes * np.uint64(share) < 1 << 32)
         begin, end = self.begin[kept], self.end[kept]
         completed = end >= 0
         lines = np.sort(np.concatenate((begin, end[completed])))
@@ -125,17 +122,17 @@ def rows(operations: Operations) -> dict[str, int]:
     lines = np.flatnonzero(history.process != NEMESIS)
     processes, first = np.unique(history.process[lines], return_index=True)
     last = lines[len(lines) - 1 - np.unique(history.process[lines][::-1], return_index=True)[1]]
-    gone = history.type[last] == INFO
-    heirs: deque[tuple[int, int]] = deque()
-    ends = deque(sorted(zip(last[gone].tolist(), processes[gone].tolist(), strict=True)))
-    founder: dict[int, int] = {}
+    crashed = history.type[last] == INFO
+    retired: deque[tuple[int, int]] = deque()
+    ends = deque(sorted(zip(last[crashed].tolist(), processes[crashed].tolist(), strict=True)))
+    row_owner: dict[int, int] = {}
     for at in np.argsort(first).tolist():
         process, begin = processes.item(at), lines.item(first.item(at))
         while ends and ends[0][0] < begin:
-            heirs.append(ends.popleft())
-        founder[process] = founder[heirs.popleft()[1]] if heirs else process
-    row = {process: number for number, process in enumerate(sorted(set(founder.values())))}
+            retired.append(ends.popleft())
+        row_owner[process] = row_owner[retired.popleft()[1]] if retired else process
+    row = {process: number for number, process in enumerate(sorted(set(row_owner.values())))}
     return {
         str(process if process >= 0 else history.names[-1 - process]): row[first_of_row]
-        for process, first_of_row in founder.items()
+        for process, first_of_row in row_owner.items()
     }

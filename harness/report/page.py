@@ -1,4 +1,4 @@
-"""The page of a case."""
+"""Render the HTML report of one run or history."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from harness.report import scene as scenes
 from harness.report.case import Case
 from harness.report.faults import Fault
 from harness.report.findings import Findings, findings
-from harness.report.headline import headline, strayed
+from harness.report.headline import headline, missed_target_warnings
 from harness.report.lies import lies
 from harness.report.scene import Scene
 from harness.report.silence import SILENCES, around
@@ -27,33 +27,31 @@ _SCRIPTS = ("decode.js", "view.js", "draw.js", "charts.js", "table.js", "main.js
 
 
 def first_lines(case: Case) -> list[str]:
-    """Return the first lines of the page for a terminal, and warnings about faults that missed their targets, and
-    what else the run did not test as planned.
-    """
+    """Return the report's summary as lines for a terminal, with warnings about anything not tested as planned."""
     found = findings(case, [])
-    told = headline(case, found, _of_smallest(case))
-    warnings = strayed(found.faults) if case.roles.leader is not None else []
+    summary = headline(case, found, _shrunk_findings(case))
+    warnings = missed_target_warnings(found.faults) if case.roles.leader is not None else []
     untested = [
         f"warning: {result.why}" for result in case.results if result.checker == "takeover" and result.why
     ]
-    lines = [] if told is None else told.lines()
+    lines = [] if summary is None else summary.lines()
     if case.verdict == "valid" and case.is_run:
         lines = [verdict.judged(case, found.faults)]
     return [*untested, *lines, *warnings]
 
 
-def _of_smallest(case: Case) -> Findings | None:
+def _shrunk_findings(case: Case) -> Findings | None:
     """Return the findings about the smallest run that fails in the same way, or None if there is none."""
     found = None if case.smallest is None else findings(case.smallest.case, [])
     return found if found is not None and found.views else None
 
 
 def draw(case: Case) -> str:
-    """Return the page's text."""
+    """Return the report as HTML."""
     notes = list(case.notes)
     found = findings(case, notes)
     faults, roles, views, looks = found.faults, found.roles, found.views, found.labels
-    smallest = _of_smallest(case)
+    smallest = _shrunk_findings(case)
     op_indexes, _ = anomalies.witnesses(case.results)
     spreading = _spreading(case.results)
     extra = {
@@ -71,9 +69,9 @@ def draw(case: Case) -> str:
             {"ops": view.ops, "from": view.start, "to": view.stop, "marks": view.marks} for view in views
         ],
     }
-    packed, given_way = columns.fit(case.operations, case.rows, extra, _DATA_BUDGET, op_indexes)
-    notes += given_way
-    kinds = [(alike, anomalies.more(case, alike, views)) for alike in anomalies.kinds(views)]
+    packed, omissions = columns.fit(case.operations, case.rows, extra, _DATA_BUDGET, op_indexes)
+    notes += omissions
+    kinds = [(alike, anomalies.count_similar(case, alike, views)) for alike in anomalies.kinds(views)]
     named = sum(len(result.anomalies) for result in anomalies.blamed(case))
     if named > len(views):
         rest = ", all are in results.json" if case.is_run else ""
@@ -108,7 +106,7 @@ def draw(case: Case) -> str:
 
 
 def _scene(case: Case, found: Findings) -> Scene | None:
-    """Draw the scene of the worst anomaly, if the run failed."""
+    """Lay out the node diagram for the worst anomaly. Return None unless the run failed and has a trace."""
     if case.verdict != "invalid" or not found.views or case.trace is None:
         return None
     view = found.views[0]
@@ -120,7 +118,7 @@ def _scene(case: Case, found: Findings) -> Scene | None:
 
 
 def _spreading(results: Sequence[Result]) -> list[list[int]]:
-    """Return the points of the convergence curve: time, and how long half and all members took, in ns."""
+    """Return the points of the convergence chart in ns: [time of update, delay to half the members, delay to all]."""
     curve: list[dict[str, Any]] = next(
         (r.coverage.get("curve", []) for r in results if r.checker == "spreading"), []
     )

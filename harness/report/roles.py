@@ -12,17 +12,20 @@ import msgspec
 
 from checkers.record import TraceEvent
 from nodes.description import LED
-from nodes.description import Roles as Said
+from nodes.description import Roles as RoleNames
 
 KINDS = frozenset({"started", "role", "killed", "power_lost", "paused", "resumed", "clock", "silent"})
 LOOKS = ("leader", "candidate", "follower", "down", "paused", "unknown")
 
-# with more spans, roles would take more of the page than operations; the shortest are left out
+# Limits the size of the page. Beyond this many role periods, the shortest are dropped.
 SPANS_MAX = 20_000
 
 
 class Span(msgspec.Struct, array_like=True):
-    """A node's role in [start, stop) ns. ``role`` is a number in LOOKS. Term 0 means unknown."""
+    """A period [start, stop), in ns, in which a node kept one role and term.
+
+    ``role`` is an index into ``LOOKS``. ``term`` is 0 if unknown.
+    """
 
     start: int
     stop: int
@@ -31,19 +34,17 @@ class Span(msgspec.Struct, array_like=True):
 
 
 class _Lane:
-    """What is known of one node while its events are read in order. ``term``: the number of the present leader's
-    election, which other systems call epoch or view.
-    """
+    """A builder that turns one node's trace events into time spans of constant role and term."""
 
-    def __init__(self, said: Said) -> None:
-        self.said = said
+    def __init__(self, role_names: RoleNames) -> None:
+        self.role_names = role_names
         self.spans: list[Span] = []
         self.role = "unknown"
         self.term = 0
         self.paused = False
         self.since = 0
 
-    def turn(self, time: int, role: str, term: int) -> None:
+    def change_role(self, time: int, role: str, term: int) -> None:
         self.close(time)
         self.role, self.term, self.since = role, term, time
 
@@ -61,17 +62,17 @@ class _Lane:
 
     def event(self, event: TraceEvent) -> None:
         time, data = event.time, event.data
-        term = self.said.number(data) if self.said.epoch in data else self.term
+        term = self.role_names.number(data) if self.role_names.epoch in data else self.term
         if event.kind == "started":
             self.close(time)
             self.paused = False
-            self.turn(time, "follower", term)
+            self.change_role(time, "follower", term)
         elif event.kind == "role":
-            self.turn(time, _look(str(data.get("role")), self.said), term)
+            self.change_role(time, _style(str(data.get("role")), self.role_names), term)
         elif event.kind in ("killed", "power_lost"):
             self.close(time)
             self.paused = False
-            self.turn(time, "down", self.term)
+            self.change_role(time, "down", self.term)
         elif event.kind in ("paused", "resumed"):
             self.close(time)
             self.paused = event.kind == "paused"
@@ -103,25 +104,25 @@ class Roles(msgspec.Struct):
         return node, term
 
 
-def _look(role: str, said: Said) -> str:
-    if role not in (*said.names, said.first):
+def _style(role: str, role_names: RoleNames) -> str:
+    if role not in (*role_names.names, role_names.first):
         return "unknown"
-    return "leader" if role == said.leader else "follower" if role == said.first else "candidate"
+    return "leader" if role == role_names.leader else "follower" if role == role_names.first else "candidate"
 
 
-def labels(said: Said, seen: Roles) -> list[str]:
+def labels(role_names: RoleNames, seen: Roles) -> list[str]:
     """Return for each role or state in ``LOOKS`` the name that the page shows. The name is empty if the system has no
     such role.
     """
-    if said.leader and not any(span.role < 2 for spans in seen.lanes.values() for span in spans):
+    if role_names.leader and not any(span.role < 2 for spans in seen.lanes.values() for span in spans):
         return ["", "", "running", *LOOKS[3:]]
-    between = [name for name in said.names if _look(name, said) == "candidate"]
-    return [said.leader or "", " or ".join(between), said.first, *LOOKS[3:]]
+    between = [name for name in role_names.names if _style(name, role_names) == "candidate"]
+    return [role_names.leader or "", " or ".join(between), role_names.first, *LOOKS[3:]]
 
 
-def roles(events: Iterable[TraceEvent], nodes: list[str], end: int, said: Said = LED) -> Roles:
-    """Follow the events of each node. ``end`` in ns closes the last spans."""
-    lanes: dict[str, _Lane] = {node: _Lane(said) for node in nodes}
+def roles(events: Iterable[TraceEvent], nodes: list[str], end: int, role_names: RoleNames = LED) -> Roles:
+    """Reconstruct each node's roles over time from trace events. ``end`` is the end of the run in ns."""
+    lanes: dict[str, _Lane] = {node: _Lane(role_names) for node in nodes}
     leaders: list[tuple[int, str, int]] = []
     silent: dict[str, tuple[int, int]] = {}
     for event in events:
@@ -131,16 +132,16 @@ def roles(events: Iterable[TraceEvent], nodes: list[str], end: int, said: Said =
         if event.kind == "silent":
             silent[event.node] = event.time, int(event.data.get("received", 0))
             continue
-        lanes.setdefault(event.node, _Lane(said)).event(event)
-        if event.kind == "role" and said.leads(event.data):
-            leaders.append((event.time, event.node, said.number(event.data)))
+        lanes.setdefault(event.node, _Lane(role_names)).event(event)
+        if event.kind == "role" and role_names.leads(event.data):
+            leaders.append((event.time, event.node, role_names.number(event.data)))
     for lane in lanes.values():
         lane.close(end)
     known = {node: lane.spans for node, lane in lanes.items() if any(span.role != 5 for span in lane.spans)}
-    return Roles(_bounded(known), leaders, end, silent)
+    return Roles(_limit_spans(known), leaders, end, silent)
 
 
-def _bounded(lanes: dict[str, list[Span]]) -> dict[str, list[Span]]:
+def _limit_spans(lanes: dict[str, list[Span]]) -> dict[str, list[Span]]:
     """Return at most SPANS_MAX spans in total, the longest ones of each node."""
     total = sum(len(spans) for spans in lanes.values())
     if total <= SPANS_MAX:

@@ -1,4 +1,4 @@
-"""The witnesses of an anomaly as rows in words: operations, faults and trace events."""
+"""Format the operations, faults and trace events that prove an anomaly as table rows."""
 
 from __future__ import annotations
 
@@ -38,14 +38,14 @@ class Row(msgspec.Struct):
     impossible: bool = False
 
 
-def lines(operation: Operation) -> list[int]:
-    """Return the indexes of the operation's ops."""
+def history_indexes(operation: Operation) -> list[int]:
+    """Return the history indexes of the invocation and, if there is one, the completion."""
     complete = operation.complete
     return [operation.invoke.index] if complete is None else [operation.invoke.index, complete.index]
 
 
-def last(operation: Operation) -> int:
-    """Return the ns of the operation's last op."""
+def end_time(operation: Operation) -> int:
+    """Return the time in ns of the completion, or of the invocation if the operation never completed."""
     return operation.invoke.time if operation.complete is None else operation.complete.time
 
 
@@ -59,9 +59,9 @@ def operation_row(operation: Operation, impossible: frozenset[int]) -> Row:
         words.outcome(kind) + (f" ({error})" if error else "") + (f", answered by {other}" if other else "")
     )
     return Row(
-        index="\u2013".join(str(index) for index in lines(operation)),
+        index="\u2013".join(str(index) for index in history_indexes(operation)),
         start=invoke.time,
-        when=words.span(invoke.time, last(operation), 3),
+        when=words.span(invoke.time, end_time(operation), 3),
         process=str(invoke.process),
         node=invoke.node or (complete.node if complete is not None else None) or "",
         what=invoke.f,
@@ -71,31 +71,31 @@ def operation_row(operation: Operation, impossible: frozenset[int]) -> Row:
         outcome=outcome,
         kind=kind or "info",
         error=error,
-        width=float(last(operation) - invoke.time),
+        width=float(end_time(operation) - invoke.time),
         open=operation.stop is None,
-        impossible=not impossible.isdisjoint(lines(operation)),
+        impossible=not impossible.isdisjoint(history_indexes(operation)),
     )
 
 
 def answered_by(operation: Operation) -> str:
     """Return the node that answered, if the client first asked another one, or an empty string."""
-    asked, done = operation.invoke.node, operation.complete
-    return done.node if asked and done is not None and done.node and done.node != asked else ""
+    contacted, done = operation.invoke.node, operation.complete
+    return done.node if contacted and done is not None and done.node and done.node != contacted else ""
 
 
 def _value(operation: Operation) -> str:
-    """Return the operation's value in words, and also the answer if it is a receipt."""
+    """Format the operation's value. If the response is only metadata, show both the request and the response."""
     invoke, complete = operation.invoke, operation.complete
-    told = words.value_of(complete) if complete is not None else ""
+    displayed = words.value_of(complete) if complete is not None else ""
     return (
-        f"{words.value_of(invoke)}, answered {told}"
+        f"{words.value_of(invoke)}, answered {displayed}"
         if _is_receipt(operation)
-        else told or words.value_of(invoke)
+        else displayed or words.value_of(invoke)
     )
 
 
 def _is_receipt(operation: Operation) -> bool:
-    """Return whether the answer is only a receipt of an update, like ``{"revision": 7}``."""
+    """Return whether the response to a write is metadata, like ``{"revision": 7}``, rather than the value."""
     invoke, complete = operation.invoke, operation.complete
     if complete is None or invoke.value in (None, complete.value):
         return False
@@ -104,8 +104,8 @@ def _is_receipt(operation: Operation) -> bool:
 
 def _label(operation: Operation) -> str:
     ends = (operation.invoke,) if _is_receipt(operation) else (operation.complete, operation.invoke)
-    told = [op for op in ends if op is not None and op.value is not None]
-    return words.brief(told[0].f, told[0].value) if told else ""
+    displayed = [op for op in ends if op is not None and op.value is not None]
+    return words.brief(displayed[0].f, displayed[0].value) if displayed else ""
 
 
 def fault_row(fault: Fault, end: int) -> Row:
@@ -144,21 +144,23 @@ def event_row(event: TraceEvent) -> Row:
 
 
 def steps_on(operation: Operation, keys: Collection[str]) -> list[str]:
-    """Return the steps of a transaction on these keys, with their answers. Empty for other operations."""
+    """Format a transaction's reads and writes of ``keys``. Return an empty list if the operation is not a
+    transaction.
+    """
     done = operation.complete
     value = done.value if done is not None and done.value is not None else operation.invoke.value
     steps = [s for s in value if words.is_step(s)] if isinstance(value, list) else []
     answered = done is not None and done.type == "ok"
     return [
-        words.brief("txn", [[*step[:2], _twice(step[2])]])
+        words.brief("txn", [[*step[:2], _abbreviate_to_duplicate(step[2])]])
         + (" = nothing" if answered and step[0] == "r" and not step[2] else "")
         for step in steps
         if words.compact(step[1]) in keys
     ]
 
 
-def _twice(value: Any) -> Any:
-    """If a long list has an element twice, shorten the list so that it shows little more than this element, twice."""
+def _abbreviate_to_duplicate(value: Any) -> Any:
+    """Abbreviate a long list to the part around its first duplicate element. Return other values unchanged."""
     if isinstance(value, list) and len(value) > 5:
         again = next((i for i, item in enumerate(value) if item in value[:i]), None)
         if again is not None:
@@ -187,16 +189,14 @@ def _started(data: dict[str, Any]) -> str:
     )
 
 
-def _seen(event: TraceEvent) -> str:
-    """Return the words for an event in which one member changes its mind about the state of another (alive or dead,
-    for example), perhaps because a third one told it so.
-    """
+def _describe_membership(event: TraceEvent) -> str:
+    """Describe a membership event, in which one node marks another as alive, suspect or dead."""
     data = event.data
     by = f", by word of {data['from']}" if data.get("from") not in (None, event.node) else ""
     return f"took {data['member']} for {data['state']} (incarnation {data['incarnation']}{by})"
 
 
-_TRACE: dict[str, Callable[[dict[str, Any]], str]] = {
+_EVENT_FORMATTERS: dict[str, Callable[[dict[str, Any]], str]] = {
     "role": lambda d: (
         "no longer said whether it leads"
         if d["role"] == "unknown"
@@ -239,10 +239,10 @@ _TRACE: dict[str, Callable[[dict[str, Any]], str]] = {
 
 def trace_words(event: TraceEvent) -> str:
     """Describe an event, as in ``became leader in term 3``. Unknown events are shown as JSON."""
-    say = _TRACE.get(event.kind)
+    formatter = _EVENT_FORMATTERS.get(event.kind)
     try:
         if event.kind == "member":
-            return _seen(event)
-        return say(event.data) if say else words.compact(event.data)
+            return _describe_membership(event)
+        return formatter(event.data) if formatter else words.compact(event.data)
     except (KeyError, TypeError, ValueError):
         return words.compact(event.data)

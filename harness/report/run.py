@@ -14,7 +14,7 @@ import numpy as np
 from checkers.columns import NEMESIS
 from harness.report import assets, folder, page, words
 from harness.report.case import Case, Smallest
-from harness.report.faults import told
+from harness.report.faults import family_words
 from harness.report.folder import Run
 from harness.report.operations import Operations, last_time
 from harness.shrinking.shrunk import FOLDER, read_shrunk
@@ -24,7 +24,7 @@ from nodes.description import LED, Roles
 from nodes.systems import SYSTEMS, System
 
 _STAMP = re.compile(r"(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)\d\dZ")
-_USUAL = {
+_DEFAULTS = {
     field: value
     for field, value in msgspec.to_builtins(RunSpec()).items()
     if field in ("transport", "hosts", "concurrency", "rate", "interval", "quiet", "op_timeout")
@@ -55,11 +55,11 @@ def _case(run: Run) -> Case:
     means = {str(f): str(how) for f, how in mapping(mapping(run.summary.get("world")).get("means")).items()}
     return Case(
         title=f"{run.verdict.capitalize()}: {name}, seed {run.spec.get('seed', 'not known')}",
-        place=_place(run.folder),
+        place=_location(run.folder),
         operations=operations,
         results=run.results,
         verdict=run.verdict,
-        rows=_threads(run),
+        rows=_timeline_rows(run),
         nodes=run.nodes(),
         commands=commands(run),
         facts=facts(run, operations, means),
@@ -90,8 +90,10 @@ def _smallest(folder_: Path) -> Smallest:
     )
 
 
-def _threads(run: Run) -> dict[str, int]:
-    """Return the row of each process: p modulo the number of client threads, or a row of its own if it has a name."""
+def _timeline_rows(run: Run) -> dict[str, int]:
+    """Map each process to its timeline row. Numbered processes use their client thread's row; named ones get their
+    own.
+    """
     threads, history = run.lanes(), run.history
     processes = np.unique(history.process).tolist()
     numbered = {str(process): process % threads for process in processes if process >= 0}
@@ -99,8 +101,8 @@ def _threads(run: Run) -> dict[str, int]:
     return numbered | {name: threads + number for number, name in enumerate(named)}
 
 
-def _place(folder: Path) -> str:
-    """Name a run by its folder in the store, and say when it was made, as the folder's name tells."""
+def _location(folder: Path) -> str:
+    """Return the run's path within the store and its start time, which is parsed from the folder name."""
     parts = folder.resolve().parts
     for number, part in enumerate(parts):
         if found := _STAMP.match(part):
@@ -120,9 +122,9 @@ def shown_path(folder: Path) -> str:
 
 def _settings(spec: Mapping[str, Any]) -> Iterator[str]:
     """Yield flags of ``splitbrain test`` for settings that differ from the defaults."""
-    for field, usual in _USUAL.items():
-        value = spec.get(field, usual)
-        if value != usual:
+    for field, default in _DEFAULTS.items():
+        value = spec.get(field, default)
+        if value != default:
             yield f"--{field.replace('_', '-')} {shlex.quote(_number(value))}"
     if spec.get("stop_on_violation"):
         yield "--stop-on-violation"
@@ -145,7 +147,7 @@ def _roles(spec: Mapping[str, Any]) -> Roles:
 
 
 def commands(run: Run) -> list[tuple[str, str]]:
-    """Return pairs of a description and a command that shows this run again."""
+    """Return (description, shell command) pairs that reproduce or recheck the run."""
     path = shlex.quote(shown_path(run.folder))
     spec = run.spec
     out = [("Run the same plan again and compare", f"splitbrain replay {path}")]
@@ -182,8 +184,8 @@ def _number(n: object) -> str:
     return str(int(n)) if isinstance(n, float) and n.is_integer() else str(n)
 
 
-def _given(faults: object) -> list[str]:
-    """Return each kind of fault that was planned by hand, once."""
+def _scheduled_kinds(faults: object) -> list[str]:
+    """Return the distinct ``family:shape`` labels of the faults in an explicit schedule."""
     kinds = (
         [f"{f.get('family')}:{f.get('shape')}" for f in faults if isinstance(f, dict)]
         if isinstance(faults, list)
@@ -192,18 +194,16 @@ def _given(faults: object) -> list[str]:
     return [f"{kind} (by hand)" for kind in dict.fromkeys(kinds)]
 
 
-def _parting(run: Run, config: Mapping[str, Any]) -> list[str]:
-    """Return the members that hold the cluster together: without them, some of the others could not reach each
-    other.
-    """
+def _cut_vertices(run: Run, config: Mapping[str, Any]) -> list[str]:
+    """Return the cut vertices of the cluster's topology: the members whose loss would disconnect the others."""
     system = _system(run.spec)
     return [] if system is None else list(system.cuts(tuple(run.nodes()), config))
 
 
 def facts(run: Run, operations: Operations, means: Mapping[str, str]) -> list[tuple[str, str]]:
-    """Return the facts of the run as (name, value)."""
+    """Return the run's settings and statistics as (label, text) pairs for display."""
     spec = run.spec
-    nemesis = spec.get("nemesis") or _given(spec.get("faults"))
+    nemesis = spec.get("nemesis") or _scheduled_kinds(spec.get("faults"))
     made_by = [f"{name} {words.value('', v)}" for name, v in run.made_by.items() if isinstance(v, str)]
     rows = [
         ("Run", str(spec.get("name", run.folder.name))),
@@ -228,11 +228,13 @@ def facts(run: Run, operations: Operations, means: Mapping[str, str]) -> list[tu
         ("Made by", ", ".join(made_by) or "not recorded"),
     ]
     if means:
-        done = [f"{what} by {means[family]}" for family in sorted(means) if (what := told(family).links)]
+        done = [
+            f"{what} by {means[family]}" for family in sorted(means) if (what := family_words(family).links)
+        ]
         rows.insert(-1, ("Links", "; ".join(done)))
     options = spec.get("options")
-    if parting := _parting(run, mapping(mapping(options).get("config"))):
-        rows.insert(-1, ("Each parts the others if lost", words.listing(parting, 8)))
+    if cut_vertices := _cut_vertices(run, mapping(mapping(options).get("config"))):
+        rows.insert(-1, ("Each parts the others if lost", words.listing(cut_vertices, 8)))
     if isinstance(options, dict) and options:
         rows.insert(-1, ("Options", words.shorten(words.compact(options), 300)))
     return rows

@@ -17,7 +17,7 @@ from harness.report.faults import Fault
 from harness.report.findings import Findings
 from harness.report.operations import Operation
 from harness.report.roles import LOOKS, Roles, Span
-from harness.report.rows import answered_by, last, lines, operation_row, steps_on
+from harness.report.rows import answered_by, end_time, history_indexes, operation_row, steps_on
 from harness.report.suspicion import Suspicion
 from nemeses.family import MESSAGES, TIMELY_MESSAGES
 
@@ -37,10 +37,10 @@ KINDS = frozenset(
 
 
 class Piece(msgspec.Struct):
-    """A stretch of time in a lane. ``text`` is short enough to fit.
+    """A horizontal bar in a node's row of the diagram, showing a role, an operation or a network fault.
 
-    ``look`` is a role, an operation's outcome, or what a fault did to the node's messages: ``cut`` if it lost all of
-    them, ``bent`` if it delayed them, or lost only those of one direction.
+    ``look`` is its CSS class: the role, the operation's outcome, ``cut`` for a full partition, or ``bent`` for a
+    degraded or one-way link. ``text`` is its label and ``title`` its tooltip.
     """
 
     x: int
@@ -84,10 +84,10 @@ class Scene(msgspec.Struct):
     arrows: list[Arrow]
     ticks: list[tuple[int, str]]
     moment: int
-    """when the anomaly showed, or when lost data was acknowledged"""
+    """The x coordinate of the dashed line that marks the anomaly or, for lost data, the acknowledgement."""
     is_acknowledgement: bool
     said: list[str]
-    """kinds of the messages that have arrows"""
+    """The kinds of messages drawn as arrows, for the legend."""
     left_out: int
     """how many nodes are not drawn, because the failure does not concern them"""
 
@@ -157,45 +157,47 @@ def scene(
     found: Findings,
     epoch: str,
 ) -> Scene | None:
-    """Draw the time around the damage, or return None if no roles are known."""
+    """Lay out the diagram of the nodes around the anomaly ``view``. Return None if the trace has no node roles."""
     faults, roles, labels, suspicion = found.faults, found.roles, found.labels, found.suspicion
     if not roles.lanes:
         return None
     moment = view.damaged
-    start, stop = _stretch(view, faults, roles)
+    start, stop = _time_window(view, faults, roles)
 
-    def at(time: int) -> int:
+    def x_of(time: int) -> int:
         inside = min(max(time, start), stop)
         return LEFT + (inside - start) * (WIDTH - LEFT - RIGHT) // max(1, stop - start)
 
     shown = [operations[index] for index in view.ops if index in operations]
-    messages, logs = _follow(events, shown, start, moment, stop, suspicion.votes)
-    shown = list({o.invoke.index: o for o in shown if start <= last(o) and o.invoke.time <= stop}.values())
+    messages, logs = _messages_and_logs(events, shown, start, moment, stop, suspicion.votes)
+    shown = list(
+        {o.invoke.index: o for o in shown if start <= end_time(o) and o.invoke.time <= stop}.values()
+    )
     nodes, left_out = _nodes(roles, shown, messages, faults)
     around = [fault for fault in faults if fault.active(start, stop)]
     lanes, y = [], 24
     for node in nodes:
         own = [o for o in shown if o.invoke.node == node][:OPERATIONS_MAX]
         pieces = [
-            _role(s, at, y, labels, epoch) for s in roles.lanes[node] if s.stop > start and s.start < stop
+            _role(s, x_of, y, labels, epoch) for s in roles.lanes[node] if s.stop > start and s.start < stop
         ]
-        pieces += [_trouble(fault, look, at, y) for fault in around if (look := _above(fault, node))]
-        placed = _placed([_operation(o, at, view, suspicion) for o in own], y + BAR + 4)
+        pieces += [
+            _fault_bar(fault, look, x_of, y) for fault in around if (look := _fault_style(fault, node))
+        ]
+        placed = _stack([_operation(o, x_of, view, suspicion) for o in own], y + BAR + 4)
         lanes.append(Lane(node, y, pieces, placed, str(logs.get(node, "")), node in suspicion.nodes))
         y = max([y + BAR, *(piece.y + LINE for piece in placed)]) + GAP
-    arrows = _arrows(messages, around, at, {lane.node: lane.y for lane in lanes}, suspicion.nodes)
-    ticks = [(at(time), f"{words.seconds(time)} s") for time in (start, moment, stop)]
-    ticks = [tick for tick in ticks if tick[0] == at(moment) or abs(tick[0] - at(moment)) > TICK]
+    arrows = _arrows(messages, around, x_of, {lane.node: lane.y for lane in lanes}, suspicion.nodes)
+    ticks = [(x_of(time), f"{words.seconds(time)} s") for time in (start, moment, stop)]
+    ticks = [tick for tick in ticks if tick[0] == x_of(moment) or abs(tick[0] - x_of(moment)) > TICK]
     kinds = sorted({message.what for message in messages}) if arrows else []
     return Scene(
-        WIDTH, y + 16, WIDTH - RIGHT, lanes, arrows, ticks, at(moment), bool(view.lacking), kinds, left_out
+        WIDTH, y + 16, WIDTH - RIGHT, lanes, arrows, ticks, x_of(moment), bool(view.lacking), kinds, left_out
     )
 
 
-def _stretch(view: View, faults: Sequence[Fault], roles: Roles) -> tuple[int, int]:
-    """Return the start and the end of the time to draw, around the moment of the damage. If the damage was seen much
-    later, the picture ends before that.
-    """
+def _time_window(view: View, faults: Sequence[Fault], roles: Roles) -> tuple[int, int]:
+    """Return the (start, stop) times in ns of the diagram: a window around the moment when the anomaly was caused."""
     moment = view.damaged
     start, stop = max(0, max(min(view.start, moment), moment - BEFORE_NS) - AFTER_NS), moment + AFTER_NS
     if view.seen - moment <= BEFORE_NS:
@@ -206,7 +208,7 @@ def _stretch(view: View, faults: Sequence[Fault], roles: Roles) -> tuple[int, in
     return start, min(stop, roles.end)
 
 
-def _follow(
+def _messages_and_logs(
     events: Iterable[TraceEvent],
     shown: Sequence[Operation],
     start: int,
@@ -214,13 +216,13 @@ def _follow(
     stop: int,
     votes: int | None,
 ) -> tuple[list[Message], dict[str, _Log]]:
-    """Return the messages from ``start`` to ``stop``, and what each node's log held at ``moment``.
+    """Return the relevant messages between ``start`` and ``stop``, and the state of each node's log at ``moment``.
 
-    Of the updates only those of the shown operations are returned, and of the votes only those in the term ``votes``.
+    A message is relevant if it replicates one of the operations in ``shown``, or is a vote in term ``votes``.
     """
     written = {(o.invoke.node, words.compact(o.invoke.value)) for o in shown if o.invoke.value is not None}
     updates: set[object] = set()
-    """ids under which the nodes pass on what the shown operations wrote"""
+    """The replication ids of the updates made by the operations in ``shown``."""
     logs: dict[str, _Log] = {}
     messages: list[Message] = []
     for event in events:
@@ -253,14 +255,17 @@ def _follow(
 def _arrows(
     messages: Sequence[Message],
     faults: Sequence[Fault],
-    at: Callable[[int], int],
+    x_of: Callable[[int], int],
     tops: Mapping[str, int],
     suspects: frozenset[str],
 ) -> list[Arrow]:
-    """Return the last messages between the nodes that are drawn, and the faults of single links."""
+    """Return arrows for the latest messages and for faults on single links.
+
+    ``x_of`` converts a time to an x coordinate; ``tops`` maps each node to the y coordinate of its row.
+    """
     arrows = [
         Arrow(
-            at(m.time),
+            x_of(m.time),
             tops[m.sender] + BAR // 2,
             tops[m.receiver] + BAR // 2,
             f"{m.what} of {m.sender} {'for' if m.what == 'vote' else 'to'} {m.receiver}",
@@ -269,7 +274,7 @@ def _arrows(
         for m in messages
         if m.sender in tops and m.receiver in tops
     ]
-    return arrows[-ARROWS_MAX:] + [_disturbed(fault, at, tops) for fault in faults if _link(fault, tops)]
+    return arrows[-ARROWS_MAX:] + [_fault_arrow(fault, x_of, tops) for fault in faults if _link(fault, tops)]
 
 
 def _link(fault: Fault, tops: Mapping[str, int]) -> tuple[str, str] | None:
@@ -282,14 +287,14 @@ def _link(fault: Fault, tops: Mapping[str, int]) -> tuple[str, str] | None:
     return (sender, receiver) if sender in tops and receiver in tops else None
 
 
-def _disturbed(fault: Fault, at: Callable[[int], int], tops: Mapping[str, int]) -> Arrow:
+def _fault_arrow(fault: Fault, x_of: Callable[[int], int], tops: Mapping[str, int]) -> Arrow:
     link = _link(fault, tops)
     assert link is not None
     sender, receiver = link
     when = words.span(fault.start or 0, fault.stop, 3)
     middle = BAR // 2
     return Arrow(
-        at(fault.start or 0), tops[sender] + middle, tops[receiver] + middle, f"{fault.what}, {when}", True
+        x_of(fault.start or 0), tops[sender] + middle, tops[receiver] + middle, f"{fault.what}, {when}", True
     )
 
 
@@ -319,8 +324,10 @@ def cut_off(fault: Fault) -> list[str]:
     return [str(node) for node in min(groups[:2], key=len)]
 
 
-def _above(fault: Fault, node: str) -> str:
-    """Return ``cut`` or ``bent`` (``Piece.look``) if the fault disturbed the node's messages, else an empty text."""
+def _fault_style(fault: Fault, node: str) -> str:
+    """Return the CSS class for the fault's effect on the node's network: ``cut`` (partitioned), ``bent`` (degraded)
+    or "".
+    """
     if node in cut_off(fault):
         return "cut"
     is_one_way = MESSAGES in fault.takes and fault.detail.get("direction") in ("in", "out")
@@ -328,8 +335,8 @@ def _above(fault: Fault, node: str) -> str:
     return "bent" if is_link and node in fault.targets else ""
 
 
-def _role(span: Span, at: Callable[[int], int], y: int, labels: Sequence[str], epoch: str) -> Piece:
-    x, end = at(span.start), at(span.stop)
+def _role(span: Span, x_of: Callable[[int], int], y: int, labels: Sequence[str], epoch: str) -> Piece:
+    x, end = x_of(span.start), x_of(span.stop)
     label = labels[span.role] if span.role < len(labels) else LOOKS[span.role]
     text = f"{label}, {epoch} {span.term}" if span.term else label
     fitting = next((t for t in (text, label, str(span.term or "")) if len(t) * CHAR + 8 < end - x), "")
@@ -338,15 +345,15 @@ def _role(span: Span, at: Callable[[int], int], y: int, labels: Sequence[str], e
     )
 
 
-def _trouble(fault: Fault, look: str, at: Callable[[int], int], y: int) -> Piece:
+def _fault_bar(fault: Fault, look: str, x_of: Callable[[int], int], y: int) -> Piece:
     start, stop = fault.start or 0, fault.stop
-    x, end = at(start), WIDTH - RIGHT if stop is None else at(stop)
+    x, end = x_of(start), WIDTH - RIGHT if stop is None else x_of(stop)
     return Piece(x, y - 9, max(2, end - x), look, "", f"{fault.what}, {words.span(start, stop, 3)}")
 
 
-def _operation(operation: Operation, at: Callable[[int], int], view: View, suspicion: Suspicion) -> Piece:
+def _operation(operation: Operation, x_of: Callable[[int], int], view: View, suspicion: Suspicion) -> Piece:
     row = operation_row(operation, frozenset())
-    x, end = at(operation.invoke.time), at(last(operation))
+    x, end = x_of(operation.invoke.time), x_of(end_time(operation))
     what, label = row.what, row.label
     if about := steps_on(operation, view.keys):
         what, label = "", ", ".join(about)
@@ -355,11 +362,11 @@ def _operation(operation: Operation, at: Callable[[int], int], view: View, suspi
     text += f" (answered by {other})" if (other := answered_by(operation)) else ""
     title = f"process {row.process}: {text}, {row.when}, {row.outcome}"
     wrong = operation.invoke.index == view.wrong
-    decides = not wrong and not suspicion.decisive.isdisjoint(lines(operation))
+    decides = not wrong and not suspicion.decisive.isdisjoint(history_indexes(operation))
     return Piece(x, 0, max(4, end - x), row.kind, text, title, wrong, decides)
 
 
-def _placed(pieces: Sequence[Piece], top: int) -> list[Piece]:
+def _stack(pieces: Sequence[Piece], top: int) -> list[Piece]:
     """Place operations below one another where their texts would overlap."""
     ends: list[int] = []
     for piece in sorted(pieces, key=lambda piece: piece.x):

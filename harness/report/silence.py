@@ -1,4 +1,4 @@
-"""The time since which nothing succeeded. It shows what stopped a system, before any checker could notice."""
+"""Find when an outage began, that is, the time from which no operation succeeded."""
 
 from __future__ import annotations
 
@@ -13,24 +13,26 @@ from harness.report.faults import Fault
 from harness.report.operations import Operations
 
 BEFORE, AFTER = 2, 6
-"""how many operations are shown before and after the beginning of a silence"""
+"""The number of operations to show before and after the start of an outage."""
 
 SILENCES = {"no-progress-after-heal": "", "dead-node": "node", "dead-key": "key"}
-"""anomaly -> the field of its data that names the silent node or key; empty for the whole system"""
+"""Maps each anomaly type that reports an outage to the data field naming the affected node or key ("" if all are
+affected).
+"""
 
 
 def silent_since(history: History, anomaly: Anomaly, faults: Sequence[Fault]) -> int | None:
-    """Return the ns at which the silence began, or None for other anomalies.
+    """Return the time in ns at which an outage began, or None if the anomaly is not an outage.
 
-    The silence began with the last success. But if a fault began after the last success, and before the next
-    operation ended, the silence began with that fault.
+    This is the time of the last successful operation, or the start of a fault that began between that operation and
+    the next completion.
     """
     field = SILENCES.get(anomaly.type)
     if field is None:
         return None
     done = (history.process != NEMESIS) & (history.type != INVOKE)
     if field:
-        done &= _about(history, field, anomaly.data.get(field))
+        done &= _matching_lines(history, field, anomaly.data.get(field))
     good = history.time[done & (history.type == OK)]
     last = int(good.max()) if len(good) else 0
     bad = history.time[done & (history.time > last)]
@@ -49,7 +51,7 @@ def around(operations: Operations, moment: int) -> list[int]:
     return sorted(history.index[operations.begin[chosen]].tolist())
 
 
-def _about(history: History, field: str, name: object) -> np.ndarray[tuple[int], np.dtype[np.bool_]]:
+def _matching_lines(history: History, field: str, name: object) -> np.ndarray[tuple[int], np.dtype[np.bool_]]:
     """Return for each line of the history whether it is about the node or key called ``name``."""
     if field == "node":
         return np.equal(history.node, history.strings.index(name) if name in history.strings else -2)

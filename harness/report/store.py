@@ -32,13 +32,14 @@ TIMES = (("", "any time"), ("1", "last day"), ("7", "last 7 days"), ("30", "last
 
 
 def listing(root: Path, view: View, query: Query, found: Found, first: int, *, part: bool) -> str:
-    """Draw the list of campaigns and runs from run number ``first`` on. ``part``: draw only the part of the page that
-    changes with the query.
+    """Render the list of campaigns and runs, starting at result number ``first``.
+
+    If ``part`` is true, return only the HTML fragment with the search results.
     """
-    asked = {name: value for name, value in msgspec.to_builtins(query).items() if value}
+    parameters = {name: value for name, value in msgspec.to_builtins(query).items() if value}
     shown = found.runs[first : first + ROWS]
-    campaigns = [] if first or set(asked) - {"campaign", "every"} else _campaigns(view, query.campaign)
-    listed = campaigns if asked else campaigns[:CAMPAIGNS]
+    campaigns = [] if first or set(parameters) - {"campaign", "every"} else _campaigns(view, query.campaign)
+    listed = campaigns if parameters else campaigns[:CAMPAIGNS]
     hidden = len(campaigns) - len(listed)
     values = {
         "unread": view.unread,
@@ -46,8 +47,10 @@ def listing(root: Path, view: View, query: Query, found: Found, first: int, *, p
         "more_campaigns": words.count(hidden, "more campaign") if hidden else "",
         "matches": _matches(view, found, first),
         "rows": [_row(root, row) for row in shown],
-        "newer": f"/?{urlencode({**asked, 'from': max(0, first - ROWS)})}" if first else "",
-        "older": f"/?{urlencode({**asked, 'from': first + ROWS})}" if len(found.runs) > first + ROWS else "",
+        "newer": f"/?{urlencode({**parameters, 'from': max(0, first - ROWS)})}" if first else "",
+        "older": f"/?{urlencode({**parameters, 'from': first + ROWS})}"
+        if len(found.runs) > first + ROWS
+        else "",
     }
     if part:
         return assets.render("found.html.j2", (), **values)
@@ -64,20 +67,20 @@ def listing(root: Path, view: View, query: Query, found: Found, first: int, *, p
 
 
 def _matches(view: View, result: Found, first: int) -> str:
-    found, there = len(result.runs), len(view.runs)
-    if not there:
+    found, total = len(result.runs), len(view.runs)
+    if not total:
         return "" if view.unread else "Nothing ran yet."
     first_day, last_day = result.span
     days = f" from {first_day}" + (f" to {last_day}" if last_day != first_day else "") if first_day else ""
     if not found:
-        return f"None of {words.count(there, 'run')} fits{days and f'; looked for those{days}'}."
+        return f"None of {words.count(total, 'run')} fits{days and f'; looked for those{days}'}."
     shown = f", from number {first + 1:,} on" if first else ""
     closest = "" if result.all_words else "No run has all of these words; these come closest. "
-    return f"{closest}{found:,} of {words.count(there, 'run')}{days and f',{days}'}{shown}, the newest first."
+    return f"{closest}{found:,} of {words.count(total, 'run')}{days and f',{days}'}{shown}, the newest first."
 
 
 def _choices(view: View, query: Query) -> list[tuple[str, str, list[tuple[str, str]], str]]:
-    """Return the fields of the form that offer a choice: (name, heading, [(value, text)], what is chosen)."""
+    """Return the drop-down fields of the search form as (name, label, [(value, text)], selected value)."""
     systems = sorted({row.system for row in view.runs} | {query.system} - {""})
     faults = sorted(
         {name.partition(":")[0] for row in view.runs for name in row.nemesis} | {query.fault} - {""}
@@ -107,8 +110,8 @@ def _campaigns(view: View, chosen: str) -> list[Campaign]:
 
 
 def _campaign(root: Path, view: View, campaign: Campaign, *, alone: bool) -> dict[str, Any]:
-    alike = [other for other in view.campaigns if other.name == campaign.name]
-    older = alike[alike.index(campaign) + 1 :]
+    executions = [other for other in view.campaigns if other.name == campaign.name]
+    older = executions[executions.index(campaign) + 1 :]
     trend = [
         {"runs": len(one.runs), "invalid": one.count("invalid"), "unknown": one.count("unknown")}
         for one in reversed([campaign, *older])
@@ -153,7 +156,7 @@ def _row(root: Path, row: Row) -> dict[str, Any]:
 
 
 def folder(root: Path, path: Path) -> str:
-    """Draw the page of a folder in the store. That of a run says how it came out."""
+    """Render the file listing of a folder in the store. For a run's folder, include the verdict."""
     name = path.relative_to(root.resolve())
     is_run = is_ours(root, path) and (path / RUN_FILE).is_file()
     row = of_folder(path, str(name), "") if is_run else None
@@ -191,7 +194,7 @@ def _files(path: Path) -> Sequence[tuple[str, str, str]]:
     """Return (link, name, size) of what a folder holds, folders first. Symbolic links are left out."""
     rows = []
     with os.scandir(path) as entries:
-        # a run that goes on may remove a file meanwhile
+        # A run in progress may delete a file while the folder is being listed.
         for entry in sorted(entries, key=lambda one: (not one.is_dir(follow_symlinks=False), one.name)):
             text = _readable(entry.name)
             if entry.is_dir(follow_symlinks=False):

@@ -1,4 +1,4 @@
-"""The faults that the report names beside an anomaly, and the words for each."""
+"""Select and describe the faults that may have caused an anomaly."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ NEAR_NS = 2_000_000_000
 """a fault that ended longer than this before the damage is not named"""
 
 
-def weight(fault: Fault) -> tuple[bool, int, bool, int]:
+def relevance_key(fault: Fault) -> tuple[bool, int, bool, int]:
     """Return a sorting key that puts the most relevant faults first."""
     return fault.bite != "bit", fault.rank, fault.leader is None, -(fault.start or 0)
 
@@ -26,23 +26,23 @@ def weight(fault: Fault) -> tuple[bool, int, bool, int]:
 def suspects(
     faults: Sequence[Fault], began: int, damaged: int, seen: int, *, are_needed: bool
 ) -> list[Fault]:
-    """Return all faults if ``are_needed``: tries without each of them have shown that the failure needs them all.
+    """Return the faults that may have caused an anomaly.
 
-    Otherwise return the faults in force when the damage was done. If there were none, return the nearest fault, if it
-    was in force shortly before or after the damage, or between the first witness (``began``) and the moment when the
-    anomaly was seen. Faults that began after the anomaly was seen are never returned.
+    ``began`` is when its first operation started, ``damaged`` when it was caused, and ``seen`` when it was observed.
+    If ``are_needed`` is true, shrinking has proved every fault necessary, so all are returned. Otherwise return those
+    active at ``damaged``, or else the closest one that started before ``seen``.
     """
     if are_needed:
         return sorted(faults, key=lambda fault: fault.start or 0)
     before = [f for f in faults if f.start is not None and f.start < seen]
     near = [f for f in before if f.gap(damaged) < NEAR_NS or f.active(began, seen)]
-    near.sort(key=lambda fault: (fault.gap(damaged), weight(fault)))
+    near.sort(key=lambda fault: (fault.gap(damaged), relevance_key(fault)))
     return [fault for fault in near if not fault.gap(damaged)][:NEAR_MAX] or near[:1]
 
 
-def named(fault: Fault, roles: Roles) -> str:
+def describe_fault(fault: Fault, roles: Roles) -> str:
     """Describe a fault, as in ``n0 (leader) was cut off from n1 and n2 (partition, 1.1-6.1 s)``."""
-    leader, subject, also = _led(fault, roles), fault.phrase.subject, ""
+    leader, subject, also = _targeted_leader(fault, roles), fault.phrase.subject, ""
     if leader is not None:
         subject, found = re.subn(
             rf"(?<![\w.-]){re.escape(leader)}(?![\w.-])", f"{leader} (leader)", subject, count=1
@@ -52,8 +52,8 @@ def named(fault: Fault, roles: Roles) -> str:
     return f"{clause}{also} ({fault.family}, {words.span(fault.start or 0, fault.stop)})"
 
 
-def _led(fault: Fault, roles: Roles) -> str | None:
-    """Return the leader if the fault hit it, as the nemesis knew it or as the trace shows it just before."""
+def _targeted_leader(fault: Fault, roles: Roles) -> str | None:
+    """Return the fault's target that was the leader when the fault began, or None."""
     if fault.leader is not None or fault.start is None:
         return fault.leader
     leader = roles.leader(fault.start - 1) or roles.leader(fault.start)

@@ -8,9 +8,9 @@ from harness.report import words
 from harness.report.anomalies import View
 from harness.report.roles import LOOKS
 from harness.report.silence import SILENCES
-from harness.report.suspicion import Scenery, Suspicion
+from harness.report.suspicion import Evidence, Suspicion
 from harness.report.wrong_answers import REPEATED
-from harness.report.wrong_steps import plain
+from harness.report.wrong_steps import first_sentence
 
 LATER_NS = 30_000_000_000
 """An election may explain why a write was lost. One that came later than this after the write is not considered."""
@@ -18,30 +18,33 @@ UNANSWERED_MIN = 3
 """a node that leaves this many messages without a reply counts as silent"""
 
 
-def where(view: View, run: Scenery, *, is_first: bool = False) -> Suspicion:
-    """Suspect the node that answered, acknowledged or fell silent. ``is_first``: the first of several anomalies."""
+def fallback_suspicion(view: View, run: Evidence, *, is_first: bool = False) -> Suspicion:
+    """Blame the node that gave the wrong response, acknowledged the lost write, or stopped responding.
+
+    ``is_first`` is true if ``view`` is the earliest of several similar anomalies; it only affects the wording.
+    """
     if view.type in SILENCES:
-        return _silence(view, run)
+        return _diagnose_outage(view, run)
     moment = min(view.damaged if view.lacking else view.seen, run.roles.end - 1)
     if not view.answered:
         if not (view.marks and view.explanation):
             return Suspicion()
         last = max(view.marks)[1]
         guilty = sorted({node for _, node in view.marks}) if view.type == "disagreement" else [last]
-        how = f"{plain(view.explanation[0])}{_forgot(view, run)}"
+        how = f"{first_sentence(view.explanation[0])}{_term_regression(view, run)}"
         return Suspicion(how=how, who=run.suspects(guilty, moment), nodes=frozenset(guilty))
     who = run.suspects(view.answered, moment)
-    rival = _rival(view.answered, moment, run)
+    rival = _newer_leader_clause(view.answered, moment, run)
     if view.lacking:
-        return _lost(view, run, who, rival, is_first=is_first)
+        return _diagnose_loss(view, run, who, rival, is_first=is_first)
     if view.wrong is None:
         return Suspicion(how=f"It was seen at {who}{rival}.")
     nodes = frozenset(view.answered)
-    if view.type in _WRITERS and view.written:
+    if view.type in _MISREAD_DIAGNOSES and view.written:
         led, taker = run.roles.leader(view.start), words.listing(view.written)
         leader = led[0] if led is not None and led[0] not in view.written else ""
         taken = f"{taker} while {leader} was {run.leader}" if leader else taker
-        how, defect = _WRITERS[view.type]
+        how, defect = _MISREAD_DIAGNOSES[view.type]
         suspects = [leader] if leader else view.written
         return Suspicion(
             how=how.format(taken, who),
@@ -54,7 +57,7 @@ def where(view: View, run: Scenery, *, is_first: bool = False) -> Suspicion:
     )
 
 
-_WRITERS = {
+_MISREAD_DIAGNOSES = {
     "duplicate-elements": ("One append, asked for at {0}, took effect twice.", REPEATED),
     "G1a": (
         "The write was refused at {0}, and took effect all the same; {1} showed it.",
@@ -65,31 +68,35 @@ _WRITERS = {
         "What a transaction has not finished yet can be read.",
     ),
 }
-"""anomaly -> how the damage came about (which node accepted the write, and which one showed it), and the defect"""
+"""Maps an anomaly type to (explanation template, likely defect). {0} is the node that took the write, {1} the node
+that served the read.
+"""
 
 
-def _lost(view: View, run: Scenery, who: str, rival: str, *, is_first: bool) -> Suspicion:
+def _diagnose_loss(view: View, run: Evidence, who: str, rival: str, *, is_first: bool) -> Suspicion:
     what = "The first of them" if is_first else "It"
     missing = "no member" if set(view.lacking) >= set(run.roles.lanes) else words.listing(view.lacking)
     had = "had" if missing == "no member" else "did not have"
     known = "was read at" if view.was_read else "was acknowledged by"
-    heir = _heir(view, run)
+    next_leader = _next_leader_clause(view, run)
     if any(run.was_down(node, view.damaged, view.seen) for node in view.answered):
         defect = "A write is acknowledged before it is safe on disk, or on the disks of enough members."
-    elif heir:
+    elif next_leader:
         defect = "A write is acknowledged before a majority of the members has it."
     else:
         defect = "What one member acknowledges does not reach the others."
     return Suspicion(
-        how=f"{what} {known} {who}{rival}{heir}; in the end {missing} {had} it.",
+        how=f"{what} {known} {who}{rival}{next_leader}; in the end {missing} {had} it.",
         who=who,
         defect=defect,
         nodes=frozenset(view.answered),
     )
 
 
-def _silence(view: View, run: Scenery) -> Suspicion:
-    """Suspect the node that fell silent, or say since when there was no leader, and which nodes did not answer."""
+def _diagnose_outage(view: View, run: Evidence) -> Suspicion:
+    """Diagnose an outage: blame a node that stopped sending, or else report the lack of a leader and the failed
+    requests.
+    """
     roles = run.roles
     quiet = [(count, since, node) for node, (since, count) in roles.silent.items() if count >= UNANSWERED_MIN]
     if quiet:
@@ -102,19 +109,23 @@ def _silence(view: View, run: Scenery) -> Suspicion:
             defect="A member stops working, and does not end.",
             nodes=frozenset({node}),
         )
-    told = ""
+    leaderless = ""
     if roles.leaders and roles.leader(roles.end - 1) is None:
         led = [span.stop for spans in roles.lanes.values() for span in spans if LOOKS[span.role] == "leader"]
-        told = f"No member was {run.leader} from {words.seconds(max(led))} s on. " if led else ""
-    asked = sorted({row.node for row in view.rows if row.process and row.node})
+        leaderless = f"No member was {run.leader} from {words.seconds(max(led))} s on. " if led else ""
+    contacted = sorted({row.node for row in view.rows if row.process and row.node})
     errors = sorted({row.error for row in view.rows if row.process and row.error})
-    said = f" ({words.listing(errors, 3)})" if errors else ""
-    how = f"{told}Asked in vain: {words.listing(asked)}{said}." if asked else told.rstrip()
-    return Suspicion(how=how, defect="The members elect no leader." if told else "")
+    error_text = f" ({words.listing(errors, 3)})" if errors else ""
+    how = (
+        f"{leaderless}Asked in vain: {words.listing(contacted)}{error_text}."
+        if contacted
+        else leaderless.rstrip()
+    )
+    return Suspicion(how=how, defect="The members elect no leader." if leaderless else "")
 
 
-def _forgot(view: View, run: Scenery) -> str:
-    """Name the nodes whose term went backwards when they restarted."""
+def _term_regression(view: View, run: Evidence) -> str:
+    """Return a sentence naming the nodes that restarted with a lower term, or an empty string."""
     time = max(view.marks)[0]
     forgot, latest = [], 0
     for node, lane in run.roles.lanes.items():
@@ -129,8 +140,8 @@ def _forgot(view: View, run: Scenery) -> str:
     return f" {words.listing(forgot)} had been in {epochs}, and no longer knew it once started again."
 
 
-def _rival(answered: Sequence[str], time: int, run: Scenery) -> str:
-    """Name a later leader that the answering nodes did not follow yet."""
+def _newer_leader_clause(answered: Sequence[str], time: int, run: Evidence) -> str:
+    """Return ", while n1 was already leader of term 3" if a node in ``answered`` was in an older term, else ""."""
     known = min(
         (s.term for n in answered for s in run.roles.lanes.get(n, ()) if s.start <= time < s.stop), default=0
     )
@@ -140,8 +151,8 @@ def _rival(answered: Sequence[str], time: int, run: Scenery) -> str:
     return f", while {led[0]} was already {run.leader} of {run.term(led[1])}"
 
 
-def _heir(view: View, run: Scenery) -> str:
-    """Name the next leader after the lost data was acknowledged, if it was another node."""
+def _next_leader_clause(view: View, run: Evidence) -> str:
+    """Return ", and n1 became leader at 3.000 s" if the leader changed after the lost write, else ""."""
     for time, node, _ in run.roles.leaders:
         if view.damaged < time < min(view.seen, view.damaged + LATER_NS) and node not in view.answered:
             return f", and {node} became {run.leader} at {words.seconds(time)} s"

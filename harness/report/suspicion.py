@@ -1,6 +1,4 @@
-"""``Suspicion`` says how a failure came about, which node is suspected, and of what defect. ``Scenery`` is what is
-known of the run, from which suspicions are drawn.
-"""
+"""The diagnosis of a failure (``Suspicion``), and the recorded data it is derived from (``Evidence``)."""
 
 from __future__ import annotations
 
@@ -16,11 +14,11 @@ from harness.report.roles import LOOKS, Roles, Span
 
 
 class Suspicion(msgspec.Struct, kw_only=True):
-    """What the evidence says about the defect, each part in whole sentences, or empty if it says nothing.
+    """The diagnosis of a failure. Fields are empty where the evidence is inconclusive.
 
-    ``how`` tells how the failure came about. ``who`` names the suspects with their roles. ``defect`` says what they
-    seem to do wrong. ``nodes`` are the suspects, ``decisive`` the indexes of the invocations that show it.
-    ``votes`` is the epoch whose votes matter, or None if no vote does.
+    ``how`` explains the sequence of events, ``who`` lists the suspected nodes with their roles, and ``defect``
+    describes the likely bug. The other fields select what the diagram highlights: the suspected ``nodes``, the
+    history indexes of the ``decisive`` operations, and the term whose ``votes`` are drawn.
     """
 
     how: str = ""
@@ -31,11 +29,8 @@ class Suspicion(msgspec.Struct, kw_only=True):
     votes: int | None = None
 
 
-class Scenery(msgspec.Struct):
-    """The parts of a run in which the report looks for the node and the step that caused a failure.
-
-    ``labels``: the system's names for roles (``roles.labels``).
-    """
+class Evidence(msgspec.Struct):
+    """The recorded data used to diagnose a failure. ``labels`` are the display names of node roles."""
 
     case: Case
     roles: Roles
@@ -43,7 +38,7 @@ class Scenery(msgspec.Struct):
     events: Sequence[TraceEvent]
     """votes, changes of roles, and the events that prove anomalies"""
     operations: Mapping[int, Operation]
-    """the operations that prove anomalies, under the indexes of both their ops"""
+    """The operations cited by anomalies, keyed by the history indexes of their invocations and completions."""
 
     @property
     def leader(self) -> str:
@@ -54,7 +49,7 @@ class Scenery(msgspec.Struct):
         """Return an epoch as the system calls it, as in ``term 4``, or an empty string if it is unknown."""
         return f"{self.case.roles.epoch} {number}" if number else ""
 
-    def called(self, node: str, time: int) -> str:
+    def with_role(self, node: str, time: int) -> str:
         """Return a node with its role, as in ``n0 (leader of term 4)``, if the system has different roles."""
         span = self._span(node, time)
         if span is None or not self.leader:
@@ -64,10 +59,10 @@ class Scenery(msgspec.Struct):
         return f"{node} ({label}{f' of {term}' if term else ''})"
 
     def suspects(self, nodes: Sequence[str], time: int) -> str:
-        """List the nodes, and say which of them led at ``time``."""
+        """Format a list of nodes, marking any that was leader at ``time``: ``n0 (leader of term 4) and n1``."""
         moment = min(time, self.roles.end - 1)
         led = [node for node in nodes if self._span(node, moment, LOOKS.index("leader"))]
-        return words.listing([self.called(node, moment) if node in led else node for node in nodes])
+        return words.listing([self.with_role(node, moment) if node in led else node for node in nodes])
 
     def _span(self, node: str, time: int, *roles: int) -> Span | None:
         spans = self.roles.lanes.get(node, ())

@@ -1,4 +1,4 @@
-"""The small timeline of an anomaly: its witnesses and the faults around them, placed in percent."""
+"""Lay out the small timeline that shows an anomaly's operations and nearby faults. Positions are percentages."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ from harness.report import words
 from harness.report.faults import Fault
 from harness.report.rows import Row
 
-TICK_ROOM = 22
-"""percent of the small timeline that a label needs on a phone"""
+TICK_SPACING = 22
+"""The minimum distance between axis labels, in percent of the width, so that they fit on a phone screen."""
 
 
 class Band(msgspec.Struct):
@@ -30,7 +30,7 @@ class Tick(msgspec.Struct):
     text: str
 
 
-def place(
+def lay_out(
     rows: list[Row], faults: Sequence[Fault], start: int, stop: int
 ) -> tuple[list[Band], list[Tick], bool]:
     """Set ``left`` and ``width`` of each row. Return the faults, the ticks, and whether the time axis is distorted.
@@ -58,33 +58,36 @@ def place(
     weights = [1.0 + math.log2(1 + gap / floor) for gap in gaps]
     total = sum(weights) or 1.0
     # leave 4 % of the width free on both sides, for faults that began earlier or ended later
-    at = {moments[0]: 4.0}
+    positions = {moments[0]: 4.0}
     for moment, weight in zip(moments[1:], weights, strict=True):
-        at[moment] = at[_before(at)] + 92.0 * weight / total
+        positions[moment] = positions[_last_key(positions)] + 92.0 * weight / total
     for row in rows:
-        left = at[row.start]
-        right = 100.0 if row.open else at[row.start + int(row.width)]
+        left = positions[row.start]
+        right = 100.0 if row.open else positions[row.start + int(row.width)]
         row.left, row.width = round(left, 2), round(right - left, 2)
     bands = []
     for fault in faults:
-        left = at.get(fault.start, 0.0) if fault.start is not None else 0.0
-        right = at.get(fault.stop, 100.0) if fault.stop is not None else 100.0
+        left = positions.get(fault.start, 0.0) if fault.start is not None else 0.0
+        right = positions.get(fault.stop, 100.0) if fault.stop is not None else 100.0
         span = words.span(fault.start or 0, fault.stop)
         bands.append(Band(round(left, 2), round(right - left, 2), fault.what, span))
-    ticks = [_tick(at, moments[0])]
+    ticks = [_tick(positions, moments[0])]
     for moment in sorted(edges):
         # ticks closer than a label's width would run into each other
-        if at[moment] - ticks[-1].left >= TICK_ROOM and at[moments[-1]] - at[moment] >= TICK_ROOM:
-            ticks.append(_tick(at, moment))
+        if (
+            positions[moment] - ticks[-1].left >= TICK_SPACING
+            and positions[moments[-1]] - positions[moment] >= TICK_SPACING
+        ):
+            ticks.append(_tick(positions, moment))
     if len(moments) > 1:
-        ticks.append(_tick(at, moments[-1]))
+        ticks.append(_tick(positions, moments[-1]))
     return bands, ticks, len(gaps) > 1
 
 
-def _tick(at: dict[int, float], moment: int) -> Tick:
-    return Tick(round(at[moment], 2), f"{words.seconds(moment)} s")
+def _tick(positions: dict[int, float], moment: int) -> Tick:
+    return Tick(round(positions[moment], 2), f"{words.seconds(moment)} s")
 
 
-def _before(at: dict[int, float]) -> int:
-    """Return the moment that was added to ``at`` last."""
-    return next(reversed(at))
+def _last_key(positions: dict[int, float]) -> int:
+    """Return the moment that was added to ``positions`` last."""
+    return next(reversed(positions))

@@ -12,9 +12,7 @@ KINDS = frozenset({"usage"})
 
 
 class Row(msgspec.Struct):
-    """The figures of a member in bytes. ``data_max`` is the most data it had at any time, ``sent`` the total of the
-    run.
-    """
+    """One member's storage and traffic in bytes: peak data size, final data size, final log size, and total sent."""
 
     node: str
     data_max: int = 0

@@ -78,10 +78,10 @@ _MODELS = {
 }
 """model of consistency -> what it promises"""
 
-NOBODY = "nobody was judged"
-"""how a valid result begins to say that its checker had nothing to judge"""
+NOTHING_CHECKED = "nobody was judged"
+"""The prefix of ``Result.why`` that marks a valid result whose checker had nothing to check."""
 
-_ABOUT_THE_RUN = frozenset({"availability", "bite", "progress", "startup", "stats"})
+_RUN_QUALITY_CHECKERS = frozenset({"availability", "bite", "progress", "startup", "stats"})
 
 
 def promise(result: Result) -> str:
@@ -95,40 +95,42 @@ def promise(result: Result) -> str:
 
 
 def sentence(case: Case, faults: Sequence[Fault]) -> str:
-    """Sum up the run in one sentence, without the verdict at its front. For broken runs see headline.py."""
+    """Summarize the run in one sentence, which the page prints after "Valid:", "Invalid:" or "Unknown:"."""
     if case.verdict == "invalid":
         blamed = [result for result in case.results if result.verdict == "invalid"]
-        why = "; ".join(_bare(result.why) for result in blamed if result.why)
+        why = "; ".join(_strip_period(result.why) for result in blamed if result.why)
         return f"{why or 'a checker says so, without naming an anomaly'}."
     if case.verdict == "unknown":
         return _unknown(case.results)
-    untested = next((_bare(r.why) for r in case.results if r.checker == "takeover" and r.why), "")
+    untested = next((_strip_period(r.why) for r in case.results if r.checker == "takeover" and r.why), "")
     return f"{untested}. Besides, {judged(case, faults)}" if untested else judged(case, faults)
 
 
-def _bare(text: str) -> str:
+def _strip_period(text: str) -> str:
     return text.strip().rstrip(".")
 
 
 def _unknown(results: Sequence[Result]) -> str:
-    whys = [
-        f"{_bare(result.why)} ({result.checker})"
+    reasons = [
+        f"{_strip_period(result.why)} ({result.checker})"
         for result in results
         if result.verdict == "unknown" and result.why
     ]
-    if whys:
-        return f"{'; '.join(whys[:3])}{f'; and {len(whys) - 3} more reasons' if len(whys) > 3 else ''}."
+    if reasons:
+        return (
+            f"{'; '.join(reasons[:3])}{f'; and {len(reasons) - 3} more reasons' if len(reasons) > 3 else ''}."
+        )
     return (
         "no checker judged this run." if not results else "a checker could not decide, and does not say why."
     )
 
 
 def judged(case: Case, faults: Sequence[Fault]) -> str:
-    """Say what a valid run has shown: what was judged, and under which faults."""
+    """Summarize a valid run: how many operations were checked, by which checkers, and under which faults."""
     ok = case.operations.outcomes()["ok"]
     # stats, availability and bite only say whether the run was a useful test
-    names = [result.checker for result in case.results if not result.why.startswith(NOBODY)]
-    checkers = words.listing([name for name in names if name not in _ABOUT_THE_RUN] or names)
+    names = [result.checker for result in case.results if not result.why.startswith(NOTHING_CHECKED)]
+    checkers = words.listing([name for name in names if name not in _RUN_QUALITY_CHECKERS] or names)
     operations_ = words.count(len(case.operations), "operation")
     head = f"{operations_} ({ok:,} ok) were judged by {checkers}, and nothing was broken"
     if proved := lies(case.results):

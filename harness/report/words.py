@@ -12,7 +12,7 @@ from checkers.history import Op
 
 SECOND = 1_000_000_000
 
-# reports use the same words as the families of faults
+# Re-exported so that reports and fault descriptions format counts, lists and durations alike.
 count, listing, duration = nemeses.words.count, nemeses.words.listing, nemeses.words.duration
 
 # What a named anomaly means to somebody who was not there. Keys are compared in lower case, without
@@ -180,7 +180,7 @@ def compact(value: Any) -> str:
 
 
 def shorten(text: str, limit: int) -> str:
-    """Return at most ``limit`` characters of ``text``, and say how long it was."""
+    """Truncate ``text`` to ``limit`` characters. If it was longer, append an ellipsis and its original length."""
     return text if len(text) <= limit else f"{text[:limit]}\u2026 ({len(text)} characters)"
 
 
@@ -203,7 +203,7 @@ def value_of(op: Op) -> str:
 
 
 def seen(f: str, v: Any, *, ok: bool) -> str:
-    """Return the value in words, like ``value_of``, from the parts of an op."""
+    """Format the value ``v`` of an operation with function ``f``. A successful read of None gives ``null``."""
     return "null" if v is None and ok and f == "read" else value(f, v)
 
 
@@ -221,13 +221,13 @@ def _step(step: list[Any]) -> str:
 def brief(f: str, v: Any) -> str:
     """Return a value in words for a label. A long list is cut to its end, where lists usually differ."""
     if isinstance(v, list) and v and all(is_step(step) for step in v):
-        text = ", ".join(_step([name, key, _end(item)]) for name, key, item in v)
+        text = ", ".join(_step([name, key, _tail(item)]) for name, key, item in v)
     else:
-        text = value(f, _end(v))
+        text = value(f, _tail(v))
     return text.replace('["\u2026",', "[\u2026 ")
 
 
-def _end(v: Any) -> Any:
+def _tail(v: Any) -> Any:
     return ["\u2026", *v[-3:]] if isinstance(v, list) and len(v) > 5 else v
 
 
@@ -262,7 +262,9 @@ def span(start: int, stop: int | None, digits: int = 1) -> str:
 
 
 def measure(name: str, v: Any) -> tuple[str, str]:
-    """Return a figure of a checker's coverage with its name and unit: ``ok_ppm`` 930388 is ``ok`` 93.04 %."""
+    """Format a checker statistic as (label, text), using the unit in its name: ``ok_ppm`` 930388 gives ("ok", "93.04
+    %").
+    """
     if isinstance(v, int) and name.endswith("_ppm"):
         return _plain(name.removesuffix("_ppm")), f"{v / 10_000:.2f} %"
     if isinstance(v, int) and name.endswith("_rate_milli"):
@@ -277,9 +279,7 @@ def _plain(name: str) -> str:
 
 
 def figure(v: Any) -> str:
-    """Return a measured value as text, without a unit. Tables in the value are reduced to their headings, because the
-    page shows them elsewhere.
-    """
+    """Format a statistic without a unit. Show only the keys of nested dicts, and the length of lists of dicts."""
     if isinstance(v, bool):
         return "yes" if v else "no"
     if isinstance(v, int):

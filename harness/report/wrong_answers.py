@@ -1,4 +1,4 @@
-"""Explains a wrong answer: what it lacked, which node had acknowledged that, and which node should have known it."""
+"""Diagnose a wrong response: find the write that it missed, and the node that should have known of it."""
 
 from __future__ import annotations
 
@@ -12,31 +12,31 @@ from checkers.requests import deed
 from harness.report import folder, words
 from harness.report.anomalies import MISREADS, View
 from harness.report.operations import Operation
-from harness.report.rows import answered_by, last, steps_on
-from harness.report.suspicion import Scenery, Suspicion
-from harness.report.wrong_steps import REPLACED
+from harness.report.rows import answered_by, end_time, steps_on
+from harness.report.suspicion import Evidence, Suspicion
+from harness.report.wrong_steps import STALE_LEADER
 
 REPEATED = "A request that arrives twice is executed twice."
 
 
-def from_answer(view: View, run: Scenery) -> Suspicion | None:
-    """Return the suspicion that follows from the answer that cannot be right, or None if nothing explains it."""
+def from_answer(view: View, run: Evidence) -> Suspicion | None:
+    """Diagnose an anomaly from its wrong response to a client. Return None if no known pattern matches."""
     wrong = None if view.wrong is None else run.operations.get(view.wrong)
     if wrong is None or wrong.complete is None or not view.answered or view.type in MISREADS:
         return None
     found = {o.invoke.index: o for index in view.ops if (o := run.operations.get(index)) is not None}
     others = [o for o in found.values() if o is not wrong]
-    value = _found(wrong)
-    source = next((o for o in others if value is not None and _put(o) == value), None)
+    value = _value_read(wrong)
+    source = next((o for o in others if value is not None and _value_written(o) == value), None)
     if source is not None and source.complete is not None and source.complete.type == "fail":
-        return _refused(view, wrong, source, run)
-    missed = max((o for o in others if _replaces(o, value, wrong)), key=last, default=None)
+        return _diagnose_dirty_read(view, wrong, source, run)
+    missed = max((o for o in others if _replaces(o, value, wrong)), key=end_time, default=None)
     if missed is None or missed.complete is None:
         return None
     decisive = frozenset({wrong.invoke.index, missed.invoke.index})
     if source is not None and (again := _logged_again(source, run)):
         who = run.suspects([again[0]], again[1])
-        how = f"{_sent_again(source)}, the second time after {_brief(missed, view)}."
+        how = f"{_describe_retry(source)}, the second time after {_describe_write(missed, view)}."
         return Suspicion(
             how=how,
             who=who,
@@ -45,33 +45,35 @@ def from_answer(view: View, run: Scenery) -> Suspicion | None:
             decisive=decisive | {source.invoke.index},
         )
     if source is not None and view.kind.startswith("resurrected"):
+        newer = _describe_write(missed, view)
         return Suspicion(
-            how=f"Either {_brief(missed, view)} was undone, or {deed(source.invoke)} took effect again after it.",
+            how=f"Either {newer} was undone, or {deed(source.invoke)} took effect again after it.",
             defect="A request is executed twice, or an acknowledged write is taken back.",
             decisive=decisive | {source.invoke.index},
         )
-    return _outdated(view, wrong, missed, run, decisive)
+    return _diagnose_stale_read(view, wrong, missed, run, decisive)
 
 
-def _refused(view: View, wrong: Operation, source: Operation, run: Scenery) -> Suspicion:
-    """Tell of a write that was reported as failed, but was read later."""
+def _diagnose_dirty_read(view: View, wrong: Operation, source: Operation, run: Evidence) -> Suspicion:
+    """Diagnose a dirty read: the write ``source`` was reported as failed, but ``wrong`` observed its value."""
     node = answered_by(source) or source.invoke.node or ""
+    response = _describe_response(wrong, view)
     return Suspicion(
-        how=f"{node or 'The system'} refused {deed(source.invoke)}, and {view.answered[0]} {_answer(wrong, view)}.",
-        who=run.suspects([node], last(source)) if node else "",
+        how=f"{node or 'The system'} refused {deed(source.invoke)}, and {view.answered[0]} {response}.",
+        who=run.suspects([node], end_time(source)) if node else "",
         defect="A write that was refused takes effect all the same, or is read before it is undone (dirty read).",
         nodes=frozenset({node}),
         decisive=frozenset({wrong.invoke.index, source.invoke.index}),
     )
 
 
-def _outdated(
-    view: View, wrong: Operation, missed: Operation, run: Scenery, decisive: frozenset[int]
+def _diagnose_stale_read(
+    view: View, wrong: Operation, missed: Operation, run: Evidence, decisive: frozenset[int]
 ) -> Suspicion:
-    """Tell why the node that answered did not know of the operation ``missed``."""
-    node, seen = view.answered[0], min(last(wrong), run.roles.end - 1)
-    knew = str(missed.complete.node or missed.invoke.node) if missed.complete is not None else ""
-    what, answer = _brief(missed, view), _answer(wrong, view)
+    """Explain why the node that served the read ``wrong`` did not know of the earlier write ``missed``."""
+    node, seen = view.answered[0], min(end_time(wrong), run.roles.end - 1)
+    writer = str(missed.complete.node or missed.invoke.node) if missed.complete is not None else ""
+    what, answer = _describe_write(missed, view), _describe_response(wrong, view)
     leader = run.roles.leader(seen)
     own = next((s for s in run.roles.lanes.get(node, ()) if s.start <= seen < s.stop), None)
     suspect = node
@@ -82,18 +84,18 @@ def _outdated(
         and leader[0] != node
         and leader[1] > own.term
     ):
-        by = "" if knew == leader[0] else f"{knew} "
+        by = "" if writer == leader[0] else f"{writer} "
         how = (
             f"{leader[0]} had become {run.leader} of {run.term(leader[1])}, and {by}had acknowledged {what}; "
             f"{node} still took itself for the {run.leader}, and {answer}."
         )
-        defect = REPLACED
-    elif run.was_down(knew, last(missed), seen) and (knew == node or view.kind == "lost write"):
-        how = f"{knew} had acknowledged {what}, and was restarted; after that {node} {answer}."
-        defect, suspect = "A write is acknowledged before it is safe on disk.", knew
-    elif knew != node:
-        late = words.duration(wrong.invoke.time - last(missed))
-        how = f"{knew} had acknowledged {what}, and {late} later {node} {answer}."
+        defect = STALE_LEADER
+    elif run.was_down(writer, end_time(missed), seen) and (writer == node or view.kind == "lost write"):
+        how = f"{writer} had acknowledged {what}, and was restarted; after that {node} {answer}."
+        defect, suspect = "A write is acknowledged before it is safe on disk.", writer
+    elif writer != node:
+        late = words.duration(wrong.invoke.time - end_time(missed))
+        how = f"{writer} had acknowledged {what}, and {late} later {node} {answer}."
         defect = f"{node} answers from data that lag behind, without asking whether they are up to date."
         if run.case.is_led and leader is not None and leader[0] != node:
             suspect = leader[0]  # the node had passed the request on to the leader
@@ -110,7 +112,7 @@ def _outdated(
     )
 
 
-def _found(operation: Operation) -> Any:
+def _value_read(operation: Operation) -> Any:
     """Return the value that a read returned, or that a compare-and-set found. None for other operations."""
     invoke, complete = operation.invoke, operation.complete
     if invoke.f == "cas" and isinstance(invoke.value, list) and len(invoke.value) == 2:
@@ -118,8 +120,8 @@ def _found(operation: Operation) -> Any:
     return complete.value if invoke.f == "read" and complete is not None else None
 
 
-def _put(operation: Operation) -> Any:
-    """Return the value that an operation leaves behind, or None if it writes none."""
+def _value_written(operation: Operation) -> Any:
+    """Return the value that the operation writes, or None if it does not write."""
     invoke = operation.invoke
     if invoke.f == "cas":
         return invoke.value[1] if isinstance(invoke.value, list) and len(invoke.value) == 2 else None
@@ -127,20 +129,18 @@ def _put(operation: Operation) -> Any:
 
 
 def _replaces(operation: Operation, value: Any, wrong: Operation) -> bool:
-    """Return whether the operation replaced ``value``, and succeeded before the request with the wrong answer
-    began.
-    """
+    """Return whether ``operation`` successfully overwrote ``value`` before ``wrong`` was invoked."""
     done = operation.complete
     if done is None or done.type != "ok" or done.time > wrong.invoke.time:
         return False
     steps = operation.invoke.value
     if operation.invoke.f == "txn":
         return isinstance(steps, list) and any(words.is_step(step) and step[0] != "r" for step in steps)
-    put = _put(operation)
+    put = _value_written(operation)
     return put is not None and put != value
 
 
-def _logged_again(operation: Operation, run: Scenery) -> tuple[str, int] | None:
+def _logged_again(operation: Operation, run: Evidence) -> tuple[str, int] | None:
     """Return the leader that logged a request for the second time, and when, or None if nobody did."""
     if run.case.trace is None or not isinstance(operation.invoke.process, int):
         return None
@@ -163,7 +163,7 @@ def _entries(data: dict[str, Any]) -> Sequence[Any]:
 # --- in words ---------------------------------------------------------------------------------------------------
 
 
-def _sent_again(operation: Operation) -> str:
+def _describe_retry(operation: Operation) -> str:
     """Say that a request was repeated and executed twice, and which member had not answered the first time."""
     what, first, other = deed(operation.invoke), operation.invoke.node, answered_by(operation)
     if other:
@@ -171,13 +171,13 @@ def _sent_again(operation: Operation) -> str:
     return f"{what[:1].upper()}{what[1:]} was sent again and executed twice"
 
 
-def _brief(operation: Operation, view: View) -> str:
+def _describe_write(operation: Operation, view: View) -> str:
     """Describe an update in a few words. Of a transaction, name only the steps on the keys that matter."""
     steps = steps_on(operation, view.keys)
     return words.shorten(", ".join(steps) if steps else deed(operation.invoke), 90)
 
 
-def _answer(operation: Operation, view: View) -> str:
+def _describe_response(operation: Operation, view: View) -> str:
     """Say what the wrong answer was, as in ``answered a read of key 3 with 7``."""
     invoke, complete = operation.invoke, operation.complete
     if steps := steps_on(operation, view.keys):

@@ -1,4 +1,4 @@
-"""The first wrong step of a member that a checker saw in the trace. It explains the damage that follows from it."""
+"""Diagnose a failure from the earliest protocol violation ("wrong step") that a checker found in the trace."""
 
 from __future__ import annotations
 
@@ -11,18 +11,18 @@ from checkers.result import Anomaly
 from harness.failure_signs import worst_first
 from harness.report import words
 from harness.report.anomalies import View
-from harness.report.suspicion import Scenery, Suspicion
+from harness.report.suspicion import Evidence, Suspicion
 
 CHARS_MAX = 260
 """length limit for the checker's own explanation"""
 
 
 class _Step(NamedTuple):
-    """A wrong step: the anomaly, the trace events that prove it, and all anomalies of the run."""
+    """A protocol violation: its anomaly, the trace events that prove it, and all anomalies of the run."""
 
     anomaly: Anomaly
     events: Sequence[TraceEvent]
-    every: Sequence[Anomaly]
+    all_anomalies: Sequence[Anomaly]
 
     @property
     def time(self) -> int:
@@ -30,51 +30,51 @@ class _Step(NamedTuple):
 
     @property
     def nodes(self) -> list[str]:
-        """Return the members that the checker names, or else the one that took the last step."""
+        """Return the nodes that the checker blames, or else the node of the last trace event."""
         data = self.anomaly.data
         named = data["node"] if "node" in data else data.get("nodes", self.events[-1].node)
         return [str(node) for node in named] if isinstance(named, list) else [str(named)]
 
 
-def first_wrong_step(worst: View, run: Scenery) -> Suspicion | None:
-    """Return the suspicion that follows from the first wrong step before the damage showed, or None without one."""
+def first_wrong_step(worst: View, run: Evidence) -> Suspicion | None:
+    """Diagnose ``worst`` from the earliest protocol violation that precedes it. Return None if there is none."""
     found = worst_first(run.case.results)
-    every = [anomaly for _, anomaly in found]
+    all_anomalies = [anomaly for _, anomaly in found]
     by_index = {event.index: event for event in run.events}
     steps = []
-    for anomaly in every:
+    for anomaly in all_anomalies:
         events = [by_index[index] for index in anomaly.trace_indexes if index in by_index]
-        # A wrong step in ``_STEPS`` may have caused any anomaly. One in ``_OWN`` can only have caused anomalies of
-        # its own type.
-        is_known = anomaly.type in _STEPS or (anomaly.type in _OWN and anomaly.type == worst.type)
+        is_known = anomaly.type in _ROOT_CAUSES or (
+            anomaly.type in _STANDALONE and anomaly.type == worst.type
+        )
         if events and is_known:
-            steps.append(_Step(anomaly, sorted(events, key=lambda event: event.index), every))
+            steps.append(_Step(anomaly, sorted(events, key=lambda event: event.index), all_anomalies))
     first = min(steps, key=lambda step: step.time, default=None)
     if first is None or first.time > worst.seen:
         return None
-    return (_STEPS | _OWN)[first.anomaly.type](first, run)
+    return (_ROOT_CAUSES | _STANDALONE)[first.anomaly.type](first, run)
 
 
-def plain(text: str) -> str:
-    """Return the first sentence of a checker's explanation, without identities and with times in ms."""
+def first_sentence(text: str) -> str:
+    """Return the first sentence of a checker's explanation, without request ids and with times cut to 1 ms."""
     text = re.sub(r" \(c\d+:[^)]*\)", "", text.split(". ", 1)[0].rstrip("."))
     text = re.sub(r"(\d\.\d{3})\d+ s\b", r"\1 s", text)
     return f"{words.shorten(text, CHARS_MAX)}."
 
 
-# --- how each step is told --------------------------------------------------------------------------------------
+# --- diagnosis functions - --------------------------------------------------------------------------------------
 
 
-def _as_explained(defect: str) -> Callable[[_Step, Scenery], Suspicion]:
-    """Return a function that describes a wrong step by the checker's explanation, and names ``defect`` as the bug."""
+def _as_explained(defect: str) -> Callable[[_Step, Evidence], Suspicion]:
+    """Return a diagnosis function that quotes the checker's explanation and gives ``defect`` as the likely bug."""
 
-    def tell(step: _Step, run: Scenery) -> Suspicion:
-        return _suspect(step, run, plain(step.anomaly.explanation), defect)
+    def diagnose(step: _Step, run: Evidence) -> Suspicion:
+        return _suspect(step, run, first_sentence(step.anomaly.explanation), defect)
 
-    return tell
+    return diagnose
 
 
-def _suspect(step: _Step, run: Scenery, how: str, defect: str, votes: int | None = None) -> Suspicion:
+def _suspect(step: _Step, run: Evidence, how: str, defect: str, votes: int | None = None) -> Suspicion:
     nodes = step.nodes
     return Suspicion(
         how=how,
@@ -86,9 +86,9 @@ def _suspect(step: _Step, run: Scenery, how: str, defect: str, votes: int | None
     )
 
 
-def _voted_twice(step: _Step, run: Scenery) -> Suspicion:
+def _voted_twice(step: _Step, run: Evidence) -> Suspicion:
     term, candidates = step.anomaly.data["term"], step.anomaly.data["candidates"]
-    alike = [a for a in step.every if a.type == "SingleVote" and a.data.get("term") == term]
+    alike = [a for a in step.all_anomalies if a.type == "SingleVote" and a.data.get("term") == term]
     nodes = sorted({str(a.data["node"]) for a in alike})
     restarted = all(run.was_down(node, step.events[0].time, step.time) for node in nodes)
     (first, second), who = candidates, words.listing(nodes)
@@ -101,21 +101,23 @@ def _voted_twice(step: _Step, run: Scenery) -> Suspicion:
     return Suspicion(how=how, who=who, defect=defect, nodes=frozenset(nodes), votes=term)
 
 
-def _replaced(step: _Step, run: Scenery) -> Suspicion:
+def _stale_leader(step: _Step, run: Evidence) -> Suspicion:
     data = step.anomaly.data
-    heir = run.elected(data["later"])
+    successor = run.elected(data["later"])
     since = (
-        f"{heir[1]} had become {run.leader} of {run.term(data['later'])}" if heir else "it had been replaced"
+        f"{successor[1]} had become {run.leader} of {run.term(data['later'])}"
+        if successor
+        else "it had been replaced"
     )
     how = f"{since}, and {data['node']} still answered clients as {run.leader} of {run.term(data['term'])}."
-    return _suspect(step, run, how, REPLACED)
+    return _suspect(step, run, how, STALE_LEADER)
 
 
-REPLACED = "A leader that was replaced still answers: it does not make sure that a majority follows it."
+STALE_LEADER = "A leader that was replaced still answers: it does not make sure that a majority follows it."
 
 
-def _not_durable(step: _Step, run: Scenery) -> Suspicion:
-    """Tell why a committed entry is not on a majority: a member lost it, or it was committed too early."""
+def _not_durable(step: _Step, run: Evidence) -> Suspicion:
+    """Diagnose a committed entry that a majority lacks: either a member lost it, or it was committed too early."""
     event = step.events[-1]
     if "node" in step.anomaly.data:
         return _as_explained("Entries that are committed are removed from a log.")(step, run)
@@ -128,8 +130,8 @@ def _not_durable(step: _Step, run: Scenery) -> Suspicion:
     return _suspect(step, run, how, "Copies are counted that are not there, or that do not count.")
 
 
-def _elected_without(step: _Step, run: Scenery) -> Suspicion:
-    """Tell of a leader that lacks committed entries, and suspect the members that voted for it."""
+def _incomplete_leader(step: _Step, run: Evidence) -> Suspicion:
+    """Diagnose the election of a leader that lacks committed entries, and blame its voters."""
     data = step.anomaly.data
     leader, term = str(data["node"]), data["term"]
     voters = sorted(
@@ -153,8 +155,8 @@ def _elected_without(step: _Step, run: Scenery) -> Suspicion:
     )
 
 
-def _came_back(step: _Step, _: Scenery) -> Suspicion:
-    """Tell how a removed element came back, or why it stayed, as the checker found it in the trace."""
+def _resurrected(step: _Step, _: Evidence) -> Suspicion:
+    """Diagnose a set element that is present after its removal."""
     forgot = [event.node for event in step.events if event.kind == "forgot"]
     nodes = list(dict.fromkeys(forgot)) or [step.events[-1].node]
     story = step.anomaly.explanation.partition(". ")[2]
@@ -165,7 +167,7 @@ def _came_back(step: _Step, _: Scenery) -> Suspicion:
         else "A remove does not reach every member."
     )
     return Suspicion(
-        how=plain(re.sub(r"^.*?: its add was undone", f"{element} was removed", story)),
+        how=first_sentence(re.sub(r"^.*?: its add was undone", f"{element} was removed", story)),
         who=words.listing(nodes),
         defect=defect,
         nodes=frozenset(nodes),
@@ -173,8 +175,8 @@ def _came_back(step: _Step, _: Scenery) -> Suspicion:
     )
 
 
-def _held_dead(step: _Step, _: Scenery) -> Suspicion:
-    """Tell of a running member that others still take for dead."""
+def _falsely_dead(step: _Step, _: Evidence) -> Suspicion:
+    """Diagnose a running member that other members still consider dead."""
     member, by = str(step.anomaly.data["member"]), [str(node) for node in step.anomaly.data["by"]]
     return Suspicion(
         how=f"{words.listing(by)} took {member} for dead, and never learned that it runs.",
@@ -184,10 +186,10 @@ def _held_dead(step: _Step, _: Scenery) -> Suspicion:
     )
 
 
-_STEPS: dict[str, Callable[[_Step, Scenery], Suspicion]] = {
+_ROOT_CAUSES: dict[str, Callable[[_Step, Evidence], Suspicion]] = {
     "SingleVote": _voted_twice,
     "CommittedIsDurable": _not_durable,
-    "LeaderCompleteness": _elected_without,
+    "LeaderCompleteness": _incomplete_leader,
     "CurrentTermCommit": _as_explained("A leader commits entries of earlier terms by counting their copies."),
     "CurrentTermChange": _as_explained(
         "A leader changes the members before it has committed an entry of its own term."
@@ -196,28 +198,28 @@ _STEPS: dict[str, Callable[[_Step, Scenery], Suspicion]] = {
     "ExecutedOnce": _as_explained("A request that is in the log twice is executed twice."),
     "LatestConfiguration": _as_explained("A member does not go by the latest list of members in its log."),
     "LeaderAppendOnly": _as_explained("A leader removes entries from its own log."),
-    "stale-leader": _replaced,
+    "stale-leader": _stale_leader,
     "isolated-leader": _as_explained("A leader answers without the word of a majority that it still leads."),
     "isolated-candidate": _as_explained(
         "A member raises its term though nobody can have agreed to vote for it."
     ),
     "hasty-leader": _as_explained("A new leader answers before it has committed an entry of its own term."),
     "state-divergence": _as_explained("The same log leads to different data."),
-    "resurrected-element": _came_back,
+    "resurrected-element": _resurrected,
     "uncertified": _as_explained("A member decides with fewer votes than a quorum."),
     "unproved": _as_explained("A member believes a proposal without the votes on which it rests."),
     "forged": _as_explained("A member does not check signatures."),
     "amnesia": _as_explained("A member votes against the value on which it is locked."),
 }
-"""anomaly -> a function that describes it as the first wrong step. Such a step may have caused any wrong answer."""
+"""Diagnosis functions, by anomaly type, for protocol violations that can cause anomalies of any other type."""
 
-_OWN: dict[str, Callable[[_Step, Scenery], Suspicion]] = {
+_STANDALONE: dict[str, Callable[[_Step, Evidence], Suspicion]] = {
     "clinging-leader": _as_explained("A leader goes on though no majority follows it."),
     "disturbed-leader": _as_explained(
         "A member stands for election without asking first whether anybody would vote for it."
     ),
-    "live-seen-dead": _held_dead,
+    "live-seen-dead": _falsely_dead,
     "back-from-the-dead": _as_explained("Old news about a member is taken for new."),
     "framed": _as_explained("A member accuses others without a proof."),
 }
-"""anomaly -> a function that describes it as the first wrong step. Such a step causes no anomaly of another type."""
+"""Diagnosis functions, by anomaly type, for protocol violations that do not explain anomalies of other types."""

@@ -2,7 +2,7 @@
 2002).
 
 First a run is written out as data: its faults with the nodes that they hit, and its operations with their times. Then
-steps leave parts out or make them smaller, as long as the run still shows the sign (``checker:anomaly``):
+steps leave parts out or make them smaller, as long as the run still shows the same anomaly:
 
 1. faults and operations, in ever smaller groups; 2. nodes and clients; 3. the length, strength, nodes and links of
 each fault.
@@ -34,29 +34,30 @@ Find = Callable[[Iterable[RunSpec]], RunSpec | None]
 
 MS, US = 1_000_000, 1_000
 SEEDS = 4
-"""how many seeds are tried with a smaller cluster"""
-FEW, LUCK = 2, 24
-"""Runs with up to ``FEW`` faults are tried with ``LUCK`` seeds instead of ``SEEDS``: only some seeds show a failure
-with so few faults."""
-FAULTS = 4
-"""at most this many of the last faults before a failure are tried without the earlier ones"""
+"""The number of seeds tried for a candidate that does not replay the original run, such as one with fewer nodes."""
+FEW_FAULTS, MANY_SEEDS = 2, 24
+"""Candidates with at most ``FEW_FAULTS`` faults are tried with ``MANY_SEEDS`` seeds, because few seeds fail with so
+few faults.
+"""
+LAST_FAULTS_MAX = 4
+"""The maximum number of faults that ``reseeded`` keeps from the end of the original schedule."""
 BEGIN_MS = 500
-LEAST_MS = 300
+ELECTION_MS = 300
 """a cluster needs this long to elect its first leader"""
 
 
-def least(items: Sequence[T], first: Callable[[Iterable[list[T]]], list[T] | None]) -> list[T]:
-    """Return some of the items that together still suffice, and of which every single one is needed.
+def minimize(items: Sequence[T], first_failing: Callable[[Iterable[list[T]]], list[T] | None]) -> list[T]:
+    """Return a sublist of ``items`` that still fails, and from which no single item can be removed.
 
-    ``first`` gets lists of items, tries them in order, and returns the first one that suffices, or None. All items
-    together are assumed to suffice. The last items are left out first.
+    ``first_failing`` takes candidate sublists and returns the first that fails, or None. The full list is assumed to
+    fail. Later items are removed first.
     """
     found, size = list(items), len(items)
     while size:
         end, fewer = len(found), False
         while end > 0:
             parts = (found[: max(0, stop - size)] + found[stop:] for stop in range(end, 0, -size))
-            smaller = first(parts)
+            smaller = first_failing(parts)
             if smaller is None:
                 break
             # Go on with the parts before the one that was just left out. The parts behind it were tried already, and
@@ -71,22 +72,24 @@ def least(items: Sequence[T], first: Callable[[Iterable[list[T]]], list[T] | Non
 
 
 def smallest(schedule: Schedule, fails: Callable[[Schedule], bool]) -> Schedule:
-    """Return a schedule that still ``fails`` with some of the faults, and needs every single one of them to do so.
+    """Return a minimal subset of ``schedule`` for which ``fails`` is still true.
 
     ``schedule`` itself is assumed to fail. Targets such as ``leader`` stay as written and are resolved in each run.
     """
 
-    def first(parts: Iterable[list[Fault]]) -> list[Fault] | None:
+    def first_failing(parts: Iterable[list[Fault]]) -> list[Fault] | None:
         return next((part for part in parts if fails(Schedule(faults=part))), None)
 
-    return Schedule(faults=least(schedule.faults, first))
+    return Schedule(faults=minimize(schedule.faults, first_failing))
 
 
 # --- a run as data ------------------------------------------------------------------------------------------
 
 
 def pinned(spec: RunSpec, planned: Schedule, history: Sequence[Op]) -> RunSpec:
-    """Return the run with its random choices written out: the nodes that were hit, and the clients' operations."""
+    """Return a copy of ``spec`` that lists the faults and client operations of ``history`` instead of generating them
+    randomly.
+    """
     origin = next((op.time for op in history if op.f == PHASE), 0)
     written: list[Fault] = []
     for hit in faults(history):
@@ -104,11 +107,11 @@ def pinned(spec: RunSpec, planned: Schedule, history: Sequence[Op]) -> RunSpec:
         )
         written += get(fault.family).shrinking.pinned(same, hit.detail)
     return msgspec.structs.replace(
-        spec, nemesis=[], swarm=0, faults=written, operations=list(_asked(spec, history))
+        spec, nemesis=[], swarm=0, faults=written, operations=list(_invocations(spec, history))
     )
 
 
-def _asked(spec: RunSpec, history: Sequence[Op]) -> Iterator[Invocation]:
+def _invocations(spec: RunSpec, history: Sequence[Op]) -> Iterator[Invocation]:
     origin, final = 0, False
     for op in history:
         if op.process == NEMESIS and op.f == PHASE:
@@ -126,10 +129,10 @@ def _asked(spec: RunSpec, history: Sequence[Op]) -> Iterator[Invocation]:
 
 
 def focused(spec: RunSpec, history: Sequence[Op], proof: Anomaly, until_ms: int) -> Iterator[RunSpec]:
-    """Yield versions of a pinned run that end at ``until_ms``, when the proof was complete.
+    """Yield copies of ``spec`` cut off at ``until_ms``, the time at which the anomaly ``proof`` was observed.
 
-    The first have only the operations of the proof, the next all operations on the same keys, and the last all
-    operations.
+    ``spec`` must list its operations explicitly. The first copies keep only the operations that the anomaly cites,
+    the next all operations on the same keys, and the last all operations.
     """
     number, last, proving = -1, {}, set()
     for op in history:
@@ -138,37 +141,39 @@ def focused(spec: RunSpec, history: Sequence[Op], proof: Anomaly, until_ms: int)
             last[op.process] = number
         if op.index in proof.op_indexes and op.process in last:
             proving.add(last[op.process])
-    asked = spec.operations
-    in_final = any(asked[n].final for n in proving)
-    early = [a for a in asked if in_final or (not a.final and a.at_us < until_ms * 1_000)]
-    keys = [asked[n].key for n in proving]
+    invoked = spec.operations
+    in_final = any(invoked[n].final for n in proving)
+    early = [a for a in invoked if in_final or (not a.final and a.at_us < until_ms * 1_000)]
+    keys = [invoked[n].key for n in proving]
     faults = [f for f in spec.faults if f.start_ms < until_ms]
-    for operations in ([asked[n] for n in sorted(proving)], [a for a in early if a.key in keys], early):
+    for operations in ([invoked[n] for n in sorted(proving)], [a for a in early if a.key in keys], early):
         for quiet in (0.0, spec.quiet) if operations else ():
             yield msgspec.structs.replace(spec, operations=operations, faults=faults, quiet=quiet)
 
 
-def anew(spec: RunSpec, planned: Schedule, until_ms: int, faults_max: int = FAULTS) -> Iterator[RunSpec]:
+def reseeded(
+    spec: RunSpec, planned: Schedule, until_ms: int, faults_max: int = LAST_FAULTS_MAX
+) -> Iterator[RunSpec]:
     """Yield short runs with only the last faults before ``until_ms``, each with several seeds.
 
     They do not repeat the original run, but one of them may fail in the same way.
     """
     before = [fault for fault in planned.faults if fault.start_ms < until_ms]
-    for several in range(1, faults_max + 1):
-        few = before[-several:]
+    for count in range(1, faults_max + 1):
+        few = before[-count:]
         by_ms = min((fault.start_ms for fault in few), default=BEGIN_MS) - BEGIN_MS
         short = msgspec.structs.replace(spec, nemesis=[], swarm=0, faults=few, quiet=0.0)
         end_ms = max((fault.end_ms for fault in few), default=0) - by_ms
-        for more in range(LUCK if several <= FEW else SEEDS):
-            seeded = msgspec.structs.replace(short, seed=spec.seed + more, time_limit=end_ms / 1_000 + 1)
-            yield _moved(seeded, max(0, by_ms))
+        for offset in range(MANY_SEEDS if count <= FEW_FAULTS else SEEDS):
+            seeded = msgspec.structs.replace(short, seed=spec.seed + offset, time_limit=end_ms / 1_000 + 1)
+            yield _shift_earlier(seeded, max(0, by_ms))
 
 
 # --- steps --------------------------------------------------------------------------------------------------
 
 
 def shorter(spec: RunSpec, find: Find) -> RunSpec:
-    """Keep only the beginning of the run, with or without the final operations. The shortest are tried first."""
+    """Return the shortest prefix of the run that ``find`` shows to fail, with or without the final reads."""
     while True:
         mains = [a for a in spec.operations if not a.final]
         end_ms = max([a.at_us // 1_000 for a in mains] + [f.start_ms for f in spec.faults], default=0)
@@ -192,26 +197,28 @@ def shorter(spec: RunSpec, find: Find) -> RunSpec:
 
 
 def fewer_faults(spec: RunSpec, find: Find) -> RunSpec:
-    def first(parts: Iterable[list[Fault]]) -> list[Fault] | None:
+    def first_failing(parts: Iterable[list[Fault]]) -> list[Fault] | None:
         found = find(msgspec.structs.replace(spec, faults=part) for part in parts)
         return None if found is None else found.faults
 
-    return msgspec.structs.replace(spec, faults=least(spec.faults, first))
+    return msgspec.structs.replace(spec, faults=minimize(spec.faults, first_failing))
 
 
 def fewer_operations(spec: RunSpec, find: Find) -> RunSpec:
-    """Leave out operations, but not all: without any, the workload would draw its own."""
+    """Remove operations that the failure does not need. Keep at least one, since an empty list means "generate
+    randomly".
+    """
 
-    def first(parts: Iterable[list[Invocation]]) -> list[Invocation] | None:
+    def first_failing(parts: Iterable[list[Invocation]]) -> list[Invocation] | None:
         found = find(msgspec.structs.replace(spec, operations=part) for part in parts if part)
         return None if found is None else found.operations
 
-    return msgspec.structs.replace(spec, operations=least(spec.operations, first))
+    return msgspec.structs.replace(spec, operations=minimize(spec.operations, first_failing))
 
 
 def fewer_clients(spec: RunSpec, find: Find) -> RunSpec:
-    """Leave out clients that ask for nothing."""
-    numbers = {client: n for n, client in enumerate(sorted({asked.client for asked in spec.operations}))}
+    """Remove the clients that have no operations, if the run still fails without them."""
+    numbers = {client: n for n, client in enumerate(sorted({invoked.client for invoked in spec.operations}))}
     operations = [msgspec.structs.replace(a, client=numbers[a.client]) for a in spec.operations]
     if len(numbers) == spec.clients():
         return spec
@@ -222,12 +229,12 @@ def fewer_nodes(spec: RunSpec, find: Find) -> RunSpec:
     """Leave out nodes, first two at a time, because most clusters have an odd number of nodes."""
     while True:
         smaller = (
-            msgspec.structs.replace(candidate, seed=spec.seed + more)
-            for gone in (2, 1)
-            if spec.nodes > gone + 1
-            for more in range(SEEDS)
-            for names in combinations(spec.node_names(), gone)
-            if (candidate := _without(spec, names)) is not None
+            msgspec.structs.replace(candidate, seed=spec.seed + offset)
+            for removed in (2, 1)
+            if spec.nodes > removed + 1
+            for offset in range(SEEDS)
+            for names in combinations(spec.node_names(), removed)
+            if (candidate := _without_nodes(spec, names)) is not None
         )
         found = find(smaller)
         if found is None:
@@ -235,10 +242,10 @@ def fewer_nodes(spec: RunSpec, find: Find) -> RunSpec:
         spec = found
 
 
-def _without(spec: RunSpec, gone: Sequence[str]) -> RunSpec | None:
+def _without_nodes(spec: RunSpec, removed: Sequence[str]) -> RunSpec | None:
     """Return the run without some nodes, the others renumbered, or None if a fault would lose all its targets."""
-    smaller = msgspec.structs.replace(spec, nodes=spec.nodes - len(gone))
-    left = [name for name in spec.node_names() if name not in gone]
+    smaller = msgspec.structs.replace(spec, nodes=spec.nodes - len(removed))
+    left = [name for name in spec.node_names() if name not in removed]
     names = dict(zip(left, smaller.node_names(), strict=True))
     hit = []
     for fault in spec.faults:
@@ -295,9 +302,9 @@ def _weaker(fault: Fault, nodes: Sequence[str]) -> Iterator[Fault]:
                     yield replace(fault, parameters=left)
 
 
-def plainer(spec: RunSpec, find: Find) -> RunSpec:
+def simpler_settings(spec: RunSpec, find: Find) -> RunSpec:
     """Remove settings that the failure does not need, and time in which nothing happens."""
-    usual = RunSpec()
+    defaults = RunSpec()
     last_ms = max(
         [f.stop_ms for f in spec.faults] + [a.at_us // 1_000 for a in spec.operations if not a.final],
         default=0,
@@ -305,7 +312,7 @@ def plainer(spec: RunSpec, find: Find) -> RunSpec:
     changes: tuple[dict[str, Any], ...] = (
         {"quiet": 0.0},
         {"time_limit": last_ms // 1_000 + 1.0},
-        {"rate": usual.rate, "interval": usual.interval, "liars": 0},
+        {"rate": defaults.rate, "interval": defaults.interval, "liars": 0},
         {"operations": [msgspec.structs.replace(a, at_us=a.at_us // 1_000 * 1_000) for a in spec.operations]},
     )
     for change in changes:
@@ -319,12 +326,12 @@ def plainer(spec: RunSpec, find: Find) -> RunSpec:
 def earlier(spec: RunSpec, find: Find) -> RunSpec:
     """Shorten the time before the first fault and the first operation."""
     begins = [f.start_ms for f in spec.faults] + [a.at_us // 1_000 for a in spec.operations if not a.final]
-    idle = min(begins, default=0) - LEAST_MS
-    candidates = (_moved(spec, by) for by in (idle, idle // 2) if by > LEAST_MS)
+    idle = min(begins, default=0) - ELECTION_MS
+    candidates = (_shift_earlier(spec, by) for by in (idle, idle // 2) if by > ELECTION_MS)
     return find(candidates) or spec
 
 
-def _moved(spec: RunSpec, by_ms: int) -> RunSpec:
+def _shift_earlier(spec: RunSpec, by_ms: int) -> RunSpec:
     replace = msgspec.structs.replace
     return replace(
         spec,
@@ -333,11 +340,11 @@ def _moved(spec: RunSpec, by_ms: int) -> RunSpec:
     )
 
 
-STEPS = (shorter, fewer_faults, fewer_operations, fewer_clients, plainer, fewer_nodes, weaker_faults)
+STEPS = (shorter, fewer_faults, fewer_operations, fewer_clients, simpler_settings, fewer_nodes, weaker_faults)
 
 
 def shrunk(spec: RunSpec, find: Find) -> RunSpec:
-    """Return the smallest run that the steps of this module find, repeated until none makes the run smaller."""
+    """Apply all reductions in ``STEPS`` repeatedly until none makes the run smaller, and return the result."""
     while True:
         before = spec
         for step in STEPS:

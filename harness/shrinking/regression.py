@@ -11,7 +11,7 @@ from harness.spec import RunSpec
 
 FILE = "test_shrunk.py"
 
-_TEXT = '''"""{what} shows {sign}: this fails as long as the defect is there."""
+_TEMPLATE = '''"""{what} shows {sign}: this fails as long as the defect is there."""
 
 from harness.search import shown
 
@@ -24,26 +24,26 @@ def test_{name}() -> None:
 
 
 def regression(spec: RunSpec, sign: str, repeats: int = 1) -> str:
-    """Return the text of the test. It contains the run's settings that differ from the defaults.
+    """Return the source of a pytest module that runs ``spec`` and asserts that the anomaly ``sign`` does not occur.
 
-    ``repeats``: how often the test makes the run, because a real cluster may not fail each time.
+    The test runs it ``repeats`` times, because a real cluster may not fail every time.
     """
-    usual = msgspec.to_builtins(RunSpec())
-    given = {name: value for name, value in msgspec.to_builtins(spec).items() if value != usual[name]}
+    defaults = msgspec.to_builtins(RunSpec())
+    given = {name: value for name, value in msgspec.to_builtins(spec).items() if value != defaults[name]}
     given.pop("name", None)
     what = f"{spec.system} with {spec.bug}" if spec.bug else spec.bin or spec.system
     called = spec.bug or Path(spec.bin or spec.system).stem
     name = "".join(c if c.isalnum() else "_" for c in f"{called}_{sign.partition(':')[2]}")
-    return _TEXT.format(
+    return _TEMPLATE.format(
         what=what.replace("\\", "/").replace('"', "'"),
         sign=sign,
-        run=_written(given),
+        run=_format_dict(given),
         name=name.lower(),
         repeats=f", repeats={repeats}" if repeats > 1 else "",
     )
 
 
-def _written(given: dict[str, Any]) -> str:
+def _format_dict(given: dict[str, Any]) -> str:
     """Write a dict as source text, with one line for each field and for each element of a list."""
     lines = ["{"]
     for name, value in given.items():

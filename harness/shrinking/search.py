@@ -27,7 +27,7 @@ from harness.errors import HarnessError, UsageError
 from harness.failure_signs import signs, worst_first
 from harness.replay import SCHEDULE_FILE, load_spec
 from harness.report import run_report
-from harness.shrinking.candidates import FEW, anew, fewer_faults, focused, pinned, shrunk
+from harness.shrinking.candidates import FEW_FAULTS, fewer_faults, focused, pinned, reseeded, shrunk
 from harness.shrinking.regression import FILE, regression
 from harness.shrinking.shrunk import FOLDER, SHRUNK_FILE, Shrunk
 from harness.spec import RunSpec
@@ -38,14 +38,16 @@ from nodes.systems import SYSTEMS
 
 TRIES = 1_000
 REPEATS = 3
-"""a real cluster that does not fail in this many runs counts as one that does not fail"""
-SOON_MS = 1_000
+"""The number of times a candidate is run on a real cluster before it is considered to pass."""
+MARGIN_MS = 1_000
 SEEDS = 20
-"""with how many seeds simulation tries to repeat a real cluster's failure"""
+"""The number of seeds tried when reproducing a real cluster's failure in simulation."""
 
 
 def shown(run: RunSpec | Mapping[str, Any], repeats: int = 1) -> list[str]:
-    """Make a run ``repeats`` times, and leave no files behind. Return the signs that it showed, the worst first."""
+    """Execute ``run`` ``repeats`` times in temporary folders. Return the anomalies found, as ``checker:type``
+    strings.
+    """
     from harness.run import execute  # noqa: PLC0415 (imports every environment)
 
     spec = run if isinstance(run, RunSpec) else msgspec.convert(run, RunSpec)
@@ -57,10 +59,10 @@ def shown(run: RunSpec | Mapping[str, Any], repeats: int = 1) -> list[str]:
 
 
 def fails(sign: str, kept: Path | None, spec: RunSpec) -> bool:
-    """Return whether a run shows the sign (an anomaly, as ``checker:type``). If the run has a planted bug, the same
-    run without the bug must not show the sign.
+    """Execute ``spec`` and return whether it shows the anomaly ``sign``, given as ``checker:type``.
 
-    The record of a run that fails replaces what is in the folder ``kept``.
+    With a planted bug, the anomaly must also disappear when the bug is removed. If the run fails and ``kept`` is
+    given, its files replace that folder.
     """
     from harness.run import execute  # noqa: PLC0415 (imports every environment)
 
@@ -84,36 +86,37 @@ def never() -> bool:
 
 
 class Search:
-    """A search for the first of some runs that fails, which makes ``jobs`` runs at a time.
+    """A callable that executes candidate runs, ``jobs`` at a time, and returns the first that fails.
 
-    It finds nothing more after ``tries`` runs, or once ``ends()`` returns true.
+    It always returns None after ``tries`` runs in total, or once ``ends()`` returns true.
     """
 
     def __init__(
         self,
         sign: str,
         jobs: int,
-        told: Callable[[RunSpec, int], None],
+        on_progress: Callable[[RunSpec, int], None],
         *,
         repeats: int = 1,
         tries: int = TRIES,
         ends: Callable[[], bool] = never,
-        least: RunSpec | None = None,
+        best: RunSpec | None = None,
         kept: Path | None = None,
     ) -> None:
-        """Prepare a search for runs that show ``sign``.
+        """Prepare a search for runs that show the anomaly ``sign``, given as ``checker:type``.
 
-        After each run ``told`` gets the smallest failing run so far and the number of runs made. ``least`` is the
-        smallest one known at the beginning. The record of the last failing run is saved in ``kept``.
+        ``on_progress`` is called after each run with the smallest failing run so far and the number of runs tried.
+        ``best`` is the smallest failing run known initially. The files of the latest failing run are saved in
+        ``kept``.
         """
-        self._least = least
+        self._best = best
         self._fails = partial(fails, sign, kept)
         self._repeats = repeats
         self._jobs = jobs
-        self._told = told
+        self._on_progress = on_progress
         self._tries = tries
         self._ends = ends
-        self._known: dict[bytes, bool] = {}
+        self._outcomes: dict[bytes, bool] = {}
         self._pool = (
             ProcessPoolExecutor(jobs, get_context("spawn"), signal.signal, (signal.SIGINT, signal.SIG_IGN))
             if jobs > 1
@@ -129,7 +132,7 @@ class Search:
 
     @property
     def tried(self) -> int:
-        return len(self._known)
+        return len(self._outcomes)
 
     @property
     def over(self) -> bool:
@@ -146,22 +149,24 @@ class Search:
             while len(waiting) < self._jobs and (spec := next(source, None)) is not None:
                 key = msgspec.json.encode(spec)
                 started = (
-                    None if self._pool is None or key in self._known else self._pool.submit(self._fails, spec)
+                    None
+                    if self._pool is None or key in self._outcomes
+                    else self._pool.submit(self._fails, spec)
                 )
                 waiting.append((spec, key, started))
             if not waiting:
                 return None
             spec, key, started = waiting.popleft()
-            if key not in self._known:
-                self._known[key] = self._one_fails(spec) if started is None else started.result()
-            if self._known[key]:
-                self._least = spec
+            if key not in self._outcomes:
+                self._outcomes[key] = self._one_fails(spec) if started is None else started.result()
+            if self._outcomes[key]:
+                self._best = spec
                 for _, _, other in waiting:
                     if other is not None:
                         other.cancel()
-            if self._least is not None:
-                self._told(self._least, self.tried)
-            if self._known[key]:
+            if self._best is not None:
+                self._on_progress(self._best, self.tried)
+            if self._outcomes[key]:
                 return spec
         return None
 
@@ -173,12 +178,13 @@ class Search:
 def shrink(
     folder: Path,
     jobs: int,
-    told: Callable[[RunSpec, int], None],
+    on_progress: Callable[[RunSpec, int], None],
     *,
     tries: int = TRIES,
     ends: Callable[[], bool] = never,
 ) -> tuple[Path | None, Shrunk]:
-    """Make the run in ``folder`` small. Return the folder of the smallest run, or None if no smaller one fails.
+    """Shrink the failed run in ``folder``. Return the shrunk run's folder (None if nothing smaller fails) and
+    statistics.
 
     Raises UsageError if the run itself did not fail.
     """
@@ -190,32 +196,32 @@ def shrink(
         raise UsageError(f"{folder}: nothing is wrong with this run, so there is nothing to shrink")
     repeats, smallest = 1, folder / FOLDER
     played = as_played(spec, folder)
-    with Search(sign, jobs, told, tries=tries, ends=ends) as search:
+    with Search(sign, jobs, on_progress, tries=tries, ends=ends) as search:
         found = spec if spec.simulated else search(_simulated(spec, folder))
         if found is not None:
-            least = _smallest(found, sign, search)
+            best = _smallest(found, sign, search)
         tried, over = search.tried, search.over
     if found is None:
         repeats = REPEATS
         with Search(
-            sign, 1, told, repeats=repeats, tries=tries, ends=ends, least=played, kept=smallest
+            sign, 1, on_progress, repeats=repeats, tries=tries, ends=ends, best=played, kept=smallest
         ) as search:
-            least = fewer_faults(search(_until_seen(played, folder, sign)) or played, search)
+            best = fewer_faults(search(_truncated(played, folder, sign)) or played, search)
             tried, over = search.tried, search.over
     outcome = Shrunk(sign=sign, tried=tried, repeats=repeats, complete=not over)
-    if least in (spec, played):
+    if best in (spec, played):
         return None, outcome
     if found is not None:
         smallest.mkdir(exist_ok=True)
-        execute(least, smallest)
+        execute(best, smallest)
     write_atomic(smallest / SHRUNK_FILE, msgspec.json.encode(outcome))
-    write_atomic(smallest / FILE, regression(least, sign, repeats))
+    write_atomic(smallest / FILE, regression(best, sign, repeats))
     run_report(smallest)
     return smallest, outcome
 
 
 class _Record(msgspec.Struct):
-    """The record of a failing run: its plan, its history, what proves the sign, and when the proof was complete."""
+    """A failed run's fault schedule, history and anomaly, and the time at which the anomaly was observed."""
 
     planned: Schedule
     history: list[Op]
@@ -237,47 +243,48 @@ def _record(spec: RunSpec, sign: str) -> _Record:
 
 
 def _smallest(spec: RunSpec, sign: str, search: Search) -> RunSpec:
-    """Make a simulated run small.
+    """Return the smallest version of the simulated run ``spec`` that still shows the anomaly ``sign``.
 
-    Some faults wait for a certain event, which may not come in a shorter run. So after each round the faults of the
-    small run are written down with the times at which they happened, and the next round starts from these.
+    Some faults are triggered by an event that may not occur in a shorter run. Each round therefore replaces triggers
+    with the times at which they fired in the previous round.
     """
     original = True
     while not search.over:
         record = _record(spec, sign)
-        least = search(_written(spec, record))
-        if least is None:
+        best = search(_starting_points(spec, record))
+        if best is None:
             break
-        if least.operations:
-            least = fewer_faults(least, search)
-            if original and not search.over and len(least.faults) > FEW and not spec.operations:
-                short = search(anew(spec, record.planned, record.until_ms, FEW))
+        if best.operations:
+            best = fewer_faults(best, search)
+            if original and not search.over and len(best.faults) > FEW_FAULTS and not spec.operations:
+                short = search(reseeded(spec, record.planned, record.until_ms, FEW_FAULTS))
                 if short is not None:
                     spec, original = short, False
                     continue
-            least = shrunk(least, search)
-            if least == spec or all(fault.trigger is None for fault in least.faults):
-                return least
-        spec, original = least, False
+            best = shrunk(best, search)
+            if best == spec or all(fault.trigger is None for fault in best.faults):
+                return best
+        spec, original = best, False
     return spec
 
 
-def _written(spec: RunSpec, record: _Record) -> Iterator[RunSpec]:
-    """Yield the run with its faults and operations written out, the fewest operations first.
+def _starting_points(spec: RunSpec, record: _Record) -> Iterator[RunSpec]:
+    """Yield starting points for shrinking, most promising first.
 
-    Then yield short runs with other seeds, and at the end the whole run with its faults as planned.
+    These are truncated replays of the recorded faults and operations, then short runs with other seeds, and finally
+    replays with the original fault schedule.
     """
-    came = pinned(spec, record.planned, record.history)
-    planned = msgspec.structs.replace(came, faults=record.planned.faults)
-    yield from focused(came, record.history, record.proof, record.until_ms)
+    recorded = pinned(spec, record.planned, record.history)
+    planned = msgspec.structs.replace(recorded, faults=record.planned.faults)
+    yield from focused(recorded, record.history, record.proof, record.until_ms)
     if not spec.operations:
-        yield from anew(spec, record.planned, record.until_ms)
+        yield from reseeded(spec, record.planned, record.until_ms)
     yield from focused(planned, record.history, record.proof, record.until_ms)
     yield planned
 
 
 def _seen_ms(proof: Anomaly, history: Sequence[Op], trace: Path) -> int:
-    """Return the time at which the last part of the proof happened."""
+    """Return the time in ms of the last operation or trace event that the anomaly cites."""
     times = [op.time for op in history if op.index in proof.op_indexes]
     wanted = frozenset(proof.trace_indexes)
     if wanted and trace.is_file():
@@ -293,16 +300,15 @@ def _results(folder: Path) -> list[Result]:
         raise UsageError(f"{folder / 'results.json'}: holds no results: was the run judged?") from e
 
 
-def _until_seen(played: RunSpec, folder: Path, sign: str) -> Iterator[RunSpec]:
-    """Yield real runs that end soon after the sign was seen, so that all later tries take less time.
+def _truncated(played: RunSpec, folder: Path, sign: str) -> Iterator[RunSpec]:
+    """Yield two copies of ``played`` that end soon after the anomaly was observed: one without faults, one with them.
 
-    The first run has no faults, the second has those that begin before the new, earlier end of the run. Yield nothing
-    if only the final reads showed the sign.
+    Yield nothing if that would not shorten the run.
     """
     history = list(read(folder / "history.jsonl"))
     proof = next(a for r, a in worst_first(_results(folder)) if f"{r.checker}:{a.type}" == sign)
     began_ms = next((op.time for op in history if op.f == PHASE), 0) // 1_000_000
-    end_ms = _seen_ms(proof, history, folder / "trace.jsonl") - began_ms + SOON_MS
+    end_ms = _seen_ms(proof, history, folder / "trace.jsonl") - began_ms + MARGIN_MS
     if end_ms < played.time_limit * 1_000:
         faults = [fault for fault in played.faults if fault.start_ms < end_ms]
         for few in ([], faults):
@@ -310,7 +316,10 @@ def _until_seen(played: RunSpec, folder: Path, sign: str) -> Iterator[RunSpec]:
 
 
 def as_played(spec: RunSpec, folder: Path) -> RunSpec:
-    """Return the run with its faults written out. Their targets are resolved anew in each run."""
+    """Return a copy of ``spec`` that uses the fault schedule saved in ``folder`` instead of generating one.
+
+    Symbolic targets such as ``leader`` are still resolved at run time.
+    """
     faults = Schedule.load(folder / SCHEDULE_FILE).faults
     return msgspec.structs.replace(spec, nemesis=[], swarm=0, faults=faults)
 
@@ -325,5 +334,5 @@ def _simulated(spec: RunSpec, folder: Path) -> Iterator[RunSpec]:
     played = msgspec.structs.replace(
         as_played(spec, folder), env="sim", transport="stdio", hosts=None, options=options
     )
-    for more in range(SEEDS):
-        yield msgspec.structs.replace(played, seed=spec.seed + more)
+    for offset in range(SEEDS):
+        yield msgspec.structs.replace(played, seed=spec.seed + offset)

@@ -12,10 +12,10 @@ SHRUNK_FILE = "shrunk.json"
 
 
 class Shrunk(msgspec.Struct, kw_only=True):
-    """The outcome of making a run small.
+    """The outcome of shrinking a run.
 
-    ``tried`` is the number of runs that were made. ``complete`` means that nothing more can be left out, not even one
-    of the faults.
+    ``sign`` is the anomaly that was preserved, as ``checker:type``. ``tried`` is the number of candidates executed.
+    ``complete`` is False if the search ran out of time or tries, so the result may not be minimal.
     """
 
     format: int = 1

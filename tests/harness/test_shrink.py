@@ -6,7 +6,7 @@ from collections import Counter
 from pathlib import Path
 
 from harness.report.run import run_headline
-from harness.shrinking.candidates import anew, smallest, weaker_faults
+from harness.shrinking.candidates import reseeded, smallest, weaker_faults
 from harness.shrinking.search import fails
 from harness.spec import RunSpec
 from nemeses.fault import Fault
@@ -45,7 +45,7 @@ def test_a_link_is_never_disturbed_by_nothing() -> None:
 
 
 def test_short_runs_with_few_faults_get_the_most_seeds() -> None:
-    tried = Counter(len(run.faults) for run in anew(RunSpec(), numbered(1000, 2000, 3000), 5000))
+    tried = Counter(len(run.faults) for run in reseeded(RunSpec(), numbered(1000, 2000, 3000), 5000))
     assert tried[1] == tried[2] > tried[3] > 0
 
 
