@@ -50,6 +50,8 @@ class Tendermint(Rules):
         super().__init__(node_id, node_ids, config)
         self.asked = False
         """whether this member has asked another one for missing decisions, since its last tick or decision"""
+        self.decisions_sent: dict[str, int] = {}
+        """peer -> the height of the last decision that this member has sent to it since the last tick"""
         self._now_ns = 0
         self.at_tick: tuple[int, int, str] | None = None
         self.resting = False
@@ -191,10 +193,7 @@ class Tendermint(Rules):
         proposal, this member's votes, and the latest quorum of prevotes for a value.
         """
         if m.height < self.height:
-            decisions = self.ledger.since(m.height)
-            self._out += [Send(src, decided) for decided in decisions]
-            if not decisions:
-                self._offer(src)
+            self._send_decisions(src, m.height)
             return False
         if m.height > self.height:
             self._ask(src)
@@ -207,6 +206,20 @@ class Tendermint(Rules):
         if self.valid is not None and self.valid.round > m.valid_round and self._tells_locks():
             self._out.append(Send(src, self.valid))
         return False
+
+    def _send_decisions(self, peer: str, height: int) -> None:
+        """Send a lagging peer the decisions from ``height`` on, or offer a snapshot if they have been pruned.
+
+        A peer gets each decision at most once per tick. Otherwise every status that a slow link has queued up, or
+        that a liar repeats, would be answered with the same large batches.
+        """
+        decisions = self.ledger.since(height)
+        if not decisions:
+            self._offer(peer)
+        for decided in decisions:
+            if decided.height > self.decisions_sent.get(peer, 0):
+                self.decisions_sent[peer] = decided.height
+                self._out.append(Send(peer, decided))
 
     def _offer(self, src: str) -> None:
         offer = self.ledger.offer()
@@ -251,6 +264,7 @@ class Tendermint(Rules):
         """Send this member's status if it made no progress since the last tick. Pass on requests that wait long."""
         busy = self._is_busy()
         self.asked = False
+        self.decisions_sent.clear()
         at = (self.height, self.round, self.step)
         if at == self.at_tick:
             self._tell_peers(self._status())

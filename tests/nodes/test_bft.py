@@ -16,6 +16,7 @@ from nodes.bft.messages import (
     Certificate,
     Proposal,
     Statement,
+    Status,
     signed_bytes,
     value_of,
 )
@@ -67,6 +68,22 @@ def test_a_member_that_was_away_catches_up_and_takes_part():
     chain.ask("c1", 50, write(50))
     chain.pass_time("propose")
     assert chain.replies["c1", 50]["n3"] == OK
+
+
+def test_repeated_statuses_get_each_decision_once_per_tick():
+    chain = Chain()
+    for number in range(1, 4):
+        chain.ask("c1", number, write(number))
+
+    def sent(*heights):
+        chain.said.clear()
+        for height in heights:
+            chain.give("n0", Receive("n3", Status(height, 0, -1, False)))
+        return [message.height for _, _, message in chain.said]
+
+    assert sent(1, 1, 2, 1) == [1, 2, 3]
+    chain.pass_time("status", "n0")
+    assert sent(2) == [2, 3], "they may have been lost"
 
 
 def test_a_request_that_one_member_knows_reaches_the_others():
