@@ -147,7 +147,7 @@ class Elections(Replication):
         self._out.append(kernel.CancelTimer("election"))
         last = self.log.last_index
         self.next = dict.fromkeys(self.peers, last + 1)
-        self.match = dict.fromkeys((*self.peers, self.id), 0)
+        self.match = {**dict.fromkeys(self.peers, 0), self.id: self.match[self.id]}
         # -1 differs from every index in ``match``, so the first tick takes no peer for stuck and resends nothing
         self.match_at_tick = dict.fromkeys(self.peers, -1)
         self._stop_sending(*self.sent)

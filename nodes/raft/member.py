@@ -85,7 +85,7 @@ class Member:
         self.votes: set[str] = set()
         # leader
         self.next: dict[str, int] = {}
-        self.match: dict[str, int] = {}
+        self.match: dict[str, int] = {node_id: 0}
         self.match_at_tick: dict[str, int] = {}
         self.last_at_tick = 0
         self.sent: dict[str, Outgoing] = {}
@@ -263,6 +263,7 @@ class Member:
 
     def _forget_writes(self) -> None:
         """Forget which entries this member wrote when it led before: the log may have others in their place now."""
+        self.match[self.id] = 0
         self.unstored.clear()
 
     def _snapshot_index(self) -> int:
