@@ -35,7 +35,7 @@ class Table(dict[K, V], Generic[K, V]):
     def __setitem__(self, key: K, value: V) -> None:
         if self._readers:
             self._keep(key)
-        super().__setitem__(key, value)
+        dict.__setitem__(self, key, value)
 
     def remove(self, key: K) -> None:
         """Remove a key, if it is there."""

@@ -70,6 +70,8 @@ def _place(key: str, offset: int) -> str:
 
 def malformed(body: Body) -> str | None:
     """Validate a request's ``offsets`` and ``keys`` fields. Return an error message, or None if they are valid."""
+    if "offsets" not in body and "keys" not in body:
+        return None
     offsets = body.get("offsets", {})
     if not isinstance(offsets, dict) or not all(type(o) is int and o >= 0 for o in offsets.values()):
         return "offsets must be a map of key to offset"

@@ -41,8 +41,10 @@ class Compaction(Membership):
             self._begin_saving()
         log, config = self.log, self.config
         upto = max(self.commit - config.log_entries_max, log.first_within(config.log_bytes_max, self.commit))
-        upto = min([upto, *self._needed()])
-        if upto - log.start > config.log_entries_max // 16:
+        least = (
+            log.start + config.log_entries_max // 16
+        )  # dropping copies the log, so drop many entries at once
+        if upto > least and (upto := min([upto, *self._needed()])) > least:
             log.drop(upto)
 
     def _needed(self) -> Iterator[int]:

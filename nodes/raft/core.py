@@ -103,12 +103,12 @@ class Raft(Changes):
 
     def _handle(self, event: kernel.Event) -> None:
         match event:
+            case kernel.Request():
+                self._on_request(event.client, event.msg_id, event.body, None)
             case kernel.Receive():
                 self._receivers[type(event.message)](event.src, event.message)
             case kernel.Stored():
                 self._on_stored(event.token)
-            case kernel.Request():
-                self._on_request(event.client, event.msg_id, event.body, None)
             case kernel.Timer():
                 self._on_timer(event.name)
             case kernel.Start():

@@ -15,6 +15,7 @@ import msgspec
 
 from nodes.kernel import MALFORMED_REQUEST, error, is_msg_id
 from nodes.tcp.metrics import Metrics
+from nodes.tcp.reading import ReadingProtocol
 
 LINE_MAX = 8 << 20
 OUTPUT_MAX = 64 << 20
@@ -47,7 +48,7 @@ class RequestHandler(Protocol):
     def hung_up(self, connection: Connection) -> None: ...
 
 
-class Connection(asyncio.Protocol):
+class Connection(ReadingProtocol):
     """A connection from a client. ``clients``: the names of all clients that have sent requests over it.
 
     ``name``: the client name for requests that name no client.

@@ -11,6 +11,7 @@ import msgspec
 from nodes.tcp.frames import FRAME_MAX, FrameError, FrameParser, frame
 from nodes.tcp.log import Log
 from nodes.tcp.metrics import Metrics
+from nodes.tcp.reading import ReadingProtocol
 from nodes.tcp.seal import HANDSHAKE_MAX, Acceptor, Opener, RefusedError
 
 HANDSHAKE_S = 2.0
@@ -49,7 +50,7 @@ class InboundLinks:
             link.abort()
 
 
-class Incoming(asyncio.Protocol):
+class Incoming(ReadingProtocol):
     """One connection that a peer dialled."""
 
     def __init__(self, inbound: InboundLinks) -> None:

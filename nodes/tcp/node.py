@@ -129,7 +129,7 @@ class Node:
         self.log.info("listening", bind=config.bind, **ports)
 
     async def _serve(
-        self, make: Callable[[], asyncio.Protocol], port: int, tls: ssl.SSLContext | None
+        self, make: Callable[[], asyncio.BaseProtocol], port: int, tls: ssl.SSLContext | None
     ) -> int:
         server = await self._loop.create_server(make, self.config.bind, port, ssl=tls)
         self._servers.append(server)
@@ -194,12 +194,14 @@ class Node:
         self._schedule()
 
     def _turn(self) -> None:
-        self._scheduled = False
         if self._inbox:
             events, self._inbox = self._inbox, []
             self.metrics.turns += 1
             self.metrics.events += len(events)
             self._host.handle_all(events)
+        self._scheduled = (
+            False  # only now: the flush below covers this turn's output, which needs no further turn
+        )
         self.flush()
 
     def flush(self) -> None:
