@@ -9,6 +9,7 @@
 | `disk` | simulated disks | `harness/sim/node.py` |
 | `wake` | simulated nodes: what they handle first after a pause | `harness/sim/node.py` |
 | `retries` | clients: whether they repeat a request at another node | `harness/phases.py` |
+| `burst` | clients: how many requests they send at once | `harness/requests.py` |
 | `agree_s` | final reads of foreign systems | `harness/requests.py` |
 | `init_timeout_s` | live nodes' start | `harness/live/cluster.py` |
 | `write_back_s` | disks of foreign systems that may lose power | `harness/live/foreign/processes.py` |
@@ -43,6 +44,7 @@ WAKES = ("in-order", "timers-first")
 """What a simulated node handles first after a pause: all events in arrival order, or its timers."""
 INIT_TIMEOUT_S_MAX = 3600
 AGREE_S_MAX = 3600
+BURST_MAX = 10_000
 
 
 def _is_time(value: Any) -> bool:
@@ -55,6 +57,7 @@ def _is_name(value: Any) -> bool:
 
 SCALARS: dict[str, tuple[str, Callable[[Any], bool]]] = {
     "retries": ("true or false", lambda value: isinstance(value, bool)),
+    "burst": (f"1 to {BURST_MAX} requests", lambda value: type(value) is int and 1 <= value <= BURST_MAX),
     "wake": (" or ".join(WAKES), lambda value: value in WAKES),
     "agree_s": (
         f"0 to {AGREE_S_MAX} seconds",

@@ -25,6 +25,7 @@ from harness.spec import SECOND
 from harness.subject import Subject
 from harness.systems.port import CRASH, UNANSWERED, UNAVAILABLE, UNSERVED
 from workloads.generators import Context, Emission, Gen, script, stagger
+from workloads.generators.bursts import bursts
 from workloads.port import Call, CallError, CallTimeoutError, Workload
 
 PATIENCE_S = 10.0
@@ -125,7 +126,9 @@ def main(subject: Subject, runtime: Runtime) -> Gen:
     spec = subject.spec
     if spec.operations:
         return script((asked for asked in spec.operations if not asked.final), runtime.now())
-    return stagger(int(SECOND / spec.rate), subject.workload.generator(subject.workload_options))
+    gap_ns, burst = int(SECOND / spec.rate), spec.options.get("burst", 1)
+    gen = subject.workload.generator(subject.workload_options)
+    return stagger(gap_ns, gen) if burst == 1 else bursts(burst, burst * gap_ns, gen)
 
 
 def final(subject: Subject, runtime: Runtime) -> Gen:

@@ -19,8 +19,10 @@ from nemeses import registry as nemeses
 from nemeses.draws import weighted
 from nodes.description import System, minority
 
-NODES = ((3, 4), (5, 4), (4, 2), (6, 1), (7, 2), (8, 1), (9, 1))
-"""pairs: a number of members, and the weight with which it is drawn"""
+NODES = ((3, 10), (5, 5), (4, 5), (6, 1), (7, 2), (8, 1), (9, 1))
+"""pairs: a number of members, and the weight with which it is drawn. Small clusters are cheap to simulate, and each
+of their members matters to a quorum
+"""
 NODES_MAX = max(n for n, _ in NODES)
 TRIPS_US = ((300, 3), (1_000, 4), (5_000, 3), (20_000, 2), (100_000, 1), (500_000, 1))
 """pairs: a link's mean latency in one direction, and the weight with which it is drawn"""
@@ -30,6 +32,12 @@ LIVE = 4
 NODES_LIVE = ((3, 3), (5, 1))
 SYNCS_US = (((200, 1_500), 4), ((3_000, 20_000), 3), ((20_000, 100_000), 1))
 """pairs: the shortest and the longest time that a disk needs for a sync, and the weight with which they are drawn"""
+STALLS_PPM = 300_000
+"""On an erratic disk this share of the syncs stalls for longer than a peer needs to store and acknowledge the same
+write. So acknowledgements overtake a member's own sync.
+"""
+STALL_TRIP_US_MAX = 20_000
+"""runs with slower links have no erratic disks: time-outs that fit both would leave no time for faults"""
 SYNC_LIVE_US = 30_000
 """how long a sync, or a wait for the processor, may take on a busy real machine"""
 RECOVERIES, RECOVERIES_LIVE = 20, 8
@@ -41,6 +49,10 @@ find more than a few long ones in the same time
 """
 OPERATIONS_LIVE = ((300, 1), (1_000, 1), (2_000, 1))
 """``OPERATIONS`` for runs on real clusters, which take as long with few operations as with many"""
+LARGE = 6
+"""simulated clusters of this size or more get the fewest operations, because each one costs many messages there"""
+BURSTS = ((1, 3), (8, 1), (20, 1))
+"""pairs: how many requests clients send at once, and the weight with which this number is drawn"""
 
 
 def varied(spec: RunSpec, stated: Container[str] = ()) -> RunSpec:
@@ -50,9 +62,10 @@ def varied(spec: RunSpec, stated: Container[str] = ()) -> RunSpec:
     options, latest_us = _machines(draws, simulated=spec.simulated)
     recovery_s, served = spec.recovery_s, math.inf
     if system is not None:
-        sync_us = options["disk"]["max_us"] if spec.simulated else SYNC_LIVE_US
+        disk = options.get("disk", {"max_us": SYNC_LIVE_US})
+        sync_us = disk["max_us"] + disk.get("slow_us", 0)
         config = system.tuned(draws, -(-latest_us // 1000), -(-sync_us // 1000))
-        options |= {"config": config, "retries": draws.below(3) > 0}
+        options |= {"config": config, "retries": draws.below(3) > 0, "burst": weighted(draws, BURSTS)}
         if system.serves is not None:
             served = system.serves(
                 {**config, **spec.options.get("config", {})}, (latest_us + sync_us) // 1000
@@ -104,6 +117,8 @@ def _machines(draws: Stream, *, simulated: bool) -> tuple[dict[str, Any], int]:
     if simulated:
         low_us, high_us = weighted(draws, SYNCS_US)
         options["disk"] = {"min_us": low_us, "max_us": high_us}
+        if mean_us <= STALL_TRIP_US_MAX and draws.below(2):
+            options["disk"] |= {"slow_ppm": STALLS_PPM, "slow_us": 2 * mean_us + high_us}
         options["wake"] = draws.choice(("in-order", "timers-first"))
     return options, mean_us if constant else 2 * mean_us
 
@@ -120,7 +135,8 @@ def _clients(
     recoveries = RECOVERIES if simulated else RECOVERIES_LIVE
     time_limit = round(min(longest, max(shortest, recoveries * recovery_s)), 3)
     patience = draws.choice((recovery_s / 2, recovery_s, 3 * recovery_s))
-    operations = weighted(draws, OPERATIONS if simulated else OPERATIONS_LIVE)
+    counts = OPERATIONS[:1] if nodes >= LARGE else OPERATIONS
+    operations = weighted(draws, counts if simulated else OPERATIONS_LIVE)
     each = draws.choice((1, 2, 4))
     return {
         "time_limit": time_limit,

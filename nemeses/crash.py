@@ -11,9 +11,9 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from functools import partial
 from typing import Any
 
-from nemeses.draws import Draws
+from nemeses.draws import Draws, weighted
 from nemeses.family import BRIEF, LIFE, PAIR, PERHAPS_LIFE, Effect, Shape, Slot, each, linger, on_new_leader
-from nemeses.fault import Fault
+from nemeses.fault import Fault, Target
 from nemeses.port import FaultPort, NodeState
 from nemeses.targets import resolve
 from nemeses.words import of_nodes
@@ -111,6 +111,27 @@ def rolling(family: str, shape: Shape, slot: Slot) -> list[Fault]:
     ]
 
 
+CRASHES = 6
+"""the number of crashes in one crash loop"""
+
+
+def _crash_loop(family: str, shape: Shape, slot: Slot) -> list[Fault]:
+    """Plan a series of crashes, each followed by an immediate restart, as under a supervisor.
+
+    The nodes are back before the others have noticed, so they rejoin the very election, round or snapshot transfer in
+    which they crashed. Longer outages never test this part of recovery.
+    """
+    draws, start, crashes = slot.stream, slot.start_ms, []
+    target: Target = weighted(draws, shape.targets)
+    if target == "one":
+        target = (draws.choice(slot.nodes),)
+    for _ in range(CRASHES):
+        stop = start + draws.between(1, max(1, slot.recovery_ms // 20))
+        crashes.append(Fault(start_ms=start, stop_ms=stop, family=family, shape=shape.name, target=target))
+        start = stop + draws.between(1, max(1, slot.recovery_ms // 2))
+    return crashes
+
+
 def _kill_leader(family: str) -> Callable[[Slot], Fault]:
     # This fault takes the leader down, and a second one hits the next leader. The second one is ready only when the
     # first one has ended. So the first one lasts only 60 ms, which is shorter than any election.
@@ -162,5 +183,9 @@ def shapes(weights: dict[str, int], family: str, percent: tuple[int, int]) -> tu
         made.append(
             Shape("new-leader", text, weights["new-leader"], (("leader", 1),), succession=True, bout=bout)
         )
+    if "crash-loop" in weights:
+        text = "again and again, with an immediate restart each time"
+        targets = (("one", 2), ("minority", 2), ("majority", 1))
+        made.append(Shape("crash-loop", text, weights["crash-loop"], targets, by_name=True, bout=_crash_loop))
     made.append(Shape("explicit", "the named nodes", 0))
     return tuple(made)

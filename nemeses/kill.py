@@ -57,6 +57,7 @@ FAMILY = Family(
                 "random": 1,
                 "rolling": 1,
                 "new-leader": 2,
+                "crash-loop": 5,
             },
             "kill",
             (30, 120),

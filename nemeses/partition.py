@@ -179,6 +179,31 @@ def _successive_leaders(family: str, shape: Shape, slot: Slot) -> list[Fault]:
     ]
 
 
+SUCCESSORS = 6
+"""the number of new leaders that one series of ``every-leader`` cuts off"""
+
+
+def _every_leader(family: str, shape: Shape, slot: Slot) -> list[Fault]:
+    """Plan to cut off the leader, and then each new leader soon after its election.
+
+    A cut lasts about as long as an election. So a deposed leader is back in time to follow its successor briefly, and
+    to be elected again with whatever state it kept from its earlier term.
+    """
+
+    def percent(low: int, high: int) -> int:
+        return max(1, slot.recovery_ms * slot.stream.between(low, high) // 100)
+
+    cuts = [msgspec.structs.replace(_prelude(slot), stop_ms=slot.start_ms + percent(55, 75))]
+    for nth in range(1, SUCCESSORS + 1):
+        trigger = Trigger(
+            kind="role", where=dict(NEW_LEADER), nth=nth, delay_ms=percent(1, 20), hold_ms=percent(30, 60)
+        )
+        cuts.append(
+            on_trigger(family, shape, slot, trigger, slot.start_ms, slot.start_ms + nth * slot.recovery_ms)
+        )
+    return cuts
+
+
 # --- descriptions -------------------------------------------------------------------------------------------
 
 Groups: TypeAlias = list[list[str]]
@@ -313,6 +338,16 @@ FAMILY = Family(
             nodes_min=3,
             succession=True,
             bout=_successive_leaders,
+        ),
+        Shape(
+            "every-leader",
+            "one leader after the other cut off, as the previous one comes back",
+            8,
+            (("leader", 1),),
+            nodes_min=3,
+            by_name=True,
+            succession=True,
+            bout=_every_leader,
         ),
         Shape("explicit", "the named nodes cut off from the rest", 0, nodes_min=2),
         Shape("between", "the named nodes cut off from others", 0, parameters=BETWEEN, nodes_min=2),

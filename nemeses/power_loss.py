@@ -24,6 +24,7 @@ FAMILY = Family(
             "random": 1,
             "rolling": 1,
             "new-leader": 1,
+            "crash-loop": 8,
         },
         "power-loss",
         (30, 120),

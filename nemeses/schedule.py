@@ -21,7 +21,7 @@ from nemeses.fault import Fault
 from nemeses.registry import parse
 from nemeses.strict_yaml import StrictLoader
 from nemeses.targets import check
-from nemeses.together import Together, aimed
+from nemeses.together import Together, aimed, with_early_restart
 
 FIRST_MS = 500
 """the earliest start of a fault, in ms after the start of the run: before, the cluster may have no leader to lose"""
@@ -197,7 +197,10 @@ def _bouts(
     if len(found) > 1 and all(len(bout) == 1 and bout[0].trigger is None for _, bout in found):
         (one, [first]), (two, [second]) = found
         first, second = aimed((one.family, first), (two.family, second), two.nodes, stream)
-        found = [(one, [first]), (two, [second])]
+        found = [
+            (one, [with_early_restart(one.family, first, second)]),
+            (two, [with_early_restart(two.family, second, first)]),
+        ]
     return found
 
 

@@ -52,6 +52,16 @@ def aimed(
     ]
 
 
+def with_early_restart(family: Family, fault: Fault, other: Fault) -> Fault:
+    """Halve a crash that would end together with the ``other`` fault, so that members restart while that one lasts.
+
+    A member that restarts while it is cut off has nothing but its own disk, so whatever it failed to store shows.
+    """
+    if LIFE not in family.takes or fault.stop_ms != other.stop_ms:
+        return fault
+    return msgspec.structs.replace(fault, stop_ms=(fault.start_ms + fault.stop_ms + 1) // 2)
+
+
 def _ways(family: Family, fault: Fault) -> tuple[Target, ...]:
     """Return the targets that the fault's shape allows; none if the fault names its members, as those of liars do."""
     shape = family.shape(fault.shape) if isinstance(fault.target, str) else None

@@ -51,7 +51,13 @@ def _nemesis(draws: Stream, faults: dict[str, list[str]]) -> list[str]:
     others.sort(key=lambda family: _removes(family) == _removes(first))
     chosen = [first, *others][:count]
     chosen += [name for name in others[count - 1 :] if nemeses.get(name).liars and draws.below(2)]
-    return [family if draws.below(2) else draws.choice(faults[family]) for family in chosen]
+    return [family if draws.below(2) else _shape(draws, faults[family]) for family in chosen]
+
+
+def _shape(draws: Stream, names: list[str]) -> str:
+    """Draw one shape of a family. Shapes that runs of the whole family leave out are drawn more often here."""
+    shapes = [(name, nemeses.parse(name)[1]) for name in names]
+    return weighted(draws, [(name, s.weight if s is not None and s.by_name else 1) for name, s in shapes])
 
 
 def _removes(family: str) -> bool:

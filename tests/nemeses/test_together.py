@@ -78,3 +78,19 @@ def test_a_cluster_that_shrinks_to_one_loses_no_member_besides_for_most_of_the_t
     shrunk = sum(overlaps(planned(seed, 5, "membership:shrink", "kill:one")) for seed in range(20))
     whole = sum(overlaps(planned(seed, 5, "membership:add", "kill:one")) for seed in range(20))
     assert 0 < 2 * shrunk < whole
+
+
+def test_a_member_that_is_killed_and_cut_off_together_restarts_while_it_is_cut_off() -> None:
+    runs = [planned(seed, 5, "kill:one", "partition:isolated-node", scale_ms=1_000) for seed in range(20)]
+    pairs = [(a, b) for run in runs for a, b in pairwise(run) if a.target == b.target != "one"]
+    together = [(kill, cut) for kill, cut in pairs if kill.start_ms == cut.start_ms]
+    assert together
+    assert all(kill.stop_ms < cut.stop_ms for kill, cut in together)
+
+
+@pytest.mark.parametrize("family", ["kill", "power-loss"])
+def test_members_in_a_crash_loop_are_back_long_before_others_could_notice(family: str) -> None:
+    crashes = planned(1, 5, f"{family}:crash-loop", scale_ms=1_000)
+    assert len(crashes) >= 6
+    assert all(crash.stop_ms - crash.start_ms <= 50 for crash in crashes)
+    assert all(a.stop_ms < b.start_ms for a, b in pairwise(crashes))
