@@ -12,6 +12,7 @@ from typing import Any
 
 import msgspec
 
+from harness.errors import UsageError, one_line
 from harness.spec import RunSpec
 from harness.streams import Stream, Streams
 from harness.systems.registry import adapter, described
@@ -64,14 +65,13 @@ def varied(spec: RunSpec, stated: Container[str] = ()) -> RunSpec:
     if system is not None:
         disk = options.get("disk", {"max_us": SYNC_LIVE_US})
         sync_us = disk["max_us"] + disk.get("slow_us", 0)
-        config = system.tuned(draws, -(-latest_us // 1000), -(-sync_us // 1000))
-        options |= {"config": config, "retries": draws.below(3) > 0, "burst": weighted(draws, BURSTS)}
+        config = _config(spec, system, system.tuned(draws, -(-latest_us // 1000), -(-sync_us // 1000)))
+        spec = msgspec.structs.replace(spec, options={**spec.options, "config": config})
+        options |= {"retries": draws.below(3) > 0, "burst": weighted(draws, BURSTS)}
         if system.serves is not None:
-            served = system.serves(
-                {**config, **spec.options.get("config", {})}, (latest_us + sync_us) // 1000
-            )
+            served = system.serves(config, (latest_us + sync_us) // 1000)
         if system.recovery_s is not None:
-            elected_s = system.recovery_s({**config, **spec.options.get("config", {})})
+            elected_s = system.recovery_s(config)
             # the longer of two times: to elect a leader, and to start a member again
             recovery_s = max(elected_s, recovery_s or 0.0)
     elif foreign is not None:
@@ -85,6 +85,27 @@ def varied(spec: RunSpec, stated: Container[str] = ()) -> RunSpec:
         **{name: value for name, value in drawn.items() if name not in stated},
         options={**{name: value for name, value in options.items() if name not in stated}, **spec.options},
     )
+
+
+def _config(spec: RunSpec, system: System, drawn: dict[str, Any]) -> dict[str, Any]:
+    """Combine the drawn settings of the system with those that the user states, which take precedence.
+
+    If the system rejects the combination, as with a stated minimum above a drawn maximum, only the stated ones count.
+    Raises UsageError if it rejects these too.
+    """
+    stated, names = spec.options.get("config", {}), spec.node_names()
+    if not isinstance(stated, dict):
+        raise UsageError(f"options.config: expected a mapping, got {stated!r}")
+    if not stated:
+        return drawn
+    for config in ({**drawn, **stated}, stated):
+        try:
+            system.build(names[0], names, None, config)
+        except ValueError as e:
+            refusal = one_line(str(e))
+        else:
+            return config
+    raise UsageError(f"options.config: {refusal}")
 
 
 def _sizes(spec: RunSpec, system: System | None) -> list[tuple[int, int]]:

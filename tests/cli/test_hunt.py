@@ -63,11 +63,22 @@ def test_a_seed_draws_one_run_and_what_was_stated_stays() -> None:
     runs = [drawn(ground, seed, {"nodes"}) for seed in range(200)]
     assert runs == [drawn(ground, seed, {"nodes"}) for seed in range(200)]
     assert {run.nodes for run in runs} == {5}
-    assert all(run.options["config"] == {"heartbeat_ms": 7} for run in runs)
+    assert {run.options["config"]["heartbeat_ms"] for run in runs} == {7}
+    assert len({run.options["config"]["election_ms_min"] for run in runs}) > 5, (
+        "the rest still fits the links"
+    )
     assert {run.workload for run in runs} == set(ground.workloads)
     assert {run.options["retries"] for run in runs} == {True, False}
     assert max(run.options["latency"]["mean_us"] for run in runs) == 500_000
     assert {name for run in runs for name in run.nemesis} > set(ground.faults)
+
+
+def test_drawn_settings_give_way_where_they_contradict_stated_ones() -> None:
+    ground = ground_of(RunSpec(options={"config": {"election_ms_min": 250}}))
+    for seed in range(30):
+        run = drawn(ground, seed)
+        checked(run)
+        assert run.options["config"]["election_ms_min"] == 250
 
 
 def test_other_peoples_data_stay_as_they_are(call: Call) -> None:
