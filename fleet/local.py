@@ -170,6 +170,8 @@ class Local:
             present = members(fleet)
             where = host_port(host, port or free_port(host))
             self.start(name, where, present)
+            # Clients need the new address first: the member that is replaced may be the only one they know.
+            self.save_members({**present, name: where})
             try:
                 if instead_of:
                     fleet.request("replace_member", member=instead_of, by=name, address=where)
@@ -177,6 +179,7 @@ class Local:
                     fleet.request("add_member", member=name, address=where)
             except Refused:
                 self.remove(name)
+                self.save_members(present)
                 raise
             self.save_members(members(fleet))
 

@@ -198,6 +198,7 @@ def replace(
             if node not in present:
                 raise UsageError(f"fleet replace: {node} is no member{nearest(node, present)}")
             if by in present:
+                local.save_members(present)  # the file may lack members that joined from other machines
                 fleet.request("remove_member", member=node)
                 local.save_members(members(fleet))
         if by not in present:

@@ -224,8 +224,10 @@ def test_another_machine_joins_with_the_line_that_the_first_one_prints(call, tmp
         assert joined.code == 0, joined
         assert "127.0.0.2:" in joined.out
         assert "127.0.0.3:" in joined.out
+        monkeypatch.chdir(first)
         left = call("fleet", "replace", "n1", "--by", "n2").out.splitlines()
         assert [line.split()[0] for line in left if "127.0.0" in line] == ["n2"]
+        refused(call("fleet", "up"), "has no member any more")
     finally:
         Local(first).stop()
         Local(second).stop()

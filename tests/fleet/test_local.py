@@ -28,12 +28,12 @@ def local(tmp_path):
         local.stop()
 
 
-def test_a_fleet_grows_and_keeps_its_notes(local):
+def test_a_fleet_replaces_its_only_member_grows_and_keeps_its_notes(local):
     with local.client() as fleet:
         fleet.put("plan", "x")
-    local.join("n2", HERE)
-    local.join("n3", HERE, instead_of="n1")
+    local.join("n2", HERE, instead_of="n1")
     local.remove("n1")
+    local.join("n3", HERE)
     with local.client() as fleet:
         assert set(members(fleet)) == {"n2", "n3"}
         assert fleet.get("plan").value == "x"
