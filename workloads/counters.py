@@ -30,7 +30,7 @@ class CounterClient:
 
 
 def setup(nodes: tuple[str, ...]) -> list[tuple[str, dict[str, Any]]]:
-    """Add 0 at every node. Then a store that also has sets answers reads with the counter."""
+    """Return requests that add 0 at every node, so that a store with several data types creates the counter."""
     return [(node, {"type": "add", "delta": 0}) for node in nodes]
 
 

@@ -13,21 +13,22 @@ from workloads.port import FINAL_REQUESTS
 
 SECOND = 1_000_000_000
 REFUSALS_MAX = 3
-"""after this many refused operations in a row a holder concludes that it holds nothing any more"""
+"""After this many consecutive failed operations, a client assumes that it has lost its lock or lease."""
 
 
 class Holder(msgspec.Struct, frozen=True):
-    """A generator for one client, which takes something, uses it while it holds it, and releases it.
+    """A generator for one client that repeatedly acquires a lock or lease, uses it, and releases it.
 
-    ``take(ctx)`` is the client's operation while it holds nothing. ``act(ctx, taken)`` is its operation while it
-    holds ``taken``, the completion of a ``take``. ``back`` is the ``f`` of the operation that releases it.
+    ``take(ctx)`` returns the operation that acquires it. While it is held, ``act(ctx, taken)`` returns the next
+    operation, where ``taken`` is the completed acquisition. ``release_f`` is the name of the operation that
+    releases it.
     """
 
     take: Callable[[Context], Spec]
     act: Callable[[Context, Op], Spec]
-    back: str
+    release_f: str
     idle_ns: int = 0
-    """the longest pause that a client sometimes makes while it holds something; 0: it makes none"""
+    """The upper bound of the random pauses that the client makes while it is the holder; 0 disables them."""
     held: Op | None = None
     refusals: int = 0
     since_ns: int = 0
@@ -47,7 +48,7 @@ class Holder(msgspec.Struct, frozen=True):
             return self._holding(ctx, op if op.type == "ok" else None, 0)
         refusals = self.refusals + 1 if op.type == "fail" else 0
         # an operation without an answer ends its process, and the next process holds nothing
-        over = op.type == "info" or refusals == REFUSALS_MAX or (op.type == "ok" and op.f == self.back)
+        over = op.type == "info" or refusals == REFUSALS_MAX or (op.type == "ok" and op.f == self.release_f)
         return self._holding(ctx, None if over else self.held, refusals)
 
     def _holding(self, ctx: Context, held: Op | None, refusals: int) -> Holder:
@@ -61,8 +62,10 @@ def holders(holder: Holder) -> Gen:
     return each_thread(holder)
 
 
-def each_its_own(holder: Callable[[Callable[[Context], int]], Holder]) -> Gen:
-    """Let every thread make a few requests for a key of its own, so that every node with a thread must answer."""
+def on_private_keys(holder: Callable[[Callable[[Context], int]], Holder]) -> Gen:
+    """Return the final phase, in which each thread acquires and releases a private key to show that its node
+    is up.
+    """
     busy = msgspec.structs.replace(holder(lambda ctx: -1 - ctx.free[0]), idle_ns=0)
     return each_thread(limit(2 * FINAL_REQUESTS, busy))
 

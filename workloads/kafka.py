@@ -33,13 +33,10 @@ POLLS_MAX = 200
 
 
 class Logs(msgspec.Struct, frozen=True):
-    """Generates the main phase. ``polled[k]`` is the greatest offset of key k that any poll returned, or -1.
-
-    ``fresh`` is the next message.
-    """
+    """The generator of sends, polls and commits. ``polled[k]`` is the highest offset polled from key k, or -1."""
 
     polled: tuple[int, ...]
-    fresh: int
+    next_message: int
     poll_percent: int
     commit_percent: int
 
@@ -54,13 +51,13 @@ class Logs(msgspec.Struct, frozen=True):
             return invocation(ctx, "commit", None, {str(key): self.polled[key]}), self
         if kind < self.poll_percent + 2 * self.commit_percent:
             return invocation(ctx, "committed", None, [str(k) for k in range(len(self.polled))]), self
-        op = invocation(ctx, "send", None, [["send", str(key), self.fresh]])
-        return op, msgspec.structs.replace(self, fresh=self.fresh + 1)
+        op = invocation(ctx, "send", None, [["send", str(key), self.next_message]])
+        return op, msgspec.structs.replace(self, next_message=self.next_message + 1)
 
     def update(self, _ctx: Context, op: Op) -> Gen:
         if op.type != "ok" or op.f != "poll":
             return self
-        return msgspec.structs.replace(self, polled=_farther(self.polled, op))
+        return msgspec.structs.replace(self, polled=_highest_offsets(self.polled, op))
 
 
 class Drain(msgspec.Struct, frozen=True):
@@ -83,11 +80,11 @@ class Drain(msgspec.Struct, frozen=True):
     def update(self, _ctx: Context, op: Op) -> Gen:
         if op.type != "ok" or op.f != "poll":
             return self
-        polled = _farther(self.polled, op)
+        polled = _highest_offsets(self.polled, op)
         return Drain(polled, self.left, done=polled == self.polled)
 
 
-def _farther(polled: tuple[int, ...], op: Op) -> tuple[int, ...]:
+def _highest_offsets(polled: tuple[int, ...], op: Op) -> tuple[int, ...]:
     """Return the greatest offset polled of each key, including this poll."""
     shown = op.value[0][1]
     return tuple(
@@ -103,7 +100,7 @@ class KafkaClient:
     """Sends kafka's requests. Each client is a consumer, which knows its position in each log."""
 
     def __init__(self) -> None:
-        self._at: dict[str, int] = {}
+        self._next_offsets: dict[str, int] = {}
 
     async def invoke(self, op: Op, node: str, call: Call) -> Op:
         if op.f == "send":
@@ -116,13 +113,15 @@ class KafkaClient:
         if op.f == "committed":
             reply = await call(node, {"type": "list_committed_offsets", "keys": op.value})
             return ok(op, node, field(reply, "offsets", dict[str, int] | None) or {})
-        offsets = {key: self._at.get(key, 0) for key in op.value[0][1]}
+        offsets = {key: self._next_offsets.get(key, 0) for key in op.value[0][1]}
         polled = field(await call(node, {"type": "poll", "offsets": offsets}), "msgs", Messages) or {}
         messages = {
             key: [[offset, message] for offset, message in rows or ()] for key, rows in polled.items()
         }
         for key, rows in messages.items():
-            self._at[key] = max([self._at.get(key, 0), *(offset + 1 for offset, _ in rows)])
+            self._next_offsets[key] = max(
+                [self._next_offsets.get(key, 0), *(offset + 1 for offset, _ in rows)]
+            )
         return ok(op, node, [["poll", messages]])
 
 

@@ -44,10 +44,10 @@ class Keys(msgspec.Struct, frozen=True):
 
 
 class Sweep(msgspec.Struct, frozen=True):
-    """Reads ``step`` keys at a time. ``absent`` counts keys in a row that did not exist, or could not be read.
+    """A generator that reads keys 0, 1, 2, ..., ``step`` at a time, until ``stop`` consecutive keys are absent.
 
-    It ends after ``stop`` absent keys. A node could claim for ever that there are more keys, so there is a second
-    limit: each operation of the main phase used at most ``per_op`` keys, and the sweep ends soon after that number.
+    In case a faulty node returns a value for every key, it also stops soon after the highest key that the run can
+    have used, given at most ``per_op`` keys per operation.
     """
 
     read: Callable[[int], Spec]

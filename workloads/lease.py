@@ -10,7 +10,7 @@ from typing import Any
 
 from checkers.history import Op
 from workloads.generators import Context, Gen, Spec
-from workloads.holding import Holder, each_its_own, fields, holders, owner
+from workloads.holding import Holder, fields, holders, on_private_keys, owner
 from workloads.options import Option, resolve
 from workloads.port import Call, Workload
 from workloads.replies import field, ok
@@ -56,7 +56,7 @@ def generator(options: dict[str, Any]) -> Gen:
 
 def final(options: dict[str, Any]) -> Gen:
     """Let every thread get and release a lease of its own."""
-    return each_its_own(partial(_holder, resolve("lease", OPTIONS, options)))
+    return on_private_keys(partial(_holder, resolve("lease", OPTIONS, options)))
 
 
 WORKLOAD = Workload(

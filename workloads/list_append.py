@@ -25,20 +25,20 @@ OPTIONS = (
 
 
 class Transactions(msgspec.Struct, frozen=True):
-    """Generates transactions. Half of their micro-operations are reads, and the others are ``write``.
+    """A generator of random transactions, with reads and writes in equal shares.
 
-    ``fresh`` is the next new value.
+    ``write`` is the name of the writing micro-operation: ``append`` or ``w``.
     """
 
     keys: Keys
     length_max: int
-    fresh: int
+    next_value: int
     write: str = "append"
 
     def op(self, ctx: Context) -> Emission:
         if not ctx.free:
             return PENDING, self
-        stream, keys, fresh = ctx.stream, self.keys, self.fresh
+        stream, keys, next_value = ctx.stream, self.keys, self.next_value
         txn: list[list[Any]] = []
         for _ in range(stream.between(1, self.length_max)):
             i = stream.below(len(keys.keys))
@@ -46,10 +46,10 @@ class Transactions(msgspec.Struct, frozen=True):
             if stream.below(2):
                 txn.append(["r", key, None])
             else:
-                txn.append([self.write, key, fresh])
-                fresh += 1
+                txn.append([self.write, key, next_value])
+                next_value += 1
                 keys, _retired = keys.used(i)
-        return invocation(ctx, "txn", None, txn), Transactions(keys, self.length_max, fresh, self.write)
+        return invocation(ctx, "txn", None, txn), Transactions(keys, self.length_max, next_value, self.write)
 
     def update(self, _ctx: Context, _op: Op) -> Gen:
         return self

@@ -15,7 +15,7 @@ import msgspec
 
 from checkers.history import Op
 from workloads.generators import Context, Gen, Spec
-from workloads.holding import SECOND, Holder, each_its_own, fields, holders, owner
+from workloads.holding import SECOND, Holder, fields, holders, on_private_keys, owner
 from workloads.options import Option, resolve
 from workloads.port import Call, Workload
 from workloads.replies import field, ok
@@ -26,8 +26,10 @@ USES = Option(
 KEY_S = "seconds until other keys take their place, as who got no answer may hold one for ever; 0: never"
 
 
-class Words(msgspec.Struct, frozen=True):
-    """The names of a lock's operations in requests."""
+class RequestNames(msgspec.Struct, frozen=True):
+    """The request and field names of a lock-like workload, such as ``acquire`` for locks and ``campaign`` for
+    elections.
+    """
 
     name: str
     acquire: str
@@ -39,7 +41,7 @@ class Words(msgspec.Struct, frozen=True):
     """whether the system must give each holder a token"""
 
 
-LOCK = Words(
+LOCK = RequestNames(
     "lock",
     "acquire",
     "release",
@@ -48,7 +50,7 @@ LOCK = Words(
     (Option("keys", 4, 1, 10_000, "locks in use at a time"), Option("key_s", 3, 0, 86_400, KEY_S), USES),
     tokens=False,
 )
-ELECTION = Words(
+ELECTION = RequestNames(
     "election",
     "campaign",
     "resign",
@@ -60,22 +62,24 @@ ELECTION = Words(
 
 
 class LockClient:
-    """A client that sends a lock's requests with the names in ``words``."""
+    """A client that sends a lock's requests with the names in ``names``."""
 
-    def __init__(self, words: Words) -> None:
-        self._words = words
+    def __init__(self, names: RequestNames) -> None:
+        self._names = names
 
     async def invoke(self, op: Op, node: str, call: Call) -> Op:
-        words = self._words
+        names = self._names
         body = {"key": op.key, "owner": owner(op)}
         if op.f != "acquire":
             token = fields(op.value).get("token")
-            told = {} if token is None else {words.token: token}
-            await call(node, {"type": words.release if op.f == "release" else words.use, **body, **told})
+            token_field = {} if token is None else {names.token: token}
+            await call(
+                node, {"type": names.release if op.f == "release" else names.use, **body, **token_field}
+            )
             return ok(op, node, op.value)
-        reply = await call(node, {"type": words.acquire, **body})
-        given = words.tokens or reply.get(words.token) is not None
-        return ok(op, node, field(reply, words.token, int) if given else None)
+        reply = await call(node, {"type": names.acquire, **body})
+        given = names.tokens or reply.get(names.token) is not None
+        return ok(op, node, field(reply, names.token, int) if given else None)
 
 
 def holder(use_percent: int, key_of: Callable[[Context], int]) -> Holder:
@@ -89,9 +93,9 @@ def holder(use_percent: int, key_of: Callable[[Context], int]) -> Holder:
     return Holder(lambda ctx: ("acquire", key_of(ctx), None), act, "release")
 
 
-def generator(words: Words, options: dict[str, Any]) -> Gen:
+def generator(names: RequestNames, options: dict[str, Any]) -> Gen:
     """Return the generator of the main phase, which never ends."""
-    o = resolve(words.name, words.options, options)
+    o = resolve(names.name, names.options, options)
 
     def key_of(ctx: Context) -> int:
         age = ctx.time // (o["key_s"] * SECOND) if o["key_s"] else 0
@@ -100,24 +104,24 @@ def generator(words: Words, options: dict[str, Any]) -> Gen:
     return holders(holder(o["use_percent"], key_of))
 
 
-def final(words: Words, options: dict[str, Any]) -> Gen:
+def final(names: RequestNames, options: dict[str, Any]) -> Gen:
     """Let every thread acquire and release a lock of its own."""
-    o = resolve(words.name, words.options, options)
-    return each_its_own(partial(holder, o["use_percent"]))
+    o = resolve(names.name, names.options, options)
+    return on_private_keys(partial(holder, o["use_percent"]))
 
 
-def workload(words: Words, judging: dict[str, Any]) -> Workload:
+def workload(names: RequestNames, judging: dict[str, Any]) -> Workload:
     return Workload(
-        name=words.name,
-        client=partial(LockClient, words),
-        generator=partial(generator, words),
-        final=partial(final, words),
+        name=names.name,
+        client=partial(LockClient, names),
+        generator=partial(generator, names),
+        final=partial(final, names),
         reads=frozenset(),
         checkers=("lock", "stats", "availability", "progress"),
-        requests=(words.acquire, words.release, words.use),
+        requests=(names.acquire, names.release, names.use),
         judging=judging,
-        options=words.options,
-        spare={words.use: {"use_percent": 0}},
+        options=names.options,
+        spare={names.use: {"use_percent": 0}},
     )
 
 

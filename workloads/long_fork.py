@@ -21,30 +21,37 @@ OPTIONS = (Option("group_size", 3, 2, 20, "keys that are read together"),)
 
 
 class Forks(msgspec.Struct, frozen=True):
-    """Generates the main phase. ``mine``: pairs (thread, key that the thread wrote last and has not read yet)."""
+    """A generator of single-key writes and of reads of ``group`` adjacent keys.
+
+    ``unread_writes`` holds a (thread, key) pair for each thread that has yet to read back its last write.
+    """
 
     group: int
-    fresh: int = 0
-    mine: tuple[tuple[int, int], ...] = ()
+    next_key: int = 0
+    unread_writes: tuple[tuple[int, int], ...] = ()
 
     def op(self, ctx: Context) -> Emission:
         if not ctx.free:
             return PENDING, self
-        stream, mine = ctx.stream, dict(self.mine)
+        stream, unread_writes = ctx.stream, dict(self.unread_writes)
         thread = stream.choice(ctx.free)
         alone = ctx.restrict([thread])
-        if thread in mine:
-            key = mine.pop(thread)
-            return invocation(alone, "read", None, self._read(ctx, key)), self._with(mine, self.fresh)
-        if mine and stream.below(2):
+        if thread in unread_writes:
+            key = unread_writes.pop(thread)
+            return invocation(alone, "read", None, self._read(ctx, key)), self._with(
+                unread_writes, self.next_key
+            )
+        if unread_writes and stream.below(2):
             return invocation(
-                alone, "read", None, self._read(ctx, stream.choice(sorted(mine.values())))
+                alone, "read", None, self._read(ctx, stream.choice(sorted(unread_writes.values())))
             ), self
-        mine[thread] = self.fresh
-        return invocation(alone, "write", None, [["w", self.fresh, 1]]), self._with(mine, self.fresh + 1)
+        unread_writes[thread] = self.next_key
+        return invocation(alone, "write", None, [["w", self.next_key, 1]]), self._with(
+            unread_writes, self.next_key + 1
+        )
 
-    def _with(self, mine: dict[int, int], fresh: int) -> Forks:
-        return Forks(self.group, fresh, tuple(sorted(mine.items())))
+    def _with(self, unread_writes: dict[int, int], next_key: int) -> Forks:
+        return Forks(self.group, next_key, tuple(sorted(unread_writes.items())))
 
     def _read(self, ctx: Context, key: int) -> list[list[Any]]:
         first = key - key % self.group

@@ -22,12 +22,11 @@ class Option(msgspec.Struct, frozen=True):
     high: int
     doc: str
     recoveries: int = 0
-    """for a time in ms that has to outlast a change of leaders: the default is at least so many times as long as the
-    system takes to recover, where that is known"""
+    """For a duration in ms: raise the default to at least this multiple of the system's failover time, if known."""
 
 
 def outlasting(options: Sequence[Option], recovery_s: float) -> dict[str, int]:
-    """Return the defaults that are longer for a system that takes so long to recover."""
+    """Return raised defaults, by option name, for the durations that must outlast a failover of ``recovery_s``."""
     found = {o.name: (o, int(1000 * o.recoveries * recovery_s)) for o in options}
     return {name: min(o.high, ms) for name, (o, ms) in found.items() if ms > o.default}
 

@@ -31,11 +31,10 @@ REMEMBERED = 32
 """how many elements of each node, and how many removed ones, the generator remembers to choose from"""
 
 
-class Moved(msgspec.Struct, frozen=True):
-    """An element that was removed, and perhaps added again: then it is not ``gone``.
+class RemovedElement(msgspec.Struct, frozen=True):
+    """An element that has been removed at least once. ``gone`` is False if it was added again since.
 
-    ``node`` is where it was last removed or added. It is only removed there again, so that the remove has certainly
-    seen all adds.
+    ``node`` handled its last add or remove. The next remove goes to the same node, so that it observes that add.
     """
 
     element: Any
@@ -44,17 +43,16 @@ class Moved(msgspec.Struct, frozen=True):
 
 
 class Mix(msgspec.Struct, frozen=True):
-    """Generates the main phase.
-
-    ``shown``: node -> the elements that it had last. ``moved``: removed elements. ``fresh``: the next new element.
+    """The generator of adds, removes and reads. ``last_seen`` pairs each node with the elements last observed
+    there.
     """
 
     read_percent: int
     remove_percent: int
     again_percent: int
-    shown: tuple[tuple[str, tuple[Any, ...]], ...] = ()
-    moved: tuple[Moved, ...] = ()
-    fresh: int = 0
+    last_seen: tuple[tuple[str, tuple[Any, ...]], ...] = ()
+    removed: tuple[RemovedElement, ...] = ()
+    next_element: int = 0
 
     def op(self, ctx: Context) -> Emission:
         if not ctx.free:
@@ -64,21 +62,23 @@ class Mix(msgspec.Struct, frozen=True):
         if kind < self.read_percent:
             return invocation(ctx, "read"), self
         kind -= self.read_percent
-        full = [(node, elements) for node, elements in self.shown if elements]
+        full = [(node, elements) for node, elements in self.last_seen if elements]
         if kind < self.remove_percent and full:
             node, elements = stream.choice(full)
             element = stream.choice(elements)
-            node = next((m.node for m in self.moved if m.element == element), node)
+            node = next((m.node for m in self.removed if m.element == element), node)
             return invocation(ctx, "remove", None, element, node), self
-        gone = [m.element for m in self.moved if m.gone]
+        gone = [m.element for m in self.removed if m.gone]
         if self.remove_percent <= kind < self.remove_percent + self.again_percent and gone:
             return invocation(ctx, "add", None, stream.choice(gone)), self
-        return invocation(ctx, "add", None, self.fresh), msgspec.structs.replace(self, fresh=self.fresh + 1)
+        return invocation(ctx, "add", None, self.next_element), msgspec.structs.replace(
+            self, next_element=self.next_element + 1
+        )
 
     def update(self, _ctx: Context, op: Op) -> Gen:
         if op.type != "ok" or op.node is None:
             return self
-        known, moved = dict(self.shown), self.moved
+        known, removed = dict(self.last_seen), self.removed
         before = known.get(op.node, ())
         if op.f == "read":
             now = tuple(op.value or ())
@@ -87,10 +87,10 @@ class Mix(msgspec.Struct, frozen=True):
         else:
             now = tuple(element for element in before if element != op.value)
         known[op.node] = now[-REMEMBERED:]
-        if op.f == "remove" or (op.f == "add" and any(m.element == op.value for m in moved)):
-            others = tuple(m for m in moved if m.element != op.value)
-            moved = (*others, Moved(op.value, op.node, op.f == "remove"))[-REMEMBERED:]
-        return msgspec.structs.replace(self, shown=tuple(known.items()), moved=moved)
+        if op.f == "remove" or (op.f == "add" and any(m.element == op.value for m in removed)):
+            others = tuple(m for m in removed if m.element != op.value)
+            removed = (*others, RemovedElement(op.value, op.node, op.f == "remove"))[-REMEMBERED:]
+        return msgspec.structs.replace(self, last_seen=tuple(known.items()), removed=removed)
 
 
 class OrSetClient(GSetClient):

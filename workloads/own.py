@@ -22,9 +22,9 @@ from workloads.replies import ok
 
 ENVELOPE = ("type", "msg_id", "in_reply_to")
 Request = Callable[[int, Draws], Any]
-LATER = 1_000_000_000
+FINAL_NUMBERS_START = 1_000_000_000
 """requests of the final phase have numbers from here on, so that they differ from those of the main phase"""
-BESIDE = ("stats", "availability", "progress")
+DEFAULT_CHECKERS = ("stats", "availability", "progress")
 """checkers that a user's workload gets in addition to those that its file names"""
 
 
@@ -66,27 +66,27 @@ def _has_checker(name: str) -> bool:
 
 def from_file(name: str) -> Workload:
     """Load a user's workload from a Python file. Raises OwnFileError with a one-line message."""
-    held = load(name)
-    if isinstance(held.get("WORKLOAD"), Workload):
-        found: Workload = held["WORKLOAD"]
+    namespace = load(name)
+    if isinstance(namespace.get("WORKLOAD"), Workload):
+        found: Workload = namespace["WORKLOAD"]
         return found
-    if not callable(held.get("request")) or not held.get("requests"):
+    if not callable(namespace.get("request")) or not namespace.get("requests"):
         hint = (
             f"; a checker alone is named by --checker {name}, or under checkers" if judges_only(name) else ""
         )
         raise OwnFileError(
             f"{name}: expected requests, a set of types, and a function request(number, random), or a WORKLOAD{hint}"
         )
-    judges = (*([name] if _has_checker(name) else []), *held.get("checkers", ()))
-    first = tuple(held.get("setup", ()))
+    judges = (*([name] if _has_checker(name) else []), *namespace.get("checkers", ()))
+    first = tuple(namespace.get("setup", ()))
     return Workload(
         name=Path(name).stem,
         client=OwnClient,
-        generator=partial(_generator, name, held["request"]),
-        final=partial(_final, name, held["request"], tuple(held.get("final", ()))),
-        reads=frozenset(held.get("reads", ())),
-        checkers=(*judges, *BESIDE),
-        requests=tuple(sorted(held["requests"])),
+        generator=partial(_generator, name, namespace["request"]),
+        final=partial(_final, name, namespace["request"], tuple(namespace.get("final", ()))),
+        reads=frozenset(namespace.get("reads", ())),
+        checkers=(*judges, *DEFAULT_CHECKERS),
+        requests=tuple(sorted(namespace["requests"])),
         setup=(lambda nodes: [(nodes[0], dict(body)) for body in first]) if first else None,
     )
 
@@ -94,7 +94,7 @@ def from_file(name: str) -> Workload:
 def _generator(name: str, request: Request, options: dict[str, Any]) -> Gen:
     """Return the generator of the main phase, which never ends."""
     resolve(Path(name).stem, (), options)
-    return count(partial(_asked, name, request))
+    return count(partial(_next_request, name, request))
 
 
 def _final(name: str, request: Request, bodies: Sequence[Any], options: dict[str, Any]) -> Gen:
@@ -104,12 +104,12 @@ def _final(name: str, request: Request, bodies: Sequence[Any], options: dict[str
         return each_thread(concat(*(one(*_spec(name, body)) for body in bodies)))
 
     def later(ctx: Context, number: int) -> Spec:
-        return _asked(name, request, ctx, LATER + 1000 * ctx.free[0] + number)
+        return _next_request(name, request, ctx, FINAL_NUMBERS_START + 1000 * ctx.free[0] + number)
 
     return each_thread(limit(FINAL_REQUESTS, count(later)))
 
 
-def _asked(name: str, request: Request, ctx: Context, number: int) -> Spec:
+def _next_request(name: str, request: Request, ctx: Context, number: int) -> Spec:
     try:
         body = request(number, ctx.stream)
     except Exception as e:

@@ -11,9 +11,7 @@ from checkers.history import Op
 from workloads.options import Option
 
 FINAL_REQUESTS = 3
-"""how many requests each thread sends at the end, to show that every node answers again, if the workload has no state
-to read
-"""
+"""The number of requests per thread in the final phase of a stateless workload, to check that all nodes are up."""
 
 
 class CallTimeoutError(Exception):
@@ -72,4 +70,4 @@ class Workload(msgspec.Struct):
     options: tuple[Option, ...] = ()
     """the options that ``generator`` and ``final`` take; they raise OptionError for any other"""
     spare: dict[str, dict[str, Any]] = {}
-    """type of a request that the workload does not need -> the options with which it never sends this request"""
+    """Maps each optional request type to the workload options that turn it off, for systems that lack it."""

@@ -23,7 +23,7 @@ EMPTY_TIMES = 3
 """a thread believes that the queue is empty after this many empty replies in a row"""
 REFUSED_TIMES = 30
 PAUSE_NS = 100_000_000
-"""the pause after an empty or refused reply: a message comes back only some time after its consumer died"""
+"""The delay after an empty or failed dequeue, which gives the queue time to redeliver abandoned messages."""
 
 
 class Drain(msgspec.Struct, frozen=True):
@@ -80,7 +80,7 @@ def generator(options: dict[str, Any]) -> Gen:
 
 
 def final(options: dict[str, Any]) -> Gen:
-    """Let every thread, and so every node that has a thread, dequeue until the queue is empty."""
+    """Return the final phase, in which every thread dequeues until the queue is empty."""
     resolve("queue", OPTIONS, options)
     return each_thread(Drain())
 

@@ -27,9 +27,9 @@ OPTIONS = (
 
 
 class Mix(msgspec.Struct, frozen=True):
-    """Generates the main phase. ``seen[i]`` is the value last seen in key ``keys.keys[i]``, or None.
+    """The generator of reads, writes and compare-and-sets.
 
-    ``fresh`` is the next new value.
+    ``seen[i]`` is the last value observed for ``keys.keys[i]``, or None. ``fresh`` is the next unused value.
     """
 
     keys: Keys

@@ -28,7 +28,7 @@ REQUESTS = {name: request for request, name in NAMES.items()}
 
 
 class Mix(msgspec.Struct, frozen=True):
-    """A register's operations, some of which become deletes."""
+    """A generator that wraps the register workload and turns ``delete_percent`` of its operations into deletes."""
 
     register: register.Mix
     delete_percent: int

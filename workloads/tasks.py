@@ -21,19 +21,18 @@ MS = 1_000_000
 NOTHING_READY = 20
 LISTED_MAX = 10_000
 RECENT = 8
-"""a new task can depend only on one of this many tasks that were added last"""
-FREEZE = 3
-"""a frozen worker goes on within this many times the length of a lease"""
-LULL = 4
-"""The run is divided into periods as long as a lease. In every fourth one (``LULL``) no worker claims a task, so
-tasks whose lease is over stay free for a while. If a frozen worker then sends its late result, the system must refuse
-it although nobody else has the task
+"""A new task chooses its dependencies among this many most recently added tasks."""
+FREEZE_LEASES = 3
+"""The longest time for which a simulated frozen worker stalls, in lease durations."""
+CLAIM_PAUSE_PERIOD = 4
+"""Workers stop claiming for one lease duration out of this many, so that expired tasks stay unclaimed for a while.
+This tests that a late result is rejected even if no other worker holds the task.
 """
-AGAIN = 8
-"""one in AGAIN workers sends its result twice"""
+RESEND_ONE_IN = 8
+"""One worker in this many sends its result twice."""
 PAUSE_NS, PAUSE_NS_MAX = 100 * MS, 5_000 * MS
 LIST_AFTER, GIVE_UP_AFTER = 10, 80
-"""in the final phase: after how many claims in a row without a task a worker reads the list of tasks, and gives up"""
+"""In the final phase, the numbers of consecutive empty claims after which a worker lists the tasks, and gives up."""
 LEASE_MS_MAX = 3_600_000
 OPTIONS = (
     Option("backlog", 50, 1, 10_000, "tasks that are not finished, at most"),
@@ -58,7 +57,7 @@ class TaskClient:
         body = {"type": op.f, **({} if op.key is None else {"name": op.key}), **(op.value or {})}
         if op.f == "tasks":
             entries = field(await call(node, {**body, "limit": LISTED_MAX}), "tasks", list[dict[str, Any]])
-            return ok(op, node, [_shown(entry) for entry in entries])
+            return ok(op, node, [_checked_fields(entry) for entry in entries])
         try:
             reply = await call(node, body)
         except CallError as e:
@@ -72,27 +71,27 @@ class TaskClient:
         return ok(op, node, {"name": field(reply, "name"), "token": field(reply, "token", int)})
 
 
-def _shown(entry: Mapping[str, Any]) -> dict[str, Any]:
-    """Keep what the checker reads of an entry of the list."""
+def _checked_fields(entry: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the fields of a listed task that the checker uses."""
     return {name: entry[name] for name in ("name", "state", "holder", "token") if entry.get(name) is not None}
 
 
 class Worker(msgspec.Struct, frozen=True):
-    """What a client thread is doing. ``life``: how many workers have died on this thread; each had a name of its own.
+    """The state of the simulated worker on one client thread.
 
-    ``task`` is the name and the token of the task that it holds. It renews its lease ``renewals`` times, and then
-    gives up the task by the request ``last``: ``done``, ``fail`` or ``release``. Its next request comes at
-    ``since_ns``.
+    ``generation`` counts the earlier workers that died on this thread, and is part of the worker's name. ``task``
+    is the (name, token) that it holds. It renews the lease ``renewals`` more times and then sends ``last``:
+    ``done``, ``fail`` or ``release``. ``since_ns`` is the earliest time of its next request.
     """
 
-    life: int = 0
+    generation: int = 0
     task: tuple[str, int] | None = None
     renewals: int = 0
     last: str = "done"
     since_ns: int = 0
 
 
-class Crew(msgspec.Struct, frozen=True):
+class WorkerPool(msgspec.Struct, frozen=True):
     """The workers of the main phase, by thread.
 
     ``added``: tasks so far; ``recent``: the tasks that new ones may depend on; ``left``: the approximate number of
@@ -126,10 +125,10 @@ class Crew(msgspec.Struct, frozen=True):
         if self.left < o["backlog"] and (self.empty or stream.below(4) == 0):
             after = stream.shuffle(self.recent)[: stream.below(o["after"] + 1)]
             return "add", f"t{self.added}", {"after": sorted(after)}
-        lull = ctx.time // (o["lease_ms"] * MS) % LULL == LULL - 1
-        if o["list_percent"] and (lull or stream.below(100) < o["list_percent"]):
+        claims_paused = ctx.time // (o["lease_ms"] * MS) % CLAIM_PAUSE_PERIOD == CLAIM_PAUSE_PERIOD - 1
+        if o["list_percent"] and (claims_paused or stream.below(100) < o["list_percent"]):
             return "tasks", None, {"state": "claimed"}
-        return "claim", None, _claim(o, f"w{thread}.{worker.life}", o["wait_ms"] * stream.below(2))
+        return "claim", None, _claim(o, f"w{thread}.{worker.generation}", o["wait_ms"] * stream.below(2))
 
     def _busy(self, worker: Worker, task: tuple[str, int]) -> Spec:
         name, token = task
@@ -143,19 +142,19 @@ class Crew(msgspec.Struct, frozen=True):
             return self
         worker, recent, left, empty = self._worker(thread), self.recent, self.left, self.empty
         if op.type == "info":
-            worker = Worker(worker.life + 1)
+            worker = Worker(worker.generation + 1)
         elif op.f == "claim":
             empty = op.type == "ok" and op.value is None
             if op.type == "ok" and op.value is not None:
-                worker = self._given(ctx, worker, (op.value["name"], op.value["token"]))
+                worker = self._plan_work(ctx, worker, (op.value["name"], op.value["token"]))
         elif op.f == "renew":
             worker = msgspec.structs.replace(
-                worker, renewals=worker.renewals - 1, since_ns=ctx.time + self._while(ctx)
+                worker, renewals=worker.renewals - 1, since_ns=ctx.time + self._work_time(ctx)
             )
         elif op.f == "tasks":
-            worker = msgspec.structs.replace(worker, since_ns=ctx.time + self._while(ctx))
-        elif op.type == "fail" or op.f != "done" or ctx.stream.below(AGAIN):
-            worker = Worker(worker.life)
+            worker = msgspec.structs.replace(worker, since_ns=ctx.time + self._work_time(ctx))
+        elif op.type == "fail" or op.f != "done" or ctx.stream.below(RESEND_ONE_IN):
+            worker = Worker(worker.generation)
         if op.type == "ok" and op.f == "add":
             recent, left = (*recent[1 - RECENT :], op.key), left + 1
             empty = False
@@ -164,21 +163,23 @@ class Crew(msgspec.Struct, frozen=True):
         workers = {**self.workers, thread: worker}
         return msgspec.structs.replace(self, workers=workers, recent=recent, left=left, empty=empty)
 
-    def _given(self, ctx: Context, worker: Worker, task: tuple[str, int]) -> Worker:
+    def _plan_work(self, ctx: Context, worker: Worker, task: tuple[str, int]) -> Worker:
         """Draw what a worker does with its new task: finish it, fail it, give it back, freeze, or die."""
         o, stream = self.options, ctx.stream
         fate = stream.below(100)
         if fate < o["die_percent"]:
-            return Worker(worker.life + 1)
+            return Worker(worker.generation + 1)
         end = stream.below(100) - o["fail_percent"]
         last = "fail" if end < 0 else "release" if end < o["release_percent"] else "done"
         if fate < o["die_percent"] + o["freeze_percent"]:
-            late = ctx.time + stream.below(FREEZE * o["lease_ms"] * MS)
-            return Worker(worker.life, task, min(stream.below(2), o["renewals"]), last, late)
-        return Worker(worker.life, task, stream.below(o["renewals"] + 1), last, ctx.time + self._while(ctx))
+            late = ctx.time + stream.below(FREEZE_LEASES * o["lease_ms"] * MS)
+            return Worker(worker.generation, task, min(stream.below(2), o["renewals"]), last, late)
+        return Worker(
+            worker.generation, task, stream.below(o["renewals"] + 1), last, ctx.time + self._work_time(ctx)
+        )
 
-    def _while(self, ctx: Context) -> int:
-        """Draw the time of a piece of work, at most a quarter of a lease."""
+    def _work_time(self, ctx: Context) -> int:
+        """Return a random working time in ns, up to a quarter of the lease duration."""
         return ctx.stream.below(self.options["lease_ms"] * MS // 4 + 1)
 
 
@@ -258,7 +259,7 @@ def _claim(options: Mapping[str, int], holder: str, wait_ms: int) -> dict[str, A
 
 def generator(options: dict[str, Any]) -> Gen:
     """Return the generator of the main phase, which never ends."""
-    return Crew(resolve("tasks", OPTIONS, options), {})
+    return WorkerPool(resolve("tasks", OPTIONS, options), {})
 
 
 def final(options: dict[str, Any]) -> Gen:

@@ -31,8 +31,8 @@ from checkers.words import canonical, identity, plural, seconds, who
 
 SIGNS = {"add": 1, "increment": 1, "inc": 1, "decrement": -1, "dec": -1}
 SPAN_MAX = 1 << 22
-"""The sums that a read may return are kept exactly, with one bit for each, if the greatest and the smallest differ by
-at most this much. Otherwise a read is only compared with these two.
+"""The widest range of possible sums that is tracked exactly, as a bitmap. Beyond it, a read is only checked against
+the lower and upper bound.
 """
 
 
@@ -44,8 +44,10 @@ class _Add(msgspec.Struct, eq=False):
 
 
 class _Read(msgspec.Struct, eq=False):
-    """A read. ``certain`` is the sum of all additions acknowledged before it, and ``maybe`` has the other additions
-    that it may include.
+    """A read of a counter, with the additions that it must or may include.
+
+    ``certain`` is the sum of the additions acknowledged before the read began. ``crashed`` holds the possible sums
+    of additions with an unknown outcome, and ``maybe`` the additions concurrent with the read.
     """
 
     invoke: Op
@@ -67,6 +69,7 @@ class Sums(msgspec.Struct, frozen=True):
     bits: int = 1
 
     def with_(self, delta: int) -> Sums:
+        """Return the possible sums after one more addition, which may or may not take effect."""
         low, high = self.low + min(delta, 0), self.high + max(delta, 0)
         if not self.bits or high - low > SPAN_MAX:
             return Sums(low, high, 0)
@@ -80,7 +83,7 @@ class Sums(msgspec.Struct, frozen=True):
         return not self.bits or bool(self.bits >> (number - self.low) & 1)
 
     def shown(self, offset: int, limit: int = 6) -> str:
-        """Write the sums as ranges: ``3 to 5, 8``."""
+        """Format the sums, each increased by ``offset``, as at most ``limit`` ranges: ``3 to 5, 8``."""
         if not self.bits:
             return f"{self.low + offset} to {self.high + offset}"
         text = bin(self.bits)[:1:-1]
@@ -95,9 +98,10 @@ class Sums(msgspec.Struct, frozen=True):
         return ", ".join(runs[:limit]) + (", ..." if len(runs) > limit else "")
 
 
-class _Key(msgspec.Struct):
-    """One counter. ``tried`` has two numbers: the sum of the negative additions that did not fail, and the sum of the
-    positive ones.
+class _CounterState(msgspec.Struct):
+    """The state of one counter.
+
+    ``tried`` is ``[lowest, highest]``: the sums of the negative and of the positive additions that have not failed.
     """
 
     certain: int = 0
@@ -120,7 +124,7 @@ class PnCounter(Running):
     reads show everything, and otherwise unknown, because the replicas may have needed more time. ``final_from``: the
     index of the first op of the final phase, in a history that does not mark it.
 
-    Memory is flat: it holds the open operations, and the reads that depend on them.
+    Only operations in progress, and the reads that depend on them, are kept in memory.
     """
 
     name = "pn-counter"
@@ -130,28 +134,28 @@ class PnCounter(Running):
 
     def __init__(self, options: Any = None) -> None:
         super().__init__(options)
-        self._every = self._judges_every()
+        self._check_all_reads = self._checks_all_reads()
         self._quiet = self.flag("quiet", default=False)
         self._final_from = self.options.get("final_from", math.inf)
-        self._keys: dict[Hashable, _Key] = {}
+        self._keys: dict[Hashable, _CounterState] = {}
         self._final = False
         self._adds = 0
         self._reads = 0
         self._judged = 0
-        self._coarse = 0
+        self._bounds_only_checks = 0
 
-    def _judges_every(self) -> bool:
+    def _checks_all_reads(self) -> bool:
         return self.flag("linearizable", default=False)
 
     def disturbed(self, op: Op, position: int) -> None:  # noqa: ARG002
         if op.f == PHASE and isinstance(op.value, dict) and op.value.get("name") == FINAL:
             self._final = True
 
-    def _key(self, op: Op) -> _Key:
+    def _key(self, op: Op) -> _CounterState:
         name = identity(op.key)
         found = self._keys.get(name)
         if found is None:
-            found = self._keys[name] = _Key(tried=[0, 0], crashed=Sums(bits=int(self.exact)))
+            found = self._keys[name] = _CounterState(tried=[0, 0], crashed=Sums(bits=int(self.exact)))
         return found
 
     # --- gathering ------------------------------------------------------------------------------------------
@@ -171,15 +175,15 @@ class PnCounter(Running):
 
     def ended(self, invoke: Op, begin: int, op: Op, end: int) -> None:  # noqa: ARG002
         if invoke.f in SIGNS:
-            self._added(self._key(invoke), op)
+            self._on_add_completed(self._key(invoke), op)
         elif invoke.f == "read":
             key = self._key(invoke)
             read = key.reads.pop(op.process)
             if op.type == "ok":
                 read.done = op
-                self._read(key, read)
+                self._on_read_completed(key, read)
 
-    def _added(self, key: _Key, op: Op) -> None:
+    def _on_add_completed(self, key: _CounterState, op: Op) -> None:
         add = key.adds.pop(op.process)
         if op.type == "ok":
             self._adds += 1
@@ -192,25 +196,25 @@ class PnCounter(Running):
                 read.maybe.pop(add, None)
             for read in add.reads:
                 read.maybe.pop(add, None)
-                self._judge(read)
+                self._check_read(read)
 
-    def _read(self, key: _Key, read: _Read) -> None:
+    def _on_read_completed(self, key: _CounterState, read: _Read) -> None:
         self._reads += 1
         done = read.done
         assert done is not None
         if type(done.value) is not int:
             raise MalformedHistoryError(f"op {done.index}: a counter reads as an integer, not {done.value!r}")
-        if not self._every:
+        if not self._check_all_reads:
             node = done.node or read.invoke.node or f"process {done.process}"
             if self._final:
                 key.final[node] = read
-            elif not key.tried[0] <= done.value <= key.tried[1] and self._condemn(read, self.found):
+            elif not key.tried[0] <= done.value <= key.tried[1] and self._count_anomaly(read, self.found):
                 bounds = f"{key.tried[0]} to {key.tried[1]}"
-                self._tell(self.found, read, f"all additions begun so far allow only {bounds}")
+                self._report(self.found, read, f"all additions begun so far allow only {bounds}")
             key.late[node] = read
             return
         self._judged += 1
-        if not self._judge(read):
+        if not self._check_read(read):
             # An addition in progress may still fail. If the read needs it, the read is judged again then.
             still = [add for add in key.adds.values() if add in read.maybe]
             if still and not self._possible(read, without=still):
@@ -231,18 +235,18 @@ class PnCounter(Running):
         return self._fits(self._sums(read, without), read.done.value - read.certain)
 
     def _fits(self, sums: Sums, number: int) -> bool:
-        self._coarse += not sums.bits
+        self._bounds_only_checks += not sums.bits
         return sums.has(number)
 
-    def _judge(self, read: _Read) -> bool:
+    def _check_read(self, read: _Read) -> bool:
         """Return whether the read is impossible, and report it the first time."""
         if not read.wrong and not self._possible(read, []):
             read.wrong = True
-            if self._condemn(read, self.found):
-                self._tell(self.found, read, self._allowed(read))
+            if self._count_anomaly(read, self.found):
+                self._report(self.found, read, self._explain_allowed_sums(read))
         return read.wrong
 
-    def _allowed(self, read: _Read) -> str:
+    def _explain_allowed_sums(self, read: _Read) -> str:
         sums = self._sums(read, [])
         count = sum(1 for _ in read.maybe)
         open_ = f" with {plural(count, 'addition')} under way" if count else ""
@@ -253,13 +257,13 @@ class PnCounter(Running):
         )
         return f"{read.certain} was acknowledged before{open_}{past}, so only {sums.shown(read.certain)} is possible"
 
-    def _condemn(self, read: _Read, found: Findings) -> bool:  # noqa: ARG002
+    def _count_anomaly(self, read: _Read, found: Findings) -> bool:  # noqa: ARG002
         return found.room(self.anomalies[0])
 
-    def _kind(self, read: _Read) -> str:  # noqa: ARG002
+    def _anomaly_type(self, read: _Read) -> str:  # noqa: ARG002
         return self.anomalies[0]
 
-    def _tell(self, found: Findings, read: _Read, why: str) -> None:
+    def _report(self, found: Findings, read: _Read, why: str) -> None:
         done = read.done
         assert done is not None
         key = "the counter" if done.key is None else f"counter {canonical(done.key).decode()}"
@@ -268,9 +272,9 @@ class PnCounter(Running):
         sums = self._sums(read, [])
         over, under = done.value > read.certain + sums.high, done.value < read.certain + sums.low
         data = {"kind": "counter-overshoot" if over else "counter-undershoot"} if over or under else {}
-        found.keep(self._kind(read), (read.invoke.index, done.index, *adds), text, **data)
+        found.keep(self._anomaly_type(read), (read.invoke.index, done.index, *adds), text, **data)
 
-    def _judge_final(self) -> tuple[Findings, int]:
+    def _check_final_reads(self) -> tuple[Findings, int]:
         found, judged = self.found.copy(), 0
         last = [key.final if self._final else key.late for key in self._keys.values()]
         if (
@@ -283,12 +287,12 @@ class PnCounter(Running):
             for read in some.values():
                 judged += 1
                 if not self._possible(read, []) and found.room(self.anomalies[0]):
-                    self._tell(found, read, self._allowed(read))
+                    self._report(found, read, self._explain_allowed_sums(read))
         return found, judged
 
     def result(self) -> Result:
-        coarse = self._coarse
-        found, judged = (self.found, self._judged) if self._every else self._judge_final()
+        coarse = self._bounds_only_checks
+        found, judged = (self.found, self._judged) if self._check_all_reads else self._check_final_reads()
         coverage = {
             "counters": len(self._keys),
             "adds": self._adds,
@@ -296,10 +300,10 @@ class PnCounter(Running):
             "reads_judged": judged,
         }
         if self.exact:
-            coverage["judged_by_bounds_only"] = self._coarse
-        self._coarse = coarse
-        none = "no read was ok" if self._every else "no read of the final phase was ok"
-        if not self._every and not self._final and any(key.late for key in self._keys.values()):
+            coverage["judged_by_bounds_only"] = self._bounds_only_checks
+        self._bounds_only_checks = coarse
+        none = "no read was ok" if self._check_all_reads else "no read of the final phase was ok"
+        if not self._check_all_reads and not self._final and any(key.late for key in self._keys.values()):
             none = (
                 "the last reads do not show everything, and nothing says that they are final (option quiet)"
             )
@@ -309,14 +313,14 @@ class PnCounter(Running):
 class Counter(PnCounter):
     """Does every read of a counter lie between the least and the greatest sum that was possible at that time?
 
-    No options. Memory is flat, as pn-counter's.
+    No options. Memory use does not grow with the length of the history.
     """
 
     name = "counter"
     anomalies = ("below-bounds", "above-bounds")
     exact = False
 
-    def _judges_every(self) -> bool:
+    def _checks_all_reads(self) -> bool:
         return True
 
     def _fits(self, sums: Sums, number: int) -> bool:
@@ -329,10 +333,10 @@ class Counter(PnCounter):
                 low, high = low + min(add.delta, 0), high + max(add.delta, 0)
         return Sums(low, high, 0)
 
-    def _condemn(self, read: _Read, found: Findings) -> bool:
-        return found.room(self._kind(read))
+    def _count_anomaly(self, read: _Read, found: Findings) -> bool:
+        return found.room(self._anomaly_type(read))
 
-    def _kind(self, read: _Read) -> str:
+    def _anomaly_type(self, read: _Read) -> str:
         assert read.done is not None
         return self.anomalies[read.done.value > read.certain + self._sums(read, []).high]
 

@@ -38,26 +38,38 @@ from typing import Any, NamedTuple
 
 from checkers.collections.kafka_commits import Commits
 from checkers.collections.kafka_cycles import CYCLES, Precedence
-from checkers.collections.kafka_log import POLL, SEND, Log, Message, Send, Sighting, messages, peeked, told
+from checkers.collections.kafka_log import (
+    POLL,
+    SEND,
+    Log,
+    Message,
+    Send,
+    Witness,
+    indeterminate_sends,
+    messages,
+    uncommitted_polls,
+)
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
 from checkers.running import Findings, Running, conclude
 from checkers.words import canonical, identity, listing, plural, seconds, who
 
 VERBS = {SEND: "sent", POLL: "polled"}
-LOGGED = frozenset({"send", "poll", "txn"})
+MESSAGE_FUNCTIONS = frozenset({"send", "poll", "txn"})
 
 
 class Step(NamedTuple):
     """A message, and the operation that sent or polled it."""
 
     message: Message
-    by: Sighting
+    by: Witness
 
 
 class Pair(NamedTuple):
-    """Two messages of one key that should follow one another. They are judged at the end, when more offsets are
-    known.
+    """Two messages of one key that a process sent or polled consecutively.
+
+    Whether messages were skipped between them is checked at the end, when all offsets are known. ``prefix`` is
+    ``"int-"`` if both belong to the same operation, and empty otherwise.
     """
 
     prefix: str
@@ -77,7 +89,14 @@ class Kafka(Running):
     """
 
     name = "kafka"
-    functions = LOGGED | {"assign", "subscribe", "commit", "committed", "crash", "debug-topic-partitions"}
+    functions = MESSAGE_FUNCTIONS | {
+        "assign",
+        "subscribe",
+        "commit",
+        "committed",
+        "crash",
+        "debug-topic-partitions",
+    }
     anomalies = (
         "inconsistent-offsets",
         "duplicate",
@@ -110,9 +129,9 @@ class Kafka(Running):
         self._pairs: list[Pair] = []
         self._last: dict[int | str, dict[tuple[str, str], Step]] = {}
         self._subscribed: set[int | str] = set()
-        self._unsure: dict[int, tuple[Sighting, list[Message]]] = {}
+        self._indeterminate: dict[int, tuple[Witness, list[Message]]] = {}
         """index of an invocation of unknown outcome -> the operation, and its sends with a known offset"""
-        self._commits = Commits(self._commit_found)
+        self._commits = Commits(self._report_commit_anomaly)
         self._precedence = Precedence(ww=self.flag("ww_deps", False))
         self._counts = dict.fromkeys(("sends", "polls", "messages_polled", "polls_subscribed"), 0)
 
@@ -125,7 +144,7 @@ class Kafka(Running):
     # --- observing ------------------------------------------------------------------------------------------
 
     def began(self, op: Op, position: int) -> None:
-        if op.f in LOGGED:
+        if op.f in MESSAGE_FUNCTIONS:
             self._precedence.began(op, position)
             for message in messages(op):
                 if message.kind == SEND:
@@ -134,16 +153,16 @@ class Kafka(Running):
             self._commits.began(op)
 
     def ended(self, invoke: Op, begin: int, op: Op, end: int) -> None:  # noqa: ARG002
-        if invoke.f in LOGGED:
+        if invoke.f in MESSAGE_FUNCTIONS:
             self._precedence.ended(invoke, op, end)
-            self._settle(invoke, op)
+            self._record_send_outcomes(invoke, op)
             if op.type != "ok":
-                self._peeked(invoke, op)
+                self._record_uncommitted_polls(invoke, op)
             if op.type == "ok":
-                self._done(invoke, op)
+                self._on_ok(invoke, op)
             elif op.type == "info" and any(m.kind == SEND for m in messages(invoke)):
-                self._follow(invoke, op, [m for m in messages(invoke) if m.kind == SEND])
-                self._doubt(invoke, op)
+                self._check_order(invoke, op, [m for m in messages(invoke) if m.kind == SEND])
+                self._defer_indeterminate_sends(invoke, op)
         elif invoke.f in ("assign", "subscribe"):
             if op.type != "fail":
                 kept = {str(key) for key in invoke.value} if isinstance(invoke.value, list | tuple) else set()
@@ -155,8 +174,8 @@ class Kafka(Running):
         if op.type == "info":
             self._last.pop(op.process, None)
 
-    def _settle(self, invoke: Op, op: Op) -> None:
-        """Record the outcome of sends. A failed send whose message was polled is a G1a."""
+    def _record_send_outcomes(self, invoke: Op, op: Op) -> None:
+        """Record the outcome of an operation's sends. Report an aborted read (G1a) if a failed send was polled."""
         for message in messages(invoke):
             if message.kind != SEND:
                 continue
@@ -166,35 +185,36 @@ class Kafka(Running):
                 send.done, send.type = op, op.type
                 seen = log.polls.get(identity(message.value))
                 if op.type == "fail" and seen is not None:
-                    self._aborted(log, send, seen)
+                    self._report_aborted_read(log, send, seen)
 
-    def _doubt(self, invoke: Op, op: Op) -> None:
-        """Keep those sends of an operation of unknown outcome that have a known offset. They count as soon as one of
-        the operation's messages is polled.
+    def _defer_indeterminate_sends(self, invoke: Op, op: Op) -> None:
+        """Remember the sends of an operation with an unknown outcome, if their offsets are known.
+
+        They are treated as successful once any message of that operation is polled.
         """
-        sent = told(invoke, op)
+        sent = indeterminate_sends(invoke, op)
         if not sent:
             return
-        self._unsure[invoke.index] = Sighting(invoke, op), sent
+        self._indeterminate[invoke.index] = Witness(invoke, op), sent
         names = [(m.key, identity(m.value)) for m in messages(invoke) if m.kind == SEND]
         if any(
             name in self._log(key).polls and self._log(key).sends[name].invoke is invoke
             for key, name in names
         ):
-            self._sent(invoke)
+            self._confirm_sends(invoke)
 
-    def _sent(self, invoke: Op) -> None:
+    def _confirm_sends(self, invoke: Op) -> None:
         """Count all messages of an operation of unknown outcome as sent, because one of them was polled."""
-        by, sent = self._unsure.pop(invoke.index, (None, []))
+        by, sent = self._indeterminate.pop(invoke.index, (None, []))
         for message in sent:
             assert by is not None
             log, name = self._log(message.key), identity(message.value)
             if log.sends[name].invoke is invoke:
-                log.sends[name].sure = True
-                self._see(log, message, name, by)
+                log.sends[name].confirmed = True
+                self._record_offset(log, message, name, by)
 
-    def _done(self, invoke: Op, op: Op) -> None:
-        by = Sighting(invoke, op)
+    def _on_ok(self, invoke: Op, op: Op) -> None:
+        by = Witness(invoke, op)
         found = messages(op)
         _check_answer(invoke, op, found)
         sending = {(m.key, identity(m.value)) for m in found if m.kind == SEND}
@@ -202,33 +222,33 @@ class Kafka(Running):
         for message in found:
             log, name = self._log(message.key), identity(message.value)
             if message.offset is not None:
-                self._see(log, message, name, by)
+                self._record_offset(log, message, name, by)
             if message.kind == SEND:
                 self._counts["sends"] += 1
                 continue
             self._counts["messages_polled"] += 1
             if (message.key, name) in sending:
-                self._tell(
+                self._report(
                     "precommitted-read",
                     [by],
-                    f"{_at(by)} polled {_shown(message)}, which it was sending itself",
+                    f"{_describe_operation(by)} polled {_describe_message(message)}, which it was sending itself",
                 )
             self._poll(log, message, name, by)
             self._precedence.polled(invoke, message.key, name)
-        self._follow(invoke, op, found)
+        self._check_order(invoke, op, found)
 
-    def _peeked(self, invoke: Op, op: Op) -> None:
+    def _record_uncommitted_polls(self, invoke: Op, op: Op) -> None:
         """Record the messages that a failed or unknown operation polled."""
-        found = peeked(op)
+        found = uncommitted_polls(op)
         for message in found:
-            self._see(self._log(message.key), message, identity(message.value), Sighting(invoke, op))
+            self._record_offset(self._log(message.key), message, identity(message.value), Witness(invoke, op))
         if found:
             before = dict(self._last.get(op.process, {}))
-            self._follow(invoke, op, found)
+            self._check_order(invoke, op, found)
             self._last[op.process] = before
 
-    def _see(self, log: Log, message: Message, name: Hashable, by: Sighting) -> None:
-        """Record that a message stands at an offset, and report contradictions."""
+    def _record_offset(self, log: Log, message: Message, name: Hashable, by: Witness) -> None:
+        """Record the offset of a message. Report two messages at one offset, or one message at two offsets."""
         assert message.offset is not None
         here = log.at.setdefault(message.offset, {})
         if name not in here:
@@ -236,23 +256,25 @@ class Kafka(Running):
                 other, first = next(iter(here.items()))
                 value = log.sends[other].value if other in log.sends else other
                 text = (
-                    f"offset {message.offset} of key {log.key} held {_value(value)} for {_at(first)} and "
-                    f"{_value(message.value)} for {_at(by)}"
+                    f"offset {message.offset} of key {log.key} held {_value(value)} for "
+                    f"{_describe_operation(first)} and "
+                    f"{_value(message.value)} for {_describe_operation(by)}"
                 )
-                self._tell("inconsistent-offsets", [first, by], text)
+                self._report("inconsistent-offsets", [first, by], text)
             here[name] = by
         places = log.offsets.setdefault(name, {})
         if message.offset not in places:
             if places:
                 offset, first = next(iter(places.items()))
                 text = (
-                    f"message {_value(message.value)} of key {log.key} was at offset {offset} for {_at(first)} and "
-                    f"at offset {message.offset} for {_at(by)}"
+                    f"message {_value(message.value)} of key {log.key} was at offset {offset} "
+                    f"for {_describe_operation(first)} and "
+                    f"at offset {message.offset} for {_describe_operation(by)}"
                 )
-                self._tell("duplicate", [first, by], text)
+                self._report("duplicate", [first, by], text)
             places[message.offset] = by
 
-    def _poll(self, log: Log, message: Message, name: Hashable, by: Sighting) -> None:
+    def _poll(self, log: Log, message: Message, name: Hashable, by: Witness) -> None:
         assert message.offset is not None
         if log.polled_to is None or message.offset > log.polled_to[0]:
             log.polled_to = message.offset, by
@@ -261,31 +283,34 @@ class Kafka(Running):
         log.polls[name] = by
         send = log.sends.get(name)
         if send is None:
-            self._tell(
-                "unwritten-message", [by], f"{_at(by)} polled {_shown(message)}, which nobody had sent"
+            self._report(
+                "unwritten-message",
+                [by],
+                f"{_describe_operation(by)} polled {_describe_message(message)}, which nobody had sent",
             )
         elif send.type == "fail":
-            self._aborted(log, send, by)
+            self._report_aborted_read(log, send, by)
         else:
-            self._sent(send.invoke)
+            self._confirm_sends(send.invoke)
 
-    def _aborted(self, log: Log, send: Send, seen: Sighting) -> None:
+    def _report_aborted_read(self, log: Log, send: Send, seen: Witness) -> None:
         done = send.done
         assert done is not None
         text = (
-            f"{_at(seen)} polled message {_value(send.value)} of key {log.key}, whose send by {who(done)} had failed "
+            f"{_describe_operation(seen)} polled message {_value(send.value)} of key "
+            f"{log.key}, whose send by {who(done)} had failed "
             f"at {seconds(done.time)}"
         )
-        self._tell("G1a", [seen, Sighting(send.invoke, done)], text)
+        self._report("G1a", [seen, Witness(send.invoke, done)], text)
 
-    def _follow(self, invoke: Op, op: Op, found: Sequence[Message]) -> None:
+    def _check_order(self, invoke: Op, op: Op, found: Sequence[Message]) -> None:
         """Compare each message with the process's previous one of the same key: sends with sends, polls with polls.
 
         The previous one may belong to an earlier operation.
         """
         last = self._last.setdefault(op.process, {})
         own: set[tuple[str, str]] = set()
-        by = Sighting(invoke, op)
+        by = Witness(invoke, op)
         self._counts["polls_subscribed"] += op.process in self._subscribed and invoke.f != "send"
         for message in found:
             name = message.kind, message.key
@@ -298,22 +323,23 @@ class Kafka(Running):
             pair = Pair("int-" if inside else "", before, step)
             first, then = before.message.offset, message.offset
             if first is not None and then is not None and then <= first:
-                self._backward(pair, first, then, self._tell)
+                self._report_nonmonotonic(pair, first, then, self._report)
             elif first is None or then is None or (then > first + 1 and (inside or message.kind == POLL)):
                 self._pairs.append(pair)
 
     # --- judging --------------------------------------------------------------------------------------------
 
-    def _backward(self, pair: Pair, first: int, then: int, tell: Callable[..., None]) -> None:
+    def _report_nonmonotonic(self, pair: Pair, first: int, then: int, tell: Callable[..., None]) -> None:
         kind = pair.then.message.kind
         text = (
-            f"{_at(pair.then.by)} {VERBS[kind]} {_shown(pair.then.message)} at offset {then}, "
-            f"after {_shown(pair.first.message)} at offset {first}"
-            + (" in the same operation" if pair.prefix else f" by {_at(pair.first.by)}")
+            f"{_describe_operation(pair.then.by)} {VERBS[kind]} "
+            f"{_describe_message(pair.then.message)} at offset {then}, "
+            f"after {_describe_message(pair.first.message)} at offset {first}"
+            + (" in the same operation" if pair.prefix else f" by {_describe_operation(pair.first.by)}")
         )
         tell(f"{pair.prefix}nonmonotonic-{kind}", [pair.first.by, pair.then.by], text)
 
-    def _deferred(self, tell: Callable[..., None]) -> dict[str, int]:
+    def _run_final_checks(self, tell: Callable[..., None]) -> dict[str, int]:
         """Report the anomalies that show only once all polls are known. Return the number of cycles of each kind."""
         ordered = {key: sorted(log.at) for key, log in self._logs.items()}
         for pair in self._pairs:
@@ -324,31 +350,32 @@ class Kafka(Running):
             if first is None or then is None:
                 continue
             if then <= first:
-                self._backward(pair, first, then, tell)
+                self._report_nonmonotonic(pair, first, then, tell)
                 continue
             skipped = log.between(ordered[key], first, then) if pair.prefix or kind == POLL else []
             if skipped:
-                values = [_value(_any(log, offset)) for offset in skipped]
+                values = [_value(_value_at(log, offset)) for offset in skipped]
                 text = (
-                    f"{_at(pair.then.by)} {VERBS[kind]} {_shown(pair.then.message)} at offset "
+                    f"{_describe_operation(pair.then.by)} {VERBS[kind]} "
+                    f"{_describe_message(pair.then.message)} at offset "
                     f"{then} next after offset {first}"
                     + ("" if pair.prefix else f", where it was at {seconds(pair.first.by.done.time)}")
                     + f", and left out {plural(len(skipped), 'message')}: {listing(values)}"
                 )
                 tell(f"{pair.prefix}{kind}-skip", [pair.first.by, pair.then.by], text)
         for log in self._logs.values():
-            self._lost(log, tell)
+            self._report_lost_writes(log, tell)
         cycles, counts = self._precedence.cycles(self._logs)
         for cycle in cycles:
             tell(cycle.name, cycle.by, cycle.text)
         return counts
 
-    def _lost(self, log: Log, tell: Callable[..., None]) -> None:
+    def _report_lost_writes(self, log: Log, tell: Callable[..., None]) -> None:
         if log.polled_to is None:
             return
         bound, by = log.polled_to
         for name, send in log.sends.items():
-            if not (send.type == "ok" or send.sure) or name in log.polls or name not in log.offsets:
+            if not (send.type == "ok" or send.confirmed) or name in log.polls or name not in log.offsets:
                 continue
             offset = max(log.offsets[name])
             if offset <= bound:
@@ -361,18 +388,18 @@ class Kafka(Running):
                 text = (
                     f"message {_value(send.value)} of key {log.key} was {how} at offset {offset} to "
                     f"{who(send.done)} at {seconds(send.done.time)} and never polled, though offset {bound} was, by "
-                    f"{_at(by)}"
+                    f"{_describe_operation(by)}"
                 )
-                tell("lost-write", [Sighting(send.invoke, send.done), by], text)
+                tell("lost-write", [Witness(send.invoke, send.done), by], text)
 
-    def _commit_found(self, kind: str, by: Sighting, text: str) -> None:
-        self._tell(kind, [by], f"{_at(by)} {text}")
+    def _report_commit_anomaly(self, kind: str, by: Witness, text: str) -> None:
+        self._report(kind, [by], f"{_describe_operation(by)} {text}")
 
-    def _tell(self, kind: str, by: list[Sighting], text: str) -> None:
-        self._note(self.found, self._tolerated, kind, by, text)
+    def _report(self, kind: str, by: list[Witness], text: str) -> None:
+        self._record_anomaly(self.found, self._tolerated, kind, by, text)
 
-    def _note(
-        self, found: Findings, tolerated: dict[str, int], kind: str, by: list[Sighting], text: str
+    def _record_anomaly(
+        self, found: Findings, tolerated: dict[str, int], kind: str, by: list[Witness], text: str
     ) -> None:
         if kind in self._allowed:
             tolerated[kind] = tolerated.get(kind, 0) + 1
@@ -381,7 +408,9 @@ class Kafka(Running):
 
     def result(self) -> Result:
         found, tolerated = self.found.copy(), dict(self._tolerated)
-        cycles = self._deferred(lambda kind, by, text: self._note(found, tolerated, kind, by, text))
+        cycles = self._run_final_checks(
+            lambda kind, by, text: self._record_anomaly(found, tolerated, kind, by, text)
+        )
         unseen = {
             key: count
             for key, log in self._logs.items()
@@ -406,7 +435,7 @@ def _offset(log: Log, message: Message) -> int | None:
     return message.offset if message.offset is not None else log.offset(message.value)
 
 
-def _any(log: Log, offset: int) -> Any:
+def _value_at(log: Log, offset: int) -> Any:
     name = next(iter(log.at[offset]))
     return log.sends[name].value if name in log.sends else name
 
@@ -415,21 +444,21 @@ def _value(value: Any) -> str:
     return value.decode() if isinstance(value, bytes) else canonical(value).decode()
 
 
-def _shown(message: Message) -> str:
+def _describe_message(message: Message) -> str:
     return f"message {_value(message.value)} of key {message.key}"
 
 
 def _check_answer(invoke: Op, op: Op, found: Sequence[Message]) -> None:
     """Raise MalformedHistoryError if the answer names other messages than the invocation."""
-    asked, told = (
+    requested, answered = (
         [(m.key, identity(m.value)) for m in some if m.kind == SEND] for some in (messages(invoke), found)
     )
-    if asked != told:
+    if requested != answered:
         raise MalformedHistoryError(
             f"op {op.index} answers another {invoke.f} than op {invoke.index} asked for: {op.value!r}, not "
             f"{invoke.value!r}"
         )
 
 
-def _at(by: Sighting) -> str:
+def _describe_operation(by: Witness) -> str:
     return f"{who(by.done)} at {seconds(by.done.time)}"

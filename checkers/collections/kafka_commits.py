@@ -12,10 +12,10 @@ from typing import Any
 
 import msgspec
 
-from checkers.collections.kafka_log import Sighting
+from checkers.collections.kafka_log import Witness
 from checkers.history import MalformedHistoryError, Op
 
-Tell = Callable[[str, Sighting, str], None]
+Report = Callable[[str, Witness, str], None]
 
 
 class _Commit(msgspec.Struct, eq=False):
@@ -33,18 +33,16 @@ class _Key(msgspec.Struct):
 
 
 class _Read(msgspec.Struct, eq=False):
-    """A read of committed offsets. ``may``: key -> the commits whose offset the read may return."""
+    """A read of committed offsets. ``candidates``: key -> the commits whose offset the read may return."""
 
-    may: dict[str, list[_Commit]]
+    candidates: dict[str, list[_Commit]]
 
 
 class Commits:
-    """Judges reads of committed offsets, and passes each anomaly to ``tell``. Memory: the commits that can be
-    current.
-    """
+    """A checker for reads of committed offsets. It passes each anomaly to the callback ``report``."""
 
-    def __init__(self, tell: Tell) -> None:
-        self._tell = tell
+    def __init__(self, report: Report) -> None:
+        self._report = report
         self._keys: dict[str, _Key] = {}
         self._open: dict[int | str, list[tuple[str, _Commit]]] = {}
         self._reads: dict[int | str, _Read] = {}
@@ -62,8 +60,8 @@ class Commits:
                 state.greatest = max(state.greatest, offset)
                 mine.append((key, commit))
                 for read in self._reads.values():
-                    if key in read.may:
-                        read.may[key].append(commit)
+                    if key in read.candidates:
+                        read.candidates[key].append(commit)
         elif op.f == "committed":
             self._reads[op.process] = _Read(
                 {key: list(state.current) for key, state in self._keys.items() if state.acknowledged}
@@ -90,17 +88,17 @@ class Commits:
                 self._judge(read, invoke, op)
 
     def _judge(self, read: _Read, invoke: Op, op: Op) -> None:
-        by = Sighting(invoke, op)
+        by = Witness(invoke, op)
         got = _offsets(op)
         asked = {str(key) for key in invoke.value} if isinstance(invoke.value, list | tuple) else None
-        for key, may in read.may.items():
+        for key, candidates in read.candidates.items():
             if asked is not None and key not in asked:
                 continue
             self.counts["commits_read"] += 1
-            low = min((c.offset for c in may if not c.failed), default=-1)
+            low = min((c.offset for c in candidates if not c.failed), default=-1)
             if got.get(key, -1) < low:
                 shown = f"offset {got[key]}" if key in got else "no offset"
-                self._tell(
+                self._report(
                     "lost-commit", by, f"was told {shown} for key {key}, but {low} or more was committed"
                 )
         for key, offset in got.items():
@@ -108,7 +106,7 @@ class Commits:
             # 0 is always allowed: it is the beginning of the log, where a client starts that has committed nothing
             if offset > max(0, state.greatest if state is not None else 0):
                 most = "nothing" if state is None else f"no more than {state.greatest}"
-                self._tell(
+                self._report(
                     "unexpected-commit",
                     by,
                     f"was told offset {offset} for key {key}, but {most} was committed",

@@ -13,7 +13,7 @@ from typing import NamedTuple
 import msgspec
 import numpy as np
 
-from checkers.collections.kafka_log import Log, Sighting
+from checkers.collections.kafka_log import Log, Witness
 from checkers.columns import FAIL, INFO, OK, Int8, Int64
 from checkers.history import Op
 from checkers.txn.cycles import search
@@ -25,8 +25,8 @@ CYCLES = tuple(kind + variant for variant in VARIANTS for kind in ("G0", "G1c"))
 OUTCOMES = {"ok": OK, "fail": FAIL, "info": INFO}
 
 
-class Doing(msgspec.Struct, eq=False):
-    """An operation. ``end`` is -1 while it is open."""
+class TrackedOperation(msgspec.Struct, eq=False):
+    """An operation with its start and end positions in the history. ``end`` is -1 until it completes."""
 
     invoke: Op
     begin: int
@@ -35,7 +35,7 @@ class Doing(msgspec.Struct, eq=False):
 
 
 class Spans(NamedTuple):
-    """All operations, in the form that checkers/txn/graph.py expects."""
+    """The start, end, outcome and process of every operation, as parallel arrays for checkers/txn/graph.py."""
 
     begin: Int64
     end: Int64
@@ -67,29 +67,30 @@ class Edges(NamedTuple):
 
 class Cycle(NamedTuple):
     name: str
-    by: list[Sighting]
+    by: list[Witness]
     text: str
 
 
 class Precedence:
-    """The graph of operations. ``ww``: whether the order of messages in a log orders their senders.
+    """The dependency graph of send and poll operations.
 
-    Memory: the operations, and a number for each polled message.
+    A poll depends on the send of each message that it returns. If ``ww`` is true, a send also depends on the send of
+    the previous message in the same log.
     """
 
     def __init__(self, *, ww: bool) -> None:
         self._ww = ww
-        self._doing: list[Doing] = []
+        self._operations: list[TrackedOperation] = []
         self._number: dict[int, int] = {}
         self._polls: list[tuple[int, str, Hashable]] = []
 
     def began(self, op: Op, position: int) -> None:
-        self._number[op.index] = len(self._doing)
-        self._doing.append(Doing(op, position, op))
+        self._number[op.index] = len(self._operations)
+        self._operations.append(TrackedOperation(op, position, op))
 
     def ended(self, invoke: Op, op: Op, position: int) -> None:
-        doing = self._doing[self._number[invoke.index]]
-        doing.done, doing.end = op, position
+        operation = self._operations[self._number[invoke.index]]
+        operation.done, operation.end = op, position
 
     def polled(self, invoke: Op, key: str, name: Hashable) -> None:
         self._polls.append((self._number[invoke.index], key, name))
@@ -100,7 +101,9 @@ class Precedence:
         if not edges.src:
             return [], {}
         src, dst = np.array(edges.src, np.int32), np.array(edges.dst, np.int32)
-        graph = build(self._spans(), src, dst, np.array(edges.cls, np.int8), len(self._doing), process=True)
+        graph = build(
+            self._spans(), src, dst, np.array(edges.cls, np.int8), len(self._operations), process=True
+        )
         found = search(graph, frozenset(CYCLES))
         keys: dict[tuple[int, int, int], str] = {}
         if found.cycles:
@@ -108,28 +111,28 @@ class Precedence:
                 keys.setdefault((source, target, cls), key)
         cycles: list[Cycle] = []
         for cycle in found.cycles:
-            by = [self._sighting(edge[0]) for edge in cycle.edges]
-            words = [self._because(*edge, keys.get(edge, "")) for edge in cycle.edges]
+            by = [self._witness(edge[0]) for edge in cycle.edges]
+            words = [self._explain_edge(*edge, keys.get(edge, "")) for edge in cycle.edges]
             cycles.append(Cycle(cycle.name, by, "; ".join(words) + ": none of them can have come first"))
         return cycles, dict(found.counts)
 
     def _spans(self) -> Spans:
         processes: dict[int | str, int] = {}
-        for doing in self._doing:
-            processes.setdefault(doing.invoke.process, len(processes))
+        for operation in self._operations:
+            processes.setdefault(operation.invoke.process, len(processes))
         return Spans(
-            np.array([d.begin for d in self._doing], np.int64),
-            np.array([d.end for d in self._doing], np.int64),
-            np.array([OUTCOMES.get(d.done.type, INFO) for d in self._doing], np.uint8),
-            np.array([processes[d.invoke.process] for d in self._doing], np.int64),
+            np.array([d.begin for d in self._operations], np.int64),
+            np.array([d.end for d in self._operations], np.int64),
+            np.array([OUTCOMES.get(d.done.type, INFO) for d in self._operations], np.uint8),
+            np.array([processes[d.invoke.process] for d in self._operations], np.int64),
         )
 
-    def _sighting(self, number: int) -> Sighting:
-        return Sighting(self._doing[number].invoke, self._doing[number].done)
+    def _witness(self, number: int) -> Witness:
+        return Witness(self._operations[number].invoke, self._operations[number].done)
 
-    def _named(self, number: int) -> str:
-        doing = self._doing[number]
-        return f"{who(doing.done)} at {seconds(doing.done.time)} (op {doing.done.index})"
+    def _describe(self, number: int) -> str:
+        operation = self._operations[number]
+        return f"{who(operation.done)} at {seconds(operation.done.time)} (op {operation.done.index})"
 
     def _edges(self, logs: Mapping[str, Log]) -> Edges:
         edges = Edges([], [], [], [])
@@ -137,14 +140,16 @@ class Precedence:
             send = logs[key].sends.get(name)
             source = -1 if send is None or send.type == "fail" else self._number[send.invoke.index]
             # no edge if the poll ended before the send began: this is reported as unwritten-message
-            if source in (-1, number) or 0 <= self._doing[number].end < self._doing[source].begin:
+            if source in (-1, number) or 0 <= self._operations[number].end < self._operations[source].begin:
                 continue
             edges.add(source, number, WR, key)
         for log in logs.values() if self._ww else ():
             before = -1
             for offset in sorted(log.at):
                 sends = (log.sends.get(name) for name in log.at[offset])
-                sent_by = [self._number[s.invoke.index] for s in sends if s and (s.type == "ok" or s.sure)]
+                sent_by = [
+                    self._number[s.invoke.index] for s in sends if s and (s.type == "ok" or s.confirmed)
+                ]
                 if not sent_by:
                     continue
                 source, before = before, sent_by[0]
@@ -152,8 +157,8 @@ class Precedence:
                     edges.add(source, before, WW, log.key)
         return edges
 
-    def _because(self, source: int, target: int, cls: int, key: str) -> str:
-        one, two = self._named(source), self._named(target)
+    def _explain_edge(self, source: int, target: int, cls: int, key: str) -> str:
+        one, two = self._describe(source), self._describe(target)
         if cls == WR:
             return f"{two} polled what {one} sent to key {key}"
         if cls == WW:

@@ -54,8 +54,8 @@ def _sent(op: Op, micro: Any) -> Message:
     return Message(SEND, key, None, value)
 
 
-def told(invoke: Op, op: Op) -> list[Message]:
-    """Return the sends of an operation of unknown outcome whose offsets are in its completion nevertheless."""
+def indeterminate_sends(invoke: Op, op: Op) -> list[Message]:
+    """Return the messages that an operation with an unknown outcome sent, if its completion gives their offsets."""
     asked, micros = messages(invoke), op.value if isinstance(op.value, list | tuple) else ()
     answers = [m for m in micros if isinstance(m, list | tuple) and len(m) == 3 and m[0] == SEND]
     sends = [m for m in asked if m.kind == SEND]
@@ -89,14 +89,14 @@ def _polled(op: Op, got: Any) -> list[Message]:
     return found
 
 
-def peeked(op: Op) -> list[Message]:
+def uncommitted_polls(op: Op) -> list[Message]:
     """Return the messages that a failed or unknown operation polled, if its completion lists them."""
     micros = op.value if isinstance(op.value, list | tuple) else ()
     polls = [m for m in micros if isinstance(m, list | tuple) and len(m) == 2 and m[0] == POLL]
     return [message for m in polls if isinstance(m[1], dict) for message in _polled(op, m[1])]
 
 
-class Sighting(NamedTuple):
+class Witness(NamedTuple):
     """An operation that sent or polled a message."""
 
     invoke: Op
@@ -104,15 +104,14 @@ class Sighting(NamedTuple):
 
 
 class Send(msgspec.Struct, eq=False):
-    """The operation that sent a value. ``type`` is the completion's, ``info`` while there is none."""
+    """The operation that sent a value. ``type`` is its outcome: ``ok``, ``fail``, or ``info`` while unknown."""
 
     value: Any
     invoke: Op
     done: Op | None = None
     type: str = "info"
-    sure: bool = False
-    """whether the value was certainly sent, though nothing acknowledged it: its offset is known, and a message of its
-    operation was polled
+    confirmed: bool = False
+    """True if the send was never acknowledged but must have succeeded, since a message of its operation was polled.
     """
 
 
@@ -122,12 +121,12 @@ class Log(msgspec.Struct, eq=False):
     """
 
     key: str
-    at: dict[int, dict[Hashable, Sighting]] = {}
-    offsets: dict[Hashable, dict[int, Sighting]] = {}
+    at: dict[int, dict[Hashable, Witness]] = {}
+    offsets: dict[Hashable, dict[int, Witness]] = {}
     sends: dict[Hashable, Send] = {}
-    polls: dict[Hashable, Sighting] = {}
+    polls: dict[Hashable, Witness] = {}
     """value -> the poll that returned it first"""
-    polled_to: tuple[int, Sighting] | None = None
+    polled_to: tuple[int, Witness] | None = None
     """the greatest offset polled, and the first poll that returned it"""
 
     def offset(self, value: Any) -> int | None:

@@ -34,13 +34,15 @@ from checkers.words import canonical, identity, plural, seconds, who
 
 EMPTY = ("empty", "exhausted")
 NO_SUCH_KEY = 20
-MARKED = frozenset({"value", "redelivered"})
-"""the fields of a dequeued value if the queue says whether this is a repeated delivery of the message"""
+REDELIVERY_FIELDS = frozenset({"value", "redelivered"})
+"""The keys of a dequeue result that carries a redelivery flag along with the value."""
 
 
 class _Value(msgspec.Struct, eq=False, gc=False):
-    """A value. ``put`` and ``put_done``: invocation and acknowledgement of its first enqueue; ``put_end``: position
-    of the last acknowledgement.
+    """The enqueues and dequeues of one value.
+
+    ``put`` and ``put_done`` are the invocation and the acknowledgement of its first enqueue. ``put_end`` is the
+    history position of its last acknowledgement.
     """
 
     value: Any
@@ -49,7 +51,7 @@ class _Value(msgspec.Struct, eq=False, gc=False):
     taken: int = 0
     redelivered: int = 0
     """how many of its deliveries were marked as repeated deliveries of the same message"""
-    told: str = ""
+    reported: str = ""
     """the type of the last anomaly reported for this value"""
     failed: bool = False
     put: Op | None = None
@@ -62,7 +64,7 @@ class _Value(msgspec.Struct, eq=False, gc=False):
 class _Queue(msgspec.Struct):
     values: dict[Hashable, _Value] = {}
     waiting: dict[Hashable, _Value] = {}
-    """values that came out less often than their enqueues were acknowledged"""
+    """Values that have been dequeued fewer times than they were successfully enqueued."""
     empty: tuple[int, Op] | None = None
     """the last operation that found the queue empty: the position of its invocation, and its completion"""
     crashed: list[int] = []
@@ -143,7 +145,7 @@ class Queue(Running):
             value.tries -= 1
             value.failed = value.tries == 0
             if value.last is not None and _more_often_than_put_in(value):
-                self._too_often(value, *value.last)
+                self._report_extra_delivery(value, *value.last)
 
     def _dequeued(self, queue: _Queue, invoke: Op, begin: int, op: Op) -> None:
         if invoke.f == "drain" and not isinstance(op.value, list | tuple):
@@ -153,28 +155,28 @@ class Queue(Running):
             queue.empty = begin, op
         for raw in values:
             if raw is not None:
-                self._took(queue, raw, invoke, op)
+                self._record_delivery(queue, raw, invoke, op)
 
-    def _took(self, queue: _Queue, raw: Any, invoke: Op, op: Op) -> None:
+    def _record_delivery(self, queue: _Queue, raw: Any, invoke: Op, op: Op) -> None:
         self._counts["dequeued"] += 1
-        raw, again = _delivered(raw)
+        raw, again = _unwrap_delivery(raw)
         value = self._value(queue, raw)
         value.taken += 1
         value.redelivered += again
         self._counts["redelivered"] += again and value.redelivered == 1
         value.last = invoke, op
         if _more_often_than_put_in(value):
-            self._too_often(value, invoke, op)
+            self._report_extra_delivery(value, invoke, op)
         elif value.taken > value.acknowledged:
             self._counts["recovered"] += 1
         if value.taken >= value.acknowledged:
             queue.waiting.pop(identity(raw), None)
 
-    def _too_often(self, value: _Value, invoke: Op, op: Op) -> None:
+    def _report_extra_delivery(self, value: _Value, invoke: Op, op: Op) -> None:
         kind = "duplicated" if value.tries else "unexpected"
-        if value.told == kind:
+        if value.reported == kind:
             return
-        value.told = kind
+        value.reported = kind
         shown = canonical(value.value).decode()
         took = f"value {shown} came out to {who(op)} at {seconds(op.time)}"
         if not value.tries:
@@ -220,8 +222,9 @@ class TotalQueue(Queue):
         self._crashed_take = self.flag("crashed_take", default=True)
 
     def _missing(self, queue: _Queue) -> tuple[list[_Value], Op | None]:
-        """Return the acknowledged values that should have come out and did not, if they are more than dequeues of
-        unknown outcome can have taken.
+        """Return the lost values, and the operation that found the queue empty.
+
+        Nothing counts as lost if dequeues with an unknown outcome could account for all missing values.
         """
         if self._at_end:
             until, empty = self.position, None
@@ -241,16 +244,16 @@ class TotalQueue(Queue):
             missing, empty = self._missing(queue)
             for value in missing:
                 if found.room("lost"):
-                    self._tell(found, value, empty, len(queue.crashed))
+                    self._report_lost(found, value, empty, len(queue.crashed))
         coverage = {**self.coverage(), "not_come_out": waiting}
         unknown = ""
         if not self._counts["acknowledged"] + self._counts["dequeued"]:
             unknown = "nothing was enqueued or dequeued"
         elif waiting and not self._at_end:
-            unknown = self._doubt(waiting)
+            unknown = self._explain_unknown(waiting)
         return conclude(self.name, self.anomalies, found, coverage, unknown)
 
-    def _doubt(self, waiting: int) -> str:
+    def _explain_unknown(self, waiting: int) -> str:
         if any(queue.waiting and queue.empty is None for queue in self.queues.values()):
             return f"{plural(waiting, 'value')} did not come out, and the queue was never found empty"
         after = sum(
@@ -267,7 +270,7 @@ class TotalQueue(Queue):
             "crashed_take: false calls them lost"
         )
 
-    def _tell(self, found: Findings, value: _Value, empty: Op | None, crashed: int) -> None:
+    def _report_lost(self, found: Findings, value: _Value, empty: Op | None, crashed: int) -> None:
         done, put = value.put_done, value.put
         assert done is not None
         assert put is not None
@@ -286,15 +289,15 @@ class TotalQueue(Queue):
         found.keep("lost", ops, text, value=value.value)
 
 
-def _delivered(raw: Any) -> tuple[Any, bool]:
+def _unwrap_delivery(raw: Any) -> tuple[Any, bool]:
     """Return the dequeued value, and whether it was marked as delivered again."""
-    if isinstance(raw, dict) and raw.keys() == MARKED:
+    if isinstance(raw, dict) and raw.keys() == REDELIVERY_FIELDS:
         return raw["value"], raw["redelivered"] is True
     return raw, False
 
 
 def _more_often_than_put_in(value: _Value) -> bool:
-    """Return whether a value came out too often. A repeated delivery of the same message does not count."""
+    """Return whether a value was dequeued more often than enqueued, ignoring flagged redeliveries."""
     return not value.tries or value.taken - value.redelivered > value.tries
 
 

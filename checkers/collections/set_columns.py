@@ -1,4 +1,4 @@
-"""The sets of a history as columns, for "set-full": without an object for each op.
+"""The set operations of a history as NumPy arrays, for the checker "set-full".
 
 An element that is never removed is judged by its last reads. This takes O(n), where n counts the ops and the elements
 in all reads.
@@ -26,11 +26,11 @@ from checkers.words import canonical
 REMOVES = frozenset({"remove"})
 NEVER = 1 << 62
 BLOCK = 1 << 20
-"""how many pairs of a removed element and a read are judged at a time"""
+"""The number of (removed element, read) pairs checked in one batch. This bounds memory use."""
 
 
 class Table(NamedTuple):
-    """Operations on sets. ``key``: the number of the set; ``element``: the number of the element added or removed."""
+    """Set operations as parallel arrays. ``key`` is the id of the set, ``element`` the id of the element."""
 
     begin: Int64
     end: Int64
@@ -56,23 +56,26 @@ class Sets:
     """
 
     def __init__(self, history: History) -> None:
-        """Number everything. Raises MalformedHistoryError for a read that does not return a list."""
+        """Assign ids to sets, elements and reads. Raises MalformedHistoryError if a read returned no list."""
         self.history = history
         pairs = pair(history)
         f = history.f[pairs.begin]
-        chosen = [np.flatnonzero(_of(history, f, names)) for names in (ADDS, REMOVES, frozenset({"read"}))]
+        chosen = [
+            np.flatnonzero(_function_mask(history, f, names))
+            for names in (ADDS, REMOVES, frozenset({"read"}))
+        ]
         key, firsts = history.codes(history.key, pairs.begin[np.concatenate(chosen)])
         self.names = [canonical(history[int(at)].key) for at in firsts]
         keys = np.split(key, np.cumsum([len(some) for some in chosen])[:-1])
         adds, removes, reads = (_table(pairs, some, of) for some, of in zip(chosen, keys, strict=True))
         reads = reads.where(reads.outcome == OK)
         self.reads = reads.where(np.argsort(reads.key, kind="stable"))
-        self._number(adds, removes)
-        self._place()
+        self._assign_element_ids(adds, removes)
+        self._locate_reads()
         self.final = self._final()
 
-    def _number(self, adds: Table, removes: Table) -> None:
-        """Number the elements. Equal values in different sets are different elements."""
+    def _assign_element_ids(self, adds: Table, removes: Table) -> None:
+        """Assign an integer id to each element. Equal values in different sets get different ids."""
         history, reads = self.history, self.reads
         kind, word = history.value.kind[reads.end], history.value.word[reads.end]
         strange = reads.end[(kind != LIST) & (kind != NIL)]
@@ -98,7 +101,7 @@ class Sets:
         self.removes = removes._replace(element=codes[len(adds.begin) : len(asked)])
         self.items = np.ascontiguousarray(codes[len(asked) :])
 
-    def _place(self) -> None:
+    def _locate_reads(self) -> None:
         """Find for each element the first and last reads that have it, and the last one that lacks it."""
         adds, reads, elements = self.adds, self.reads, len(self.key)
         none = np.full(elements, -1, np.int64)
@@ -141,14 +144,14 @@ class Sets:
     # --- queries --------------------------------------------------------------------------------------------
 
     def unexpected(self) -> Any:
-        """Mark the elements that were read before any add of them had begun. Failed adds do not count."""
+        """Return a boolean mask of the elements that were read before any add of them began, ignoring failed adds."""
         tried = np.full(len(self.key), NEVER, np.int64)
         may = self.adds.outcome != FAIL
         np.minimum.at(tried, self.adds.element[may], self.adds.begin[may])
         return (self.seen < NEVER) & (tried > self.seen)
 
     def begun(self, reads: Int64) -> Int64:
-        """Return the positions at which these reads were invoked; -1 for none."""
+        """Return the history position at which each of ``reads`` was invoked. A read id of -1 gives -1."""
         begin = np.append(self.reads.begin, -1)
         found: Int64 = begin[reads]
         return found
@@ -195,13 +198,15 @@ class Sets:
             has[(base[of] + place[by])[place[by] >= 0]] = True
             lacks = ~has if linearizable else np.zeros(len(has), bool)
             adds, removes = (t.where(np.isin(t.element, some)) for t in (self.adds, self.removes))
-            there = _Latest.shown(adds, of, reads.begin[by], reads.end[by], span)
-            gone = _Latest.shown(
+            there = _LatestBefore.from_observations(adds, of, reads.begin[by], reads.end[by], span)
+            gone = _LatestBefore.from_observations(
                 removes, element[lacks], reads.begin[which[lacks]], reads.end[which[lacks]], span
             )
             begin, end = reads.begin[which], reads.end[which]
-            back = gone.before(element, begin) > _Latest.changed(adds, span).before(element, end)
-            lost = there.before(element, begin) > _Latest.changed(removes, span).before(element, end)
+            back = gone.before(element, begin) > _LatestBefore.from_updates(adds, span).before(element, end)
+            lost = there.before(element, begin) > _LatestBefore.from_updates(removes, span).before(
+                element, end
+            )
             wrong = np.flatnonzero(np.where(has, back, lost))
             # for each element the first wrong read that has it, else the last one that lacks it
             wrong = wrong[np.lexsort((np.where(has[wrong], wrong, -wrong), ~has[wrong], element[wrong]))]
@@ -240,7 +245,7 @@ class Sets:
         return Operation(history[begin], begin, *((history[end], end) if end >= 0 else ()))
 
 
-class _Latest(NamedTuple):
+class _LatestBefore(NamedTuple):
     """A lookup table for the latest of an element's operations before a position of the history.
 
     An example: reads that ended before position 50 lacked an element. When did the last of these reads begin? If no
@@ -258,13 +263,15 @@ class _Latest(NamedTuple):
     span: int
 
     @classmethod
-    def of(cls, element: Int64, at: Int64, value: Int64, span: int) -> _Latest:
+    def of(cls, element: Int64, at: Int64, value: Int64, span: int) -> _LatestBefore:
         order = np.argsort(element * span + at, kind="stable")
         moments = np.maximum.accumulate((element * span + value)[order])
         return cls((element * span + at)[order], moments, span)
 
     @classmethod
-    def shown(cls, done: Table, element: Int64, begin: Int64, end: Int64, span: int) -> _Latest:
+    def from_observations(
+        cls, done: Table, element: Int64, begin: Int64, end: Int64, span: int
+    ) -> _LatestBefore:
         """Build the table of operations that prove whether an element was there: adds and removes that were ok, and
         the given reads.
 
@@ -275,7 +282,7 @@ class _Latest(NamedTuple):
         return cls.of(of, at, np.concatenate((ok.begin, begin)), span)
 
     @classmethod
-    def changed(cls, may: Table, span: int) -> _Latest:
+    def from_updates(cls, may: Table, span: int) -> _LatestBefore:
         """Build the table of adds or removes that may have happened.
 
         ``before(element, p)`` then looks at those that began before p, and returns the latest position at which one
@@ -292,7 +299,7 @@ class _Latest(NamedTuple):
         return latest
 
 
-def _of(history: History, f: Any, wanted: frozenset[str]) -> Any:
+def _function_mask(history: History, f: Any, wanted: frozenset[str]) -> Any:
     return np.isin(f, [code for name in wanted if (code := history.code_of(name)) >= 0])
 
 

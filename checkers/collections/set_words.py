@@ -1,4 +1,4 @@
-"""Explanations of set-full's anomalies."""
+"""Messages that explain the anomalies found by the checker "set-full"."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ class Element(NamedTuple):
     absent: Operation | None
 
     def add(self) -> Operation | None:
-        """Return the first add that may have happened, else one that failed, else None."""
+        """Return the element's first add that did not fail, or else its last failed add, or else None."""
         return next((add for add in self.adds if add.type != "fail"), self.adds[-1] if self.adds else None)
 
     def name(self) -> str:
@@ -67,19 +67,19 @@ def lost(found: Findings, element: Element, lacking: list[Operation], having: li
         assert element.absent is not None
         lacking = [element.absent]
         last = element.present
-        fate = missing(element.absent) + (
+        fate = describe_missing(element.absent) + (
             f"; it was last read at {seconds(last.invoke.time)}" if last else "; no read ever had it"
         )
-    text = f"{element.since()}, and is {fate}{alike(element.value, lacking[0])}"
+    text = f"{element.since()}, and is {fate}{type_mismatch_hint(element.value, lacking[0])}"
     found.keep("lost", element.witnesses(lacking), text, element=element.value, **had)
 
 
-def missing(read: Operation) -> str:
+def describe_missing(read: Operation) -> str:
     return f"missing from the read that {who(read.invoke)} invoked at {seconds(read.invoke.time)}"
 
 
-def alike(value: Any, read: Operation) -> str:
-    """Add a hint if the read has the element as a text instead of a number, or the other way round."""
+def type_mismatch_hint(value: Any, read: Operation) -> str:
+    """Return a hint if the read contains ``value`` with another type ("7" for 7, or vice versa); otherwise ""."""
     other: int | str | None = None
     if type(value) is int:
         other = str(value)
@@ -93,11 +93,11 @@ def alike(value: Any, read: Operation) -> str:
 
 def stale(found: Findings, element: Element) -> None:
     assert element.absent is not None
-    text = late(element, element.absent)
+    text = describe_stale_read(element, element.absent)
     found.keep("stale", element.witnesses([element.absent]), text, element=element.value)
 
 
-def late(element: Element, read: Operation) -> str:
+def describe_stale_read(element: Element, read: Operation) -> str:
     return (
         f"{element.since()}, but a read that {who(read.invoke)} invoked later, at {seconds(read.invoke.time)}, did "
         "not have it"
@@ -109,9 +109,9 @@ def misread(found: Findings, kind: str, element: Element, read: Operation) -> No
     removals = [m for m in element.removes if m.type == "ok" and m.end is not None and m.end < read.begin]
     done = removals[-1].completion if removals else None
     if kind == "lost":
-        text = f"{element.since()}, and is {missing(read)}; no removal explains it"
+        text = f"{element.since()}, and is {describe_missing(read)}; no removal explains it"
     elif kind == "stale":
-        text = f"{late(element, read)}; no removal explains it"
+        text = f"{describe_stale_read(element, read)}; no removal explains it"
     elif done is not None:
         text = (
             f"{element.name()} was removed by {who(done)} at {seconds(done.time)} and not added again, but "

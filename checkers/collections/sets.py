@@ -59,11 +59,11 @@ class SetFull:
             raise ValueError(  # noqa: TRY004 (as of other options)
                 f"{self.name}: option linearizable is {linearizable!r}, expected true or false"
             )
-        return _Judgement(Sets(columnar(record.history)), linearizable).result()
+        return _SetAnalysis(Sets(columnar(record.history)), linearizable).result()
 
 
-class _Judgement:
-    """Sorts the elements by outcome, and reports anomalies. ``counts``: elements by outcome."""
+class _SetAnalysis:
+    """One run of the checker: it classifies each element (stable, lost, stale, ...) and reports anomalies."""
 
     def __init__(self, sets: Sets, linearizable: bool) -> None:
         self._sets = sets
@@ -81,7 +81,7 @@ class _Judgement:
             "reads": len(sets.reads.begin),
             "final_reads": sum(map(len, final.values())),
         }
-        self._sort()
+        self._classify_elements()
         unread = len(sets.names) > len(np.unique(sets.reads.key))
         unknown = ""
         if not sets.names:
@@ -95,7 +95,7 @@ class _Judgement:
         totals = {**self.counts, "visible_after_ms": quantiles_ms(self._latencies)}
         return conclude(SetFull.name, SetFull.anomalies, self._found, totals, unknown)
 
-    def _sort(self) -> None:
+    def _classify_elements(self) -> None:
         """Decide the outcome of each element."""
         sets, counts = self._sets, self.counts
         unexpected = sets.unexpected()
@@ -120,18 +120,21 @@ class _Judgement:
         counts["stable"] = int(stable.sum())
         counts.update(dict.fromkeys(("lost", "stale", "resurrected"), 0))
         counts["never-read"] = int(never.sum())
-        self._tell_lost(np.flatnonzero(lost), lacking)
-        for number in self._few("stale", np.flatnonzero(wait > 0), judged=self._linearizable):
+        self._report_lost(np.flatnonzero(lost), lacking)
+        for number in self._count_and_sample("stale", np.flatnonzero(wait > 0), judged=self._linearizable):
             set_words.stale(self._found, sets.element(number))
         if counts["removed"]:
             self._judge_removed(np.flatnonzero(removed))
-        for number in self._few("unexpected", np.flatnonzero(unexpected)):
+        for number in self._count_and_sample("unexpected", np.flatnonzero(unexpected)):
             set_words.unexpected(self._found, sets.element(number))
-        for number in self._few("duplicated", np.flatnonzero(sets.twice)):
+        for number in self._count_and_sample("duplicated", np.flatnonzero(sets.twice)):
             set_words.duplicated(self._found, sets.read(number))
 
-    def _few(self, kind: str, numbers: Int64, *, judged: bool = True) -> list[int]:
-        """Count the findings of a kind, and return the first few to explain; none if the kind is not ``judged``."""
+    def _count_and_sample(self, kind: str, numbers: Int64, *, judged: bool = True) -> list[int]:
+        """Count ``numbers``, the ids of elements or reads, under ``kind``, and return the first few to explain.
+
+        If ``judged`` is false, they only go into the statistics, and the result is empty.
+        """
         self.counts[kind] = self.counts.get(kind, 0) + len(numbers)
         if not judged or not len(numbers):
             return []
@@ -140,12 +143,12 @@ class _Judgement:
         few: list[int] = numbers[: max(0, KEPT_MAX - before)].tolist()
         return few
 
-    def _tell_lost(self, elements: Int64, lacking: Int64) -> None:
+    def _report_lost(self, elements: Int64, lacking: Int64) -> None:
         """Report lost elements, first those that no node has any more."""
         sets, final = self._sets, self._sets.final or {}
         nodes = np.array([len(final.get(key, ())) for key in range(len(sets.names))], np.int64)
         partly = lacking[elements] < nodes[sets.key[elements]]
-        for number in self._few("lost", elements[np.argsort(partly, kind="stable")]):
+        for number in self._count_and_sample("lost", elements[np.argsort(partly, kind="stable")]):
             last = final.get(int(sets.key[number]), {}) if lacking[number] else {}
             without: list[Operation] = []
             having: list[Operation] = []
@@ -159,5 +162,5 @@ class _Judgement:
         for number, read, had in sets.misread(elements, linearizable=self._linearizable):
             last = read + 1 == len(sets.reads.key) or sets.reads.key[read + 1] != sets.reads.key[read]
             kind = "resurrected" if had else "lost" if last or not self._linearizable else "stale"
-            for _ in self._few(kind, np.array([number])):
+            for _ in self._count_and_sample(kind, np.array([number])):
                 set_words.misread(self._found, kind, sets.element(number), sets.read(read))

@@ -43,9 +43,10 @@ PPM = 1_000_000
 
 
 class _Lease(msgspec.Struct, gc=False):
-    """A granted lease. It is certainly held from ``begin`` to ``end``, in ns, and certainly over from ``over`` on.
+    """A granted lease.
 
-    ``pending`` has the renewals without a known outcome.
+    It is certainly valid from ``begin`` to ``end`` and has certainly expired from ``over`` on (all in ns).
+    ``pending`` counts its renewals in progress.
     """
 
     key: Any
@@ -58,7 +59,7 @@ class _Lease(msgspec.Struct, gc=False):
     over: int
     pending: int = 0
     why: str = "it had run out"
-    leaving: int | None = None
+    end_before_release: int | None = None
     rivals: set[Hashable] = set()
     """leases already reported as held at the same time"""
 
@@ -77,10 +78,10 @@ class _Binding(msgspec.Struct, eq=False):
 
 
 class _Write(msgspec.Struct, gc=False):
-    """A write in progress. ``number``: how many writes of its key had begun, or -1 if another one was in progress.
+    """A write in progress.
 
-    At the end of the write this shows whether other writes of the key overlapped it. Then the key's value is
-    uncertain.
+    ``number`` is its sequence number among the writes of its key, or -1 if it began during another write. When it
+    completes, this shows whether it overlapped other writes, which would leave the key's value uncertain.
     """
 
     number: int
@@ -124,8 +125,8 @@ class Leases(Running):
         self._keys: dict[Hashable, _Key] = {}
         self._started: dict[int | str, _Write] = {}
         self._granted = self._judged = self._unknown = 0
-        self._later = 0
-        """how many operations other than grants have ended; if there are none, a single grant proves nothing"""
+        self._non_grants = 0
+        """The number of completed operations other than grants. A lone grant is too little for a verdict."""
 
     # --- observing ----------------------------------------------------------------------------------------
 
@@ -138,7 +139,7 @@ class Leases(Running):
             if lease is not None and op.f == "renew":
                 lease.pending += 1
             elif lease is not None:
-                lease.leaving, lease.end = lease.end, min(lease.end, op.time)
+                lease.end_before_release, lease.end = lease.end, min(lease.end, op.time)
             return
         key = self._key(op.key)
         key.writes += 1
@@ -147,7 +148,7 @@ class Leases(Running):
         self._started[op.process] = _Write(key.writes if key.open == 1 else -1, binding)
 
     def _bind(self, key: _Key, op: Op) -> _Binding | None:
-        """Record a value that reads may return from now on."""
+        """Record the value that ``op`` writes. Return its binding to a lease, or None if it is not bound to one."""
         value = op.value
         lease = self._lease(op) if isinstance(value, dict) and "lease" in value else None
         if lease is None:
@@ -160,7 +161,7 @@ class Leases(Running):
         return binding
 
     def ended(self, invoke: Op, begin: int, op: Op, end: int) -> None:
-        self._later += invoke.f != "grant"
+        self._non_grants += invoke.f != "grant"
         if invoke.f == "grant":
             if op.type == "ok":
                 self._grant(invoke, op)
@@ -197,9 +198,9 @@ class Leases(Running):
         return ttl + ttl * self._drift // PPM
 
     def _grant(self, invoke: Op, op: Op) -> None:
-        asked = invoke.value if isinstance(invoke.value, dict) else {}
+        requested = invoke.value if isinstance(invoke.value, dict) else {}
         given = op.value if isinstance(op.value, dict) else {}
-        ttl_ms = given.get("ttl_ms", asked.get("ttl_ms"))
+        ttl_ms = given.get("ttl_ms", requested.get("ttl_ms"))
         if (
             "lease" not in given
             or isinstance(ttl_ms, bool)
@@ -226,16 +227,18 @@ class Leases(Running):
         self._leases[lease.name] = self._leases_by_key[identity(invoke.key), lease.name] = lease
         key = self._key(invoke.key)
         key.leases = [
-            other for other in key.leases if self._over(other) >= invoke.time or other.leaving is not None
+            other
+            for other in key.leases
+            if self._latest_expiry(other) >= invoke.time or other.end_before_release is not None
         ]
-        self._conflicts(key, lease, op)
+        self._report_overlaps(key, lease, op)
         key.leases.append(lease)
 
-    def _over(self, lease: _Lease) -> int:
+    def _latest_expiry(self, lease: _Lease) -> int:
         """Return the time from which the lease is certainly over, as far as is known now."""
         return lease.over + lease.pending * self._longest(lease.ttl)
 
-    def _conflicts(self, key: _Key, lease: _Lease, now: Op) -> None:
+    def _report_overlaps(self, key: _Key, lease: _Lease, now: Op) -> None:
         """Report each other lease that was certainly held at the same time as ``lease``, once for each pair."""
         for other in key.leases:
             if other is lease or max(lease.begin, other.begin) > min(lease.end, other.end):
@@ -256,11 +259,12 @@ class Leases(Running):
                         second.holder.index,
                         now.index,
                     ],
-                    f"{_shown(lease.key)}: at {seconds(at)} {who(first.granted)} held lease "
-                    f"{_named(first)}, granted at "
+                    f"{_describe_key(lease.key)}: at {seconds(at)} {who(first.granted)} held lease "
+                    f"{_describe_lease(first)}, granted at "
                     f"{seconds(first.holder.time)} for {seconds(first.ttl)}, for certain until "
                     f"{seconds(first.end)}, and "
-                    f"{who(second.granted)} held lease {_named(second)}, granted at {seconds(second.holder.time)}",
+                    f"{who(second.granted)} held lease {_describe_lease(second)}, granted at "
+                    f"{seconds(second.holder.time)}",
                     key=lease.key,
                 )
 
@@ -275,23 +279,23 @@ class Leases(Running):
             return
         self._judged += 1
         until, over = invoke.time + self._shortest(lease.ttl), op.time + self._longest(lease.ttl)
-        if invoke.time > self._over(lease) + self._grace:
-            self._late("renewed-after-expiry", lease, invoke, op, "was renewed by")
+        if invoke.time > self._latest_expiry(lease) + self._grace:
+            self._report_use_after_expiry("renewed-after-expiry", lease, invoke, op, "was renewed by")
             lease.begin, lease.end, lease.over, lease.why = op.time, until, over, "it had run out"
-        elif lease.leaving is None:
+        elif lease.end_before_release is None:
             lease.end, lease.over = max(lease.end, until), max(lease.over, over)
-        self._conflicts(self._key(lease.key), lease, op)
+        self._report_overlaps(self._key(lease.key), lease, op)
 
     def _release(self, invoke: Op, op: Op) -> None:
         lease = self._lease(invoke)
-        if lease is None or lease.leaving is None:
+        if lease is None or lease.end_before_release is None:
             return
         if op.type == "ok":
             lease.over, lease.why = min(lease.over, op.time), f"it was released (op {op.index})"
         elif op.type == "fail":
-            lease.end = lease.leaving
-            self._conflicts(self._key(lease.key), lease, op)
-        lease.leaving = None
+            lease.end = lease.end_before_release
+            self._report_overlaps(self._key(lease.key), lease, op)
+        lease.end_before_release = None
 
     def _write(self, invoke: Op, op: Op, end: int) -> None:
         key = self._key(invoke.key)
@@ -310,8 +314,10 @@ class Leases(Running):
             self._unknown += 1
             return
         self._judged += 1
-        if invoke.time > self._over(lease) + self._grace:
-            self._late("use-after-expiry", lease, invoke, op, f"was used for a {invoke.f} by")
+        if invoke.time > self._latest_expiry(lease) + self._grace:
+            self._report_use_after_expiry(
+                "use-after-expiry", lease, invoke, op, f"was used for a {invoke.f} by"
+            )
         if binding is not None:
             binding.done, binding.end = op, end
             if started.number == key.writes and not key.open:
@@ -329,8 +335,8 @@ class Leases(Running):
                 self.found.keep(
                     "expired-early",
                     [lease.holder.index, current.done.index, invoke.index, op.index],
-                    f"{_shown(invoke.key)}: {who(invoke)} read nothing at {seconds(op.time)}, though lease "
-                    f"{_named(lease)} was held for certain until {seconds(lease.end)} and the value had "
+                    f"{_describe_key(invoke.key)}: {who(invoke)} read nothing at {seconds(op.time)}, though lease "
+                    f"{_describe_lease(lease)} was held for certain until {seconds(lease.end)} and the value had "
                     "been bound to it "
                     f"at {seconds(current.done.time)}",
                     key=invoke.key,
@@ -341,19 +347,24 @@ class Leases(Running):
         if not bindings or value in key.plain:
             return
         self._judged += 1
-        last = max(bindings, key=lambda bound: self._over(bound.lease))
-        if invoke.time > self._over(last.lease) + self._grace:
+        last = max(bindings, key=lambda bound: self._latest_expiry(bound.lease))
+        if invoke.time > self._latest_expiry(last.lease) + self._grace:
             shown = canonical(op.value).decode()
-            self._late("outlived-lease", last.lease, invoke, op, f"still showed its value {shown} to")
+            self._report_use_after_expiry(
+                "outlived-lease", last.lease, invoke, op, f"still showed its value {shown} to"
+            )
 
-    def _late(self, kind: str, lease: _Lease, invoke: Op, op: Op, deed: str) -> None:
+    def _report_use_after_expiry(self, kind: str, lease: _Lease, invoke: Op, op: Op, action: str) -> None:
         if self.found.room(kind):
             self.found.keep(
                 kind,
                 [lease.granted.index, lease.holder.index, invoke.index, op.index],
-                f"{_shown(lease.key)}: lease {_named(lease)} of {who(lease.granted)} was over for certain at "
-                f"{seconds(lease.over)} ({lease.why}), and {deed} {who(invoke)}, who asked at {seconds(invoke.time)}"
-                f": {(invoke.time - self._over(lease)) / MS:.0f} ms late, and grace_ms allows {self._grace / MS:g}",
+                f"{_describe_key(lease.key)}: lease {_describe_lease(lease)} of "
+                f"{who(lease.granted)} was over for certain at "
+                f"{seconds(lease.over)} ({lease.why}), and {action} {who(invoke)}, who asked "
+                f"at {seconds(invoke.time)}"
+                f": {(invoke.time - self._latest_expiry(lease)) / MS:.0f} ms late, and "
+                f"grace_ms allows {self._grace / MS:g}",
                 key=lease.key,
             )
 
@@ -365,14 +376,14 @@ class Leases(Running):
             "unknown_leases": self._unknown,
         }
         why = "" if self._granted else "no lease was granted"
-        if self._granted == 1 and not self._later:
+        if self._granted == 1 and not self._non_grants:
             why = "one lease was granted, and nothing was done or read while it lasted or after"
         return conclude(self.name, self.anomalies, self.found, coverage, why)
 
 
-def _shown(key: Any) -> str:
+def _describe_key(key: Any) -> str:
     return f"key {canonical(key).decode()}"
 
 
-def _named(lease: _Lease) -> str:
+def _describe_lease(lease: _Lease) -> str:
     return str(lease.name) if not isinstance(lease.name, bytes) else lease.name.decode()

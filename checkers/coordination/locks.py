@@ -38,14 +38,14 @@ class Hold(msgspec.Struct):
 class _Lock(msgspec.Struct):
     """One lock. ``holders`` are the processes that certainly hold it now.
 
-    ``leaving`` maps each process whose release is in progress to its own hold of the lock, and to the holds that
+    ``releasing`` maps each process whose release is in progress to its own hold of the lock, and to the holds that
     other processes obtained since the release began. If the release fails, the process held the lock all the time, so
     those holds overlapped with its own. ``greatest`` is the ended acquire with the greatest token, and ``accepted``
     the ended protected operation with the greatest token.
     """
 
     holders: dict[int | str, Hold] = {}
-    leaving: dict[int | str, tuple[Hold, list[Hold]]] = {}
+    releasing: dict[int | str, tuple[Hold, list[Hold]]] = {}
     given: dict[int, Hold] = {}
     greatest: Hold | None = None
     accepted: Hold | None = None
@@ -89,7 +89,7 @@ class Lock(Running):
         elif op.f == "release":
             held = lock.holders.pop(op.process, None)
             if held is not None:
-                lock.leaving[op.process] = held, []
+                lock.releasing[op.process] = held, []
         else:
             self._started[op.process] = lock.accepted
 
@@ -97,15 +97,15 @@ class Lock(Running):
         lock, process = self._lock(invoke), op.process
         before = self._started.pop(process, None)
         if invoke.f == "release":
-            held = lock.leaving.pop(process, None)
+            held = lock.releasing.pop(process, None)
             if op.type == "fail" and held is not None:
                 lock.holders[process] = held[0]
                 for other in held[1]:
-                    self._overlap(other, held[0])
+                    self._report_overlap(other, held[0])
             elif op.type == "ok":
                 self._released += 1
                 if held is None:
-                    self._tell(
+                    self._report(
                         "release-without-acquire", invoke, op, None, "released a lock that it did not hold"
                     )
         elif op.type == "ok" and invoke.f == "acquire":
@@ -113,45 +113,43 @@ class Lock(Running):
             self._acquire(lock, Hold(invoke, op, _token(op)), before)
         elif op.type == "ok" and isinstance(invoke.value, dict) and "token" in invoke.value:
             self._protected += 1
-            self._accept(lock, Hold(invoke, op, _token(invoke)), before)
+            self._check_fenced_operation(lock, Hold(invoke, op, _token(invoke)), before)
 
-    def _overlap(self, hold: Hold, other: Hold) -> None:
+    def _report_overlap(self, hold: Hold, other: Hold) -> None:
         if not self._leases:
             text = (
                 f"obtained the lock though {who(other.done)} had held it since {seconds(other.done.time)} and had "
                 "not released it"
             )
-            self._tell("two-holders", hold.invoke, hold.done, other, text)
+            self._report("two-holders", hold.invoke, hold.done, other, text)
 
-    def _hold(self, lock: _Lock, hold: Hold, process: int | str) -> None:
+    def _add_holder(self, lock: _Lock, hold: Hold, process: int | str) -> None:
         for holder, other in lock.holders.items():
             if holder != process:
-                self._overlap(hold, other)
-        for _, meanwhile in lock.leaving.values():
+                self._report_overlap(hold, other)
+        for _, meanwhile in lock.releasing.values():
             meanwhile.append(hold)
         lock.holders[process] = hold
 
     def _acquire(self, lock: _Lock, hold: Hold, before: Hold | None) -> None:
         token = hold.token
-        self._hold(lock, hold, hold.done.process)
+        self._add_holder(lock, hold, hold.done.process)
         if token is None:
             return
-        twin = lock.given.setdefault(token, hold)
-        if twin is not hold:
-            text = (
-                f"obtained token {token}, which {who(twin.done)} had been given at {seconds(twin.done.time)}"
-            )
-            self._tell("duplicate-token", hold.invoke, hold.done, twin, text)
+        earlier = lock.given.setdefault(token, hold)
+        if earlier is not hold:
+            text = f"obtained token {token}, which {who(earlier.done)} had been given at {seconds(earlier.done.time)}"
+            self._report("duplicate-token", hold.invoke, hold.done, earlier, text)
         elif before is not None and before.token is not None and token < before.token:
             text = (
                 f"obtained token {token} in an acquire begun at {seconds(hold.invoke.time)}, after "
                 f"{who(before.done)} had been given {before.token} at {seconds(before.done.time)}"
             )
-            self._tell("token-not-monotonic", hold.invoke, hold.done, before, text)
+            self._report("token-not-monotonic", hold.invoke, hold.done, before, text)
         if lock.greatest is None or lock.greatest.token is None or token > lock.greatest.token:
             lock.greatest = hold
 
-    def _accept(self, lock: _Lock, hold: Hold, before: Hold | None) -> None:
+    def _check_fenced_operation(self, lock: _Lock, hold: Hold, before: Hold | None) -> None:
         token = hold.token
         if token is None:
             return
@@ -160,11 +158,11 @@ class Lock(Running):
                 f"was allowed to {hold.invoke.f} with token {token}, begun at {seconds(hold.invoke.time)}, after "
                 f"{who(before.done)} had been with token {before.token} at {seconds(before.done.time)}"
             )
-            self._tell("stale-token-accepted", hold.invoke, hold.done, before, text)
+            self._report("stale-token-accepted", hold.invoke, hold.done, before, text)
         if lock.accepted is None or lock.accepted.token is None or token > lock.accepted.token:
             lock.accepted = hold
 
-    def _tell(self, kind: str, invoke: Op, done: Op, other: Hold | None, what: str) -> None:
+    def _report(self, kind: str, invoke: Op, done: Op, other: Hold | None, what: str) -> None:
         if self.found.room(kind):
             lock = "" if invoke.key is None else f"lock {canonical(invoke.key).decode()}: "
             ops = [invoke.index, done.index]

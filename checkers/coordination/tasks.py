@@ -45,14 +45,16 @@ from checkers.running import Running, conclude
 from checkers.stepwise import MS, SECOND, number
 from checkers.words import canonical, identity, listing, plural, seconds, who
 
-CALLED = {"renew": "renewal", "done": "result", "fail": "failure", "release": "release"}
-"""what holders do under their token -> what messages call it"""
+HOLDER_REQUESTS = {"renew": "renewal", "done": "result", "fail": "failure", "release": "release"}
+"""Maps each request that needs a token to the noun used for it in messages."""
 CLAIMED, DONE = "claimed", "done"
 
 
 class _Claim(msgspec.Struct, eq=False):
-    """A claim that was answered, at position ``end``. ``begin`` says when its lease was last requested, by the claim
-    or a renewal, and ``lease`` for how long, in ns.
+    """A successful claim of a task.
+
+    ``end`` is the history position of its completion. ``begin`` is the time of the claim or its latest renewal, and
+    ``lease`` the duration requested then, both in ns.
     """
 
     token: int
@@ -68,31 +70,33 @@ class _Claim(msgspec.Struct, eq=False):
 
 
 class _Task(msgspec.Struct, eq=False):
-    """A task. ``plans`` has one set for each ``add`` that may have happened: the tasks that this one depends on."""
+    """The state of one task. ``dependency_sets`` holds the dependencies given by each ``add`` of it that has
+    not failed.
+    """
 
     name: Any
-    plans: list[frozenset[Hashable]]
+    dependency_sets: list[frozenset[Hashable]]
     claims: dict[int, _Claim]
     suspects: list[tuple[_Task, _Claim]]
     """claims of tasks that depend on this one, each made while it was unknown whether this one was done"""
     added: int | None = None
-    """the position from which on the task exists for certain"""
+    """The history position at which the task's ``add`` was acknowledged."""
     endings: int = 0
-    """how many results may have ended the task, or may still do so"""
+    """The number of requests to finish the task that have not failed."""
     finished: tuple[int, Op, int] | None = None
     """the first result that was accepted: its token, its completion, and the completion's position"""
     outcome: Any = None
-    """what that result said besides its token"""
+    """The payload of the accepted ``done`` request, without its token."""
     last: _Claim | None = None
     """the claim with the greatest token"""
-    told: set[tuple[str, int | None]] = set()
+    reported: set[tuple[str, int | None]] = set()
     """the anomalies reported for this task, each with the greatest token at that time"""
-    moved: int = 0
-    """when an operation last changed the task, by a clock that stands still during faults (``_Calm``)"""
+    changed_at: int = 0
+    """The time of the last change to the task, not counting time under faults (see ``_FaultFreeClock``)."""
 
     @property
     def after(self) -> frozenset[Hashable]:
-        return frozenset.intersection(*self.plans) if self.plans else frozenset()
+        return frozenset.intersection(*self.dependency_sets) if self.dependency_sets else frozenset()
 
 
 class _Holder(msgspec.Struct):
@@ -104,7 +108,7 @@ class _Holder(msgspec.Struct):
     unknown: int = 0
 
 
-class _Calm:
+class _FaultFreeClock:
     """A clock that stands still while a fault is in force, and for ``settle`` ns after each heal."""
 
     def __init__(self, settle: int) -> None:
@@ -112,7 +116,7 @@ class _Calm:
         self._faults: dict[int, bool] = {}
         """number of each fault in force -> whether the fault moves clocks"""
         self._sum = self._from = 0
-        self._kept_from = 0
+        self._undisturbed_from = 0
 
     def observe(self, op: Op) -> None:
         value = op.value
@@ -124,15 +128,15 @@ class _Calm:
             self._faults[fault.number] = CLOCK in fault.takes
         elif value.get("phase") == "stop" and fault.number in self._faults:
             if self._faults.pop(fault.number):
-                self._kept_from = op.time
+                self._undisturbed_from = op.time
             self._from = op.time + self._settle
 
     def at(self, time: int) -> int:
         return self._sum if self._faults else self._sum + max(0, time - self._from)
 
-    def kept_time(self, since: int) -> bool:
+    def clocks_undisturbed(self, since: int) -> bool:
         """Return whether no fault has moved a clock since the time ``since``."""
-        return since >= self._kept_from and not any(self._faults.values())
+        return since >= self._undisturbed_from and not any(self._faults.values())
 
 
 class Tasks(Running):
@@ -160,26 +164,24 @@ class Tasks(Running):
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
         self._settle = int(number(self.options, "settle_s", SETTLE_S) * SECOND)
-        self._calm = _Calm(self._settle)
+        self._fault_free = _FaultFreeClock(self._settle)
         self._tasks: dict[Hashable, _Task] = {}
         self._open_tasks: dict[Hashable, _Task] = {}
         """tasks that were added and are not done"""
         self._holders: dict[Hashable, _Holder] = {}
-        self._gone: dict[int | str, Op | None] = {}
-        """process with an operation in progress -> the op that had proved, before this operation began, that the
-        operation's token is out of date; None if there is no such proof
-        """
+        self._stale_token_proofs: dict[int | str, Op | None] = {}
+        """For each process with a request in progress, the earlier op that proves its token stale, or None."""
         self._lease = 0
         """the longest lease that a claim or renewal requested, in ns"""
-        self._astray = 0
-        """when the last claim without an answer was given up, by the clock ``_Calm``; it may have taken any task"""
+        self._last_unanswered_claim = 0
+        """The ``_FaultFreeClock`` time at which a claim last timed out. Such a claim may have taken any task."""
         self._claimed = self._finished = self._late = self._lists = 0
         self._given_up = self._final = False
 
     def disturbed(self, op: Op, position: int) -> None:
         del position
         self._final = self._final or (op.f == PHASE and op.value == {"name": FINAL})
-        self._calm.observe(op)
+        self._fault_free.observe(op)
 
     def _task(self, name: Any) -> _Task:
         found = self._tasks.get(identity(name))
@@ -190,17 +192,17 @@ class Tasks(Running):
     def began(self, op: Op, position: int) -> None:
         del position
         if op.f == "add":
-            self._task(op.key).plans.append(_after(op))
+            self._task(op.key).dependency_sets.append(_after(op))
         elif op.f == "claim":
             holder = identity(_field(op, "holder"))
             self._holders.setdefault(holder, _Holder(set())).unknown += 1
-        elif op.f in CALLED:
+        elif op.f in HOLDER_REQUESTS:
             task = self._task(op.key)
             claim = task.claims.get(_token(op))
-            self._gone[op.process] = claim.over if claim is not None else None
+            self._stale_token_proofs[op.process] = claim.over if claim is not None else None
             if claim is not None and op.f != "renew":
                 claim.returned = True
-            task.endings += _ends(op)
+            task.endings += _finishes_task(op)
 
     def ended(self, invoke: Op, begin: int, op: Op, end: int) -> None:
         if invoke.f == "tasks":
@@ -212,11 +214,11 @@ class Tasks(Running):
             return
         task = self._task(invoke.key)
         if op.type != "fail":
-            task.moved = self._calm.at(op.time)
+            task.changed_at = self._fault_free.at(op.time)
         if invoke.f != "add":
-            self._use(task, invoke, op, end)
+            self._check_holder_request(task, invoke, op, end)
         elif op.type == "fail":
-            task.plans.remove(_after(invoke))
+            task.dependency_sets.remove(_after(invoke))
         elif op.type == "ok" and task.added is None:
             task.added = end
             if task.finished is None:
@@ -229,40 +231,44 @@ class Tasks(Running):
         lease = int(number(invoke.value, "lease_ms", 0) * MS)
         self._lease = max(self._lease, lease)
         if op.type == "info":
-            self._astray = self._calm.at(op.time)
+            self._last_unanswered_claim = self._fault_free.at(op.time)
             return
         holder.unknown -= 1
         if op.type == "ok" and op.value is None:
             if invoke.key is None:
-                self._nothing(invoke, op)
+                self._check_empty_claim(invoke, op)
         elif op.type == "ok":
             self._claimed += 1
             token = _token(op)
             holder.tokens.add(token)
             task = self._task(_field(op, "name"))
-            task.moved = self._calm.at(op.time)
-            self._give(task, _Claim(token, invoke, op, end, invoke.time, lease), begin)
+            task.changed_at = self._fault_free.at(op.time)
+            self._record_claim(task, _Claim(token, invoke, op, end, invoke.time, lease), begin)
 
-    def _give(self, task: _Task, claim: _Claim, begin: int) -> None:
+    def _record_claim(self, task: _Task, claim: _Claim, begin: int) -> None:
         """Judge a claim that a worker was given, and record it."""
         last = task.last
         given = f"{who(claim.done)} was given it at {seconds(claim.done.time)}, with token {claim.token}"
-        self._order(task, claim, begin, given)
+        self._check_claim_order(task, claim, begin, given)
         twin = task.claims.setdefault(claim.token, claim)
         if twin is not claim or (last is not None and last.end < begin and claim.token < last.token):
             other = twin if twin is not claim or last is None else last
             text = f"{given}, after {who(other.done)} had been given it with token {other.token}"
-            self._tell("token-not-monotonic", task, text, claim.invoke, claim.done, other.done)
+            self._report("token-not-monotonic", task, text, claim.invoke, claim.done, other.done)
         elif last is not None:
             first, second = sorted((last, claim), key=lambda one: one.token)
             until = first.begin + first.lease * 9 // 10
-            if not first.returned and second.done.time < until and self._calm.kept_time(first.begin):
+            if (
+                not first.returned
+                and second.done.time < until
+                and self._fault_free.clocks_undisturbed(first.begin)
+            ):
                 text = (
                     f"{who(first.done)} held it with token {first.token}, for {seconds(first.lease)} from "
                     f"{seconds(first.begin)} on at least, and {who(second.done)} was given it with token "
                     f"{second.token} at {seconds(second.done.time)}"
                 )
-                self._tell("two-holders", task, text, last.invoke, last.done, claim.invoke, claim.done)
+                self._report("two-holders", task, text, last.invoke, last.done, claim.invoke, claim.done)
         if last is not None and last.token > claim.token:
             claim.over = last.done
         else:
@@ -270,7 +276,7 @@ class Tasks(Running):
                 last.over = last.over or claim.done
             task.last = claim
 
-    def _order(self, task: _Task, claim: _Claim, begin: int, given: str) -> None:
+    def _check_claim_order(self, task: _Task, claim: _Claim, begin: int, given: str) -> None:
         """Check that a task was given out after the tasks that it depends on were done, and before it was done
         itself.
         """
@@ -281,30 +287,30 @@ class Tasks(Running):
             if other.endings:
                 other.suspects.append((task, claim))
             else:
-                self._early(other, task, claim)
+                self._report_early_claim(other, task, claim)
         if task.finished is not None and (claim.token > task.finished[0] or begin > task.finished[2]):
             _, done, _ = task.finished
             text = f"{given}, though the result of {who(done)} was accepted at {seconds(done.time)}"
-            self._tell("reopened", task, text, done, claim.invoke, claim.done)
+            self._report("reopened", task, text, done, claim.invoke, claim.done)
 
-    def _early(self, other: _Task, task: _Task, claim: _Claim) -> None:
+    def _report_early_claim(self, other: _Task, task: _Task, claim: _Claim) -> None:
         text = (
             f"{who(claim.done)} was given it at {seconds(claim.done.time)}, though it depends on {_name(other)}, "
             "which nobody had finished"
         )
-        self._tell("claimed-too-early", task, text, claim.invoke, claim.done)
+        self._report("claimed-too-early", task, text, claim.invoke, claim.done)
 
-    def _nothing(self, invoke: Op, op: Op) -> None:
-        """Check the answer that no task is ready."""
+    def _check_empty_claim(self, invoke: Op, op: Op) -> None:
+        """Report ``withheld`` if a claim returned no task although one had long been ready."""
         if any(other.f == "claim" for other, _ in self.open.values()):
             return  # another claim is in progress: it may have just been given the task that was ready
         busy = {identity(other.key) for other, _ in self.open.values()}
-        since = self._calm.at(invoke.time) - self._lease * 11 // 10 - self._settle
+        since = self._fault_free.at(invoke.time) - self._lease * 11 // 10 - self._settle
         for name, task in self._open_tasks.items():
             needed = [self._tasks.get(other) for other in task.after]
-            if task.endings or name in busy or max(task.moved, self._astray) >= since:
+            if task.endings or name in busy or max(task.changed_at, self._last_unanswered_claim) >= since:
                 continue
-            if all(one is not None and one.finished is not None and one.moved < since for one in needed):
+            if all(one is not None and one.finished is not None and one.changed_at < since for one in needed):
                 last = task.last
                 text = (
                     f"{who(invoke)} was told at {seconds(op.time)} that no task is ready, and this one was: "
@@ -314,19 +320,19 @@ class Tasks(Running):
                 else:
                     text += f"{who(last.done)} had been given it at {seconds(last.done.time)} and held it no longer"
                 seen = (last.invoke, last.done) if last is not None else ()
-                self._tell("withheld", task, text, *seen, invoke, op)
+                self._report("withheld", task, text, *seen, invoke, op)
 
     # --- what holders do ----------------------------------------------------------------------------------
 
-    def _use(self, task: _Task, invoke: Op, op: Op, end: int) -> None:
-        gone, token = self._gone.pop(invoke.process, None), _token(invoke)
+    def _check_holder_request(self, task: _Task, invoke: Op, op: Op, end: int) -> None:
+        gone, token = self._stale_token_proofs.pop(invoke.process, None), _token(invoke)
         claim = task.claims.get(token)
         if op.type == "fail":
             self._late += gone is not None
-            task.endings -= _ends(invoke)
+            task.endings -= _finishes_task(invoke)
             if not task.endings:
                 for other, early in task.suspects:
-                    self._early(task, other, early)
+                    self._report_early_claim(task, other, early)
                 task.suspects.clear()
         if op.type != "ok" or self._repeats(task, invoke):
             return
@@ -338,13 +344,14 @@ class Tasks(Running):
                 f"the result of {who(op)} was accepted at {seconds(op.time)}, and that of {who(first)} had been "
                 f"at {seconds(first.time)}"
             )
-            self._tell("finished-twice", task, text, first, invoke, op)
+            self._report("finished-twice", task, text, first, invoke, op)
         elif gone is not None:
             text = (
-                f"the {CALLED[invoke.f]} of {who(op)} with token {token} was accepted at {seconds(op.time)}, though "
+                f"the {HOLDER_REQUESTS[invoke.f]} of {who(op)} with token {token} was accepted "
+                f"at {seconds(op.time)}, though "
                 f"it no longer held the task: {_proof(gone)}"
             )
-            self._tell(
+            self._report(
                 "stale-token-accepted", task, text, *((claim.done,) if claim else ()), gone, invoke, op
             )
         if invoke.f == "done" and task.finished is None:
@@ -356,7 +363,7 @@ class Tasks(Running):
             claim.begin, claim.lease = invoke.time, int(number(invoke.value, "lease_ms", 0) * MS)
         elif claim is not None:
             claim.over = claim.over or op
-        self._given_up = self._given_up or (invoke.f == "fail" and _ends(invoke))
+        self._given_up = self._given_up or (invoke.f == "fail" and _finishes_task(invoke))
 
     def _repeats(self, task: _Task, invoke: Op) -> bool:
         """Return whether a worker sends the accepted result again, as it does if it got no answer."""
@@ -379,18 +386,18 @@ class Tasks(Running):
                     f"{who(op)} saw it as {state} at {seconds(op.time)}, though the result of {who(done)} was "
                     f"accepted at {seconds(done.time)}"
                 )
-                self._tell("reopened", task, text, done, invoke, op)
+                self._report("reopened", task, text, done, invoke, op)
             holder, token = self._holders.get(identity(entry.get("holder"))), entry.get("token")
             if state == CLAIMED and holder is not None and not holder.unknown and token not in holder.tokens:
                 text = (
                     f"{who(op)} saw at {seconds(op.time)} that {entry['holder']} holds it with token {token}, and "
                     "none of the claims of that worker was given this token"
                 )
-                self._tell("held-by-nobody", task, text, invoke, op)
+                self._report("held-by-nobody", task, text, invoke, op)
         for name, task in self._tasks.items() if only is None else ():
             if name not in shown and task.added is not None and task.added < begin:
                 text = f"{who(op)} saw a list of all tasks at {seconds(op.time)}, and this one was missing"
-                self._tell("lost-task", task, text, invoke, op)
+                self._report("lost-task", task, text, invoke, op)
         for name, task in self._open_tasks.items():
             there, last = shown.get(name), task.last
             if last is None or last.over is not None or last.end > begin:
@@ -402,13 +409,13 @@ class Tasks(Running):
             if not held:
                 last.over = op
 
-    # --- out ----------------------------------------------------------------------------------------------
+    # --- results------------------------------------------------------------------------------------------
 
-    def _tell(self, kind: str, task: _Task, text: str, *ops: Op) -> None:
-        """Report an anomaly of a task, once for each time that it was given out."""
+    def _report(self, kind: str, task: _Task, text: str, *ops: Op) -> None:
+        """Report an anomaly of a task, at most once per anomaly type and claim."""
         once = kind, task.last.token if task.last is not None else None
-        if once not in task.told:
-            task.told.add(once)
+        if once not in task.reported:
+            task.reported.add(once)
             if self.found.room(kind):
                 self.found.keep(kind, [op.index for op in ops], f"{_name(task)}: {text}", task=task.name)
 
@@ -439,7 +446,7 @@ def _proof(gone: Op) -> str:
     return f"{who(gone)} saw so at {at}" if gone.f == "tasks" else f"its {gone.f} was accepted at {at}"
 
 
-def _ends(op: Op) -> bool:
+def _finishes_task(op: Op) -> bool:
     """Return whether an operation ends its task, if it is accepted."""
     return op.f == "done" or (op.f == "fail" and op.value.get("again") is False)
 

@@ -54,7 +54,7 @@ DELETED: Hashable = ("deleted",)
 
 
 class _Change(msgspec.Struct, frozen=True):
-    """The effect of a write on a key. ``content``: the identity of its value, or DELETED."""
+    """The effect of a write on a key. ``content`` is the new value in hashable form, or DELETED."""
 
     key: Hashable
     content: Hashable
@@ -142,7 +142,7 @@ class Watch(Running):
                 self._possible[change] = self._possible.get(change, 0) + 1
             if is_first:
                 for change in list(self._unexplained):
-                    self._ghosts(change)
+                    self._report_unexplained_events(change)
         elif op.f == "watch":
             self._begun[op.process] = self._stream(op)
 
@@ -157,7 +157,7 @@ class Watch(Running):
         elif invoke.f == "watch":
             stream = self._begun.pop(invoke.process)
             if op.type == "ok":
-                self._answer(stream, op)
+                self._on_watch_response(stream, op)
 
     def _stream(self, op: Op) -> _Stream:
         asked = op.value
@@ -198,50 +198,51 @@ class Watch(Running):
                 self._unexplained[change] = [w for w in waiting if w[0] != revision]
             seen = self._seen.get((revision, change.key))
             if seen is not None and seen[0] != change:
-                self._wrong(revision, written, seen[0], seen[1])
+                self._report_wrong_event(revision, written, seen[0], seen[1])
             for stream in self._streams:
                 if stream.low is not None and stream.low <= revision <= stream.upto:
-                    self._delivered(stream, revision, written, stream.last_op)
-            self._ghosts(change)
+                    self._check_delivered(stream, revision, written, stream.last_op)
+            self._report_unexplained_events(change)
 
     def _failed(self, change: _Change, name: Any, op: Op) -> None:
         del name, op
         self._possible[change] -= 1
-        self._ghosts(change)
+        self._report_unexplained_events(change)
 
-    def _ghosts(self, change: _Change) -> None:
-        """Report events that no open or acknowledged write explains any more."""
+    def _report_unexplained_events(self, change: _Change) -> None:
+        """Report the watch events for ``change`` as phantoms if no write remains that could have caused them."""
         if self._possible.get(change):
             return
         for revision, index, name in self._unexplained.pop(change, ()):
-            self._phantom(revision, change, name, index)
+            self._report_phantom(revision, change, name, index)
 
-    def _phantom(self, revision: int, change: _Change, name: Any, index: int) -> None:
+    def _report_phantom(self, revision: int, change: _Change, name: Any, index: int) -> None:
         if self.found.room("phantom-event"):
             self.found.keep(
                 "phantom-event",
                 [index],
-                f"an event of revision {revision} says {_told(change, name)}, and no write of that was "
+                f"an event of revision {revision} says {_describe_change(change, name)}, and no write of that was "
                 "acknowledged at "
                 "this revision or was under way",
                 revision=revision,
                 key=name,
             )
 
-    def _wrong(self, revision: int, written: _Written, change: _Change, index: int) -> None:
+    def _report_wrong_event(self, revision: int, written: _Written, change: _Change, index: int) -> None:
         if self.found.room("wrong-event"):
             self.found.keep(
                 "wrong-event",
                 [written.op.index, index],
-                f"an event of revision {revision} says {_told(change, written.name)}; the write acknowledged at this "
-                f"revision (op {written.op.index}) said {_told(written.change, written.name)}",
+                f"an event of revision {revision} says "
+                f"{_describe_change(change, written.name)}; the write acknowledged at this "
+                f"revision (op {written.op.index}) said {_describe_change(written.change, written.name)}",
                 revision=revision,
                 key=written.name,
             )
 
     # --- watches ------------------------------------------------------------------------------------------
 
-    def _answer(self, stream: _Stream, op: Op) -> None:
+    def _on_watch_response(self, stream: _Stream, op: Op) -> None:
         value = op.value if isinstance(op.value, dict) else {}
         events, bookmark = value.get("events", ()), value.get("bookmark")
         if not isinstance(events, list | tuple) or not (bookmark is None or type(bookmark) is int):
@@ -266,14 +267,14 @@ class Watch(Running):
             for at in range(bisect_right(self._revisions, low), bisect_right(self._revisions, high)):
                 revision = self._revisions[at]
                 for written in self._written[revision].values():
-                    self._delivered(stream, revision, written, op.index)
+                    self._check_delivered(stream, revision, written, op.index)
 
     def _event(self, stream: _Stream, event: Any, op: Op, before: int) -> None:
         revision, name, change = _event_of(event, op)
         self._events += 1
         at = (revision, change.key)
         if at in stream.delivered:
-            self._tell(
+            self._report(
                 "duplicate-event",
                 stream,
                 op,
@@ -287,7 +288,7 @@ class Watch(Running):
             stream.first = revision
         stream.delivered[at] = op.index
         if revision < stream.low:
-            self._tell(
+            self._report(
                 "before-start",
                 stream,
                 op,
@@ -295,55 +296,58 @@ class Watch(Running):
             )
         elif revision <= stream.bookmark:
             text = f"revision {revision} of {_key(name)} came after a bookmark of revision {stream.bookmark}"
-            self._tell("broken-bookmark", stream, op, text, stream.bookmark_op)
+            self._report("broken-bookmark", stream, op, text, stream.bookmark_op)
         elif revision < stream.last:
-            self._tell(
+            self._report(
                 "unordered", stream, op, f"revision {revision} came after {stream.last}", stream.last_op
             )
         elif revision == before and stream.last_op != op.index and stream.last_op >= 0:
-            self._tell(
+            self._report(
                 "split-revision", stream, op, f"revision {revision} came in two answers", stream.last_op
             )
         stream.last = max(stream.last, revision)
-        self._previous(stream, event, change, name, op)
-        self._explained(revision, change, name, op)
+        self._check_previous_value(stream, event, change, name, op)
+        self._check_against_writes(revision, change, name, op)
 
-    def _previous(self, stream: _Stream, event: dict[str, Any], change: _Change, name: Any, op: Op) -> None:
+    def _check_previous_value(
+        self, stream: _Stream, event: dict[str, Any], change: _Change, name: Any, op: Op
+    ) -> None:
         known = stream.values.get(change.key)
         if "previous" in event and known is not None:
-            told = DELETED if event["previous"] is None else identity(event["previous"])
-            if told != known:
+            previous = DELETED if event["previous"] is None else identity(event["previous"])
+            if previous != known:
                 text = (
                     f"revision {event['revision']} of {_key(name)} came with the previous value "
                     f"{canonical(event['previous']).decode()}, and the event before said {_content(known)}"
                 )
-                self._tell("wrong-previous", stream, op, text)
+                self._report("wrong-previous", stream, op, text)
         stream.values[change.key] = change.content
 
-    def _explained(self, revision: int, change: _Change, name: Any, op: Op) -> None:
+    def _check_against_writes(self, revision: int, change: _Change, name: Any, op: Op) -> None:
         """Check that a write explains an event, and that other watches got the same event at its revision."""
         written = self._written.get(revision, {}).get(change.key)
         seen = self._seen.setdefault((revision, change.key), (change, op.index))
         if written is not None:
             if written.change != change:
-                self._wrong(revision, written, change, op.index)
+                self._report_wrong_event(revision, written, change, op.index)
         elif seen[0] != change:
             if self.found.room("conflicting-event"):
                 self.found.keep(
                     "conflicting-event",
                     [seen[1], op.index],
-                    f"at revision {revision} one answer says {_told(seen[0], name)} (op {seen[1]}), another "
-                    f"{_told(change, name)} (op {op.index})",
+                    f"at revision {revision} one answer says {_describe_change(seen[0], name)} "
+                    f"(op {seen[1]}), another "
+                    f"{_describe_change(change, name)} (op {op.index})",
                     revision=revision,
                     key=name,
                 )
         elif seen[1] == op.index:
-            if self._possible.get(change) or not self._possible:  # with watches alone, any write is possible
+            if self._possible.get(change) or not self._possible:  # or the history records no writes
                 self._unexplained.setdefault(change, []).append((revision, op.index, name))
             else:
-                self._phantom(revision, change, name, op.index)
+                self._report_phantom(revision, change, name, op.index)
 
-    def _delivered(self, stream: _Stream, revision: int, written: _Written, index: int) -> None:
+    def _check_delivered(self, stream: _Stream, revision: int, written: _Written, index: int) -> None:
         if not stream.wants(written.name):
             return
         self._compared += 1
@@ -351,15 +355,15 @@ class Watch(Running):
             return
         gap = stream.resumed and (stream.first is None or revision < stream.first)
         text = (
-            f"{_told(written.change, written.name)} was acknowledged at revision {revision} "
+            f"{_describe_change(written.change, written.name)} was acknowledged at revision {revision} "
             f"({seconds(written.op.time)}), and no event of it came, though all up to revision "
             f"{stream.upto} should have"
         )
         if gap:
             text += f"; it was resumed from revision {stream.low}"
-        self._tell("resume-gap" if gap else "missed-event", stream, written.op, text, index)
+        self._report("resume-gap" if gap else "missed-event", stream, written.op, text, index)
 
-    def _tell(self, kind: str, stream: _Stream, op: Op, text: str, *others: int) -> None:
+    def _report(self, kind: str, stream: _Stream, op: Op, text: str, *others: int) -> None:
         if self.found.room(kind):
             asked = f"watch {canonical(stream.name).decode()}"
             by = f" ({who(op)} at {seconds(op.time)})" if op.f == "watch" else ""
@@ -425,7 +429,7 @@ def _key(name: Any) -> str:
     return f"key {canonical(name).decode()}"
 
 
-def _told(change: _Change, name: Any) -> str:
+def _describe_change(change: _Change, name: Any) -> str:
     if change.content == DELETED:
         return f"the deletion of {_key(name)}"
     return f"the write of {_content(change.content)} to {_key(name)}"

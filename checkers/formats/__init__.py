@@ -61,18 +61,18 @@ def detect(path: Path) -> str:
 
 
 class Meant(NamedTuple):
-    """How to translate the functions, fields and keys of a history that uses other names than the checkers do."""
+    """The user's options for reading a history whose function names, field names or keys differ from Splitbrain's."""
 
     names: Mapping[str, str | None] | None = None
-    """the history's functions -> those that checkers know; None leaves a function out"""
+    """Maps function names in the file to the checkers' names. A function mapped to None is dropped."""
     fields: Mapping[str, str | None] | None = None
-    """the history's fields -> those that checkers read; None says that a field does not matter"""
+    """Maps field names in the file to the standard names. A field mapped to None is ignored."""
     keys: bool | None = None
-    """whether values begin with a key, or None to find out"""
+    """True if values have the form ``[key value]``, False if not, None to detect it."""
 
 
 OURS = Meant()
-"""the options of a history that needs no translation"""
+"""The default options: rename nothing, and detect keys."""
 
 
 def read(path: Path, form: str = AUTO, meant: Meant = OURS) -> History:
@@ -89,13 +89,13 @@ def read(path: Path, form: str = AUTO, meant: Meant = OURS) -> History:
                 name = "elle-json"  # this reader requires only the field ``type``
             found: History = module(name).read(file, fields)
             fields.check(found, file)
-            return _of_file(found, fields, meant, register=name == "maelstrom")
+            return _normalize(found, fields, meant, register=name == "maelstrom")
         except MalformedHistoryError as e:
             raise MalformedHistoryError(str(e).replace(str(file), str(path), 1)) from e
 
 
-def _of_file(history: History, fields: Fields, meant: Meant, *, register: bool) -> History:
-    """Translate a history, and add what its file leaves out. Functions come first, as the other steps need them."""
+def _normalize(history: History, fields: Fields, meant: Meant, *, register: bool) -> History:
+    """Normalize a parsed history: rename functions, add missing invocations and processes, and split off keys."""
     from checkers.formats._begun import apart, begun  # noqa: PLC0415 (they need numpy)
     from checkers.formats._drained import drained  # noqa: PLC0415
     from checkers.formats._keyed import keyed  # noqa: PLC0415

@@ -1,4 +1,4 @@
-"""Completing examples of Elle and elle-cli that leave out when transactions began, or which process ran them."""
+"""Fill in the invocations and process ids that the example histories of Elle and elle-cli omit."""
 
 from __future__ import annotations
 
@@ -38,9 +38,9 @@ def apart(history: History) -> History:
             return history
         process[at] = fit[0]
         del opened[fit[0]]
-    told = copy(history)
-    told.process = process
-    return told
+    result = copy(history)
+    result.process = process
+    return result
 
 
 def begun(history: History) -> History:
@@ -62,8 +62,8 @@ def begun(history: History) -> History:
     process = history.process
     if len(np.unique(process[places])) < len(places):
         process = np.where(client, np.cumsum(client) - 1, process)
-    told = history.rows(order)
-    told.process = process[order]
-    told.type[: len(places)] = INVOKE
-    told.time[: len(places)] = history.time.min()
-    return told
+    result = history.rows(order)
+    result.process = process[order]
+    result.type[: len(places)] = INVOKE
+    result.time[: len(places)] = history.time.min()
+    return result

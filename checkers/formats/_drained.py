@@ -1,4 +1,4 @@
-"""Drains as Jepsen's tests of queues record them: a ``drain`` that contains the dequeues of its process."""
+"""Support for Jepsen's queue histories, in which ``dequeue`` operations are nested inside a ``drain``."""
 
 from __future__ import annotations
 
@@ -8,9 +8,7 @@ from checkers.columns import INVOKE, History
 
 
 def drained(history: History) -> History:
-    """Remove drains that contain dequeues: the dequeues show what came out, and that the queue was found empty. Other
-    drains stay.
-    """
+    """Remove each ``drain`` operation that has dequeues nested in it. The dequeues carry the same information."""
     drain, dequeue = history.code_of("drain"), history.code_of("dequeue")
     if drain < 0 or dequeue < 0:
         return history

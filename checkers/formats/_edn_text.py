@@ -48,7 +48,7 @@ _ESCAPED = re.compile(r"\\(u[0-9a-fA-F]{4}|.)", re.DOTALL)
 _SYMBOLIC = {"Inf": float("inf"), "-Inf": float("-inf"), "NaN": float("nan")}
 
 NOTHING = object()
-"""the result for a text that has only comments and discarded forms"""
+"""Sentinel returned by ``first`` for input without a value, such as a comment."""
 
 
 class EdnError(ValueError):
@@ -132,7 +132,7 @@ class _Reader:
         self.next(depth + 1)
 
     def _integers(self) -> list[Any]:
-        """Return the integers that come next, all at once, because long lists and sets usually hold nothing else."""
+        """Parse a run of consecutive integers in one step. This is a fast path for long lists and sets."""
         found = _INTEGERS.match(self._text, self._at)
         try:
             integers = [int(digits) for digits in found[0].replace(",", " ").split()] if found else []

@@ -1,4 +1,4 @@
-"""Errors of writing."""
+"""The error raised when a history cannot be written in a format."""
 
 from __future__ import annotations
 

@@ -21,7 +21,7 @@ OPTION = "fields"
 FINAL = "final?"
 """Maelstrom's mark of the last reads, which harness/cli/inference.py finds in the file's text"""
 
-OTHERS = {
+COMMON_ALIASES = {
     **dict.fromkeys(
         ("p", "proc", "client", "clientid", "client_id", "thread", "worker", "session"), "process"
     ),
@@ -30,23 +30,22 @@ OTHERS = {
     **dict.fromkeys(("v", "val", "result", "output", "ret"), "value"),
     **dict.fromkeys(("t", "ts", "timestamp", "time_ns", "t_ns", "ts_ns"), "time"),
 }
-"""other tools' names of the fields in ``FIELDS``, in lower case. Error messages suggest them; they are never applied.
-"""
+"""Field names common in other tools, mapped to the standard names. Used only for hints in error messages."""
 
 
 class NotAnOpError(ValueError):
-    """A map that is no op. The message says what was expected."""
+    """A parsed record is not a valid operation. The message says what was expected."""
 
 
 class Fields:
-    """The fields that the ops of a file have.
+    """A translator of field names that also tracks which fields occur in a file.
 
-    ``named`` is the option ``fields``: a field of the file -> the field of ``FIELDS`` that it is, or None if it does
-    not matter.
+    ``named`` is the user's option ``fields``. It maps a name in the file to one of ``FIELDS``, or to None if the
+    field is to be ignored.
     """
 
     def __init__(self, named: Mapping[str, str | None] | None = None) -> None:
-        """Raises ValueError, one line, if ``named`` is no such map."""
+        """Validate ``named``. Raises ValueError if it maps to anything but a standard field name or None."""
         self.named = {} if named is None else named
         if not isinstance(self.named, Mapping) or not all(
             name is None or name in FIELDS for name in self.named.values()
@@ -55,43 +54,41 @@ class Fields:
                 f"{OPTION}: expected a map of the file's fields to {', '.join(FIELDS)} or null, got {named!r}"
             )
         self.met: set[str] = set()
-        """those of ``FIELDS`` that at least one op had"""
+        """The standard fields that occurred in at least one op."""
         self._used: set[str] = set()
         self.passed: dict[str, None] = {}
         """the fields that no checker reads, in the order of their first occurrence"""
 
     def met_all(self) -> None:
-        """Note that the format has exactly the fields of ``FIELDS``."""
+        """Mark all standard fields as present. For formats with a fixed set of fields."""
         self.met.update(FIELDS)
 
     @property
     def by_hand(self) -> bool:
-        """Whether the option ``fields`` gives a name of ``FIELDS`` a new meaning. The fast parser (checkers/kernels)
-        cannot handle this.
-        """
+        """Whether the user remapped a standard field name, in which case the fast parser cannot be used."""
         return any(name in FIELDS for name in self.named)
 
     def known(self, form: Mapping[str, Any]) -> dict[str, Any]:
-        """Return an op with only the fields of ``FIELDS``. Raises NotAnOpError if two fields stand for one."""
+        """Rename a record's fields and drop the unknown ones. Raises NotAnOpError if two map to the same name."""
         found: dict[str, Any] = {}
         for name, item in form.items():
-            ours = self.named.get(name, name)
+            standard = self.named.get(name, name)
             if name in self.named:
                 self._used.add(name)
-            if ours not in FIELDS:
+            if standard not in FIELDS:
                 self.passed.setdefault(name)
-            elif ours in found:
+            elif standard in found:
                 raise NotAnOpError(
-                    f"two fields are its {ours}; the option {OPTION} can say of one that it is null"
+                    f"two fields are its {standard}; the option {OPTION} can say of one that it is null"
                 )
             else:
-                found[ours] = item
+                found[standard] = item
         self.met.update(found)
         return found
 
     @property
     def unread(self) -> list[str]:
-        """The fields that are not read, without those that the user said do not matter."""
+        """The names of the file's unknown fields, except those that the user chose to ignore."""
         return [name for name in self.passed if name not in self.named and name != FINAL]
 
     def check(self, history: History, path: Path) -> None:
@@ -104,12 +101,12 @@ class Fields:
         unread = self.unread
         if not unread:
             return
-        proposed = self._proposed(unread)
+        proposed = self._suggest_mapping(unread)
         lacking = [name for name in ("process", "f", "value") if name not in self.met]
-        if "f" in lacking and _transactions(history):
+        if "f" in lacking and _looks_transactional(history):
             lacking.remove("f")
         lacking += [name for name in ("key", "time") if name in proposed.values()]
-        if "time" in lacking and not _apart(history):
+        if "time" in lacking and not _grouped_by_process(history):
             lacking.remove("time")
         if lacking:
             known = json.dumps(proposed) if proposed else f'{{"{unread[0]}": FIELD}}'
@@ -118,20 +115,24 @@ class Fields:
                 f"{OPTION}={known} says what they are, null that they do not matter"
             )
 
-    def _proposed(self, unread: list[str]) -> dict[str, str]:
-        """Propose a field of ``FIELDS`` for an unread one, if no op has it and no other unread field fits it."""
-        found = {name: OTHERS[name.lower()] for name in unread if name.lower() in OTHERS}
+    def _suggest_mapping(self, unread: list[str]) -> dict[str, str]:
+        """Guess which missing standard field each unknown field stands for. Ambiguous guesses are omitted."""
+        found = {name: COMMON_ALIASES[name.lower()] for name in unread if name.lower() in COMMON_ALIASES}
         meant = list(found.values())
-        return {name: ours for name, ours in found.items() if ours not in self.met and meant.count(ours) == 1}
+        return {
+            name: standard
+            for name, standard in found.items()
+            if standard not in self.met and meant.count(standard) == 1
+        }
 
 
-def _apart(history: History) -> bool:
+def _grouped_by_process(history: History) -> bool:
     """Return whether the lines of each process stand together, as if every client had written its own file."""
     process = history.process
     return int((process[1:] != process[:-1]).sum()) + 1 == len(set(process.tolist()))
 
 
-def _transactions(history: History) -> bool:
-    """Return whether all values of the clients have the form of transactions, which need no function."""
+def _looks_transactional(history: History) -> bool:
+    """Return whether all client values are lists or null, as in transaction histories, which may omit ``f``."""
     kinds = history.value.kind[history.process != NEMESIS]
     return bool(((kinds == LIST) | (kinds == NIL)).all() and (kinds == LIST).any())

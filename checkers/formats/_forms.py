@@ -16,22 +16,22 @@ from checkers.kernels import text, view
 from checkers.kernels.edn_ops import EdnParser
 from checkers.kernels.json_ops import JsonParser
 
-Slow = Callable[[Input, int, int, Rows], None]
+FallbackParser = Callable[[Input, int, int, Rows], None]
 """a function that parses ``data[begin:end]`` of an input as an op, or raises an error"""
 
 
 def read_forms(
     path: Path,
     parser: JsonParser | EdnParser,
-    slow: Slow,
+    fallback: FallbackParser,
     fields: Fields | None = None,
     extent: Callable[[Input, int], int] | None = None,
 ) -> History:
     """Read the ops of a file.
 
-    ``parser`` handles the simple ops, and ``slow`` the others. ``extent`` returns where an op for ``slow`` ends, or
-    -1 if its end is not in memory yet; without ``extent`` the parser finds the end. Ops without a function are
-    transactions, as in Elle's examples. Raises MalformedHistoryError and OSError.
+    ``parser`` handles the simple ops, and ``fallback`` the others. ``extent`` returns where an op for ``fallback``
+    ends, or -1 if its end is not in memory yet; without ``extent`` the parser finds the end. Ops without a function
+    are transactions, as in Elle's examples. Raises MalformedHistoryError and OSError.
     """
     rows = Rows(parser, fields)
     parser.default_f = rows.string("txn")
@@ -47,7 +47,7 @@ def read_forms(
                 elif status == text.ROOM:
                     rows.flush()
                 elif status == text.BAD:
-                    _bad(source, parser.at)
+                    _fail_not_an_op(source, parser.at)
                 else:
                     begin = parser.at
                     end = int(parser.extent(begin)) if extent is None else extent(source, begin)
@@ -55,7 +55,7 @@ def read_forms(
                         if source.ended:
                             source.fail(begin, "the file ends inside of this op")
                         break
-                    slow(source, begin, end, rows)
+                    fallback(source, begin, end, rows)
                     parser.at = end
                     parser.comma = 1
             at = parser.at
@@ -66,7 +66,7 @@ def read_forms(
     return rows.history()
 
 
-def _bad(source: Input, at: int) -> None:
+def _fail_not_an_op(source: Input, at: int) -> None:
     what = bytes(source.data[at : at + 20]).decode("utf-8", "replace").split("\n")[0]
     source.fail(at, f"expected an op, got {what!r}")
 

@@ -1,4 +1,4 @@
-"""A file read in pieces, and its positions as lines and columns."""
+"""Chunked reading of a file, with line and column numbers for error messages."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def unmarked(head: bytes) -> bytes:
 
 
 class Input:
-    """A file that is being read. ``data[at:size]`` is read and not yet taken; ``data[size] == 0``."""
+    """A read buffer over a file. ``data[:size]`` holds the current chunk, followed by a zero byte."""
 
     def __init__(self, path: Path, file: BinaryIO) -> None:
         self.path = path
@@ -34,8 +34,9 @@ class Input:
         self._started = False
 
     def more(self, at: int) -> bool:
-        """Drop what is before ``at`` and read on. Returns False if nothing is left. Adds a newline after the last
-        line if it lacks one.
+        """Discard the buffer up to offset ``at`` and read the next chunk. Return False at the end of the file.
+
+        A missing final newline is added.
         """
         if self.ended:
             return False

@@ -14,7 +14,7 @@ from checkers.history import MalformedHistoryError
 Array = npt.NDArray[Any]
 
 REGISTER = {"read", "write", "cas"}
-NAMES = (INT, STR, BOOL, OTHER)
+KEY_KINDS = (INT, STR, BOOL, OTHER)
 """kinds of values that can be keys"""
 
 APART = "values are read as [key value]"
@@ -22,8 +22,10 @@ TOGETHER = "values are read as lists; the option keys=true reads them as [key va
 
 
 class _Parts(NamedTuple):
-    """The history's values as lists: the ``size`` of each (0 if it is no list), its ``place`` in the pool, and its
-    first two items.
+    """Per-op arrays that describe list values.
+
+    ``size`` is the length of the list (0 for other values), ``place`` its offset in ``History.pool``, and ``first``
+    and ``second`` are its first two items.
     """
 
     size: Array
@@ -58,17 +60,17 @@ def keyed(history: History, keys: bool | None = None, *, register: bool = False)
     if keys is False or not invoke.any() or (history.key.kind != NIL).any():
         return history
     parts = _parts(history)
-    bare = invoke & (parts.size == 0) & np.isin(history.value.kind, NAMES)
-    listed = invoke & (parts.size > 1) & np.isin(parts.first.kind, NAMES)
+    bare = invoke & (parts.size == 0) & np.isin(history.value.kind, KEY_KINDS)
+    listed = invoke & (parts.size > 1) & np.isin(parts.first.kind, KEY_KINDS)
     if keys and not (bare | listed)[invoke].all():
         op = history[int(np.argmax(invoke & ~bare & ~listed))]
         raise MalformedHistoryError(
             f"op {op.index}: the option keys=true expects a key or [key value], and this {op.f} has {op.value!r:.40}"
         )
-    opened = _opened(history.process, invoke)
+    opened = _invocation_positions(history.process, invoke)
     if not keys and not _has_keys(history, parts, invoke, bare, listed, opened, register=register):
-        registers = {history.fs[code] for code in _present(history.f[invoke])} <= REGISTER
-        return _noting(history, TOGETHER) if registers and listed[invoke].all() else history
+        registers = {history.fs[code] for code in _distinct_codes(history.f[invoke])} <= REGISTER
+        return _with_note(history, TOGETHER) if registers and listed[invoke].all() else history
     return _split(history, parts, bare, invoke, opened)
 
 
@@ -105,19 +107,21 @@ def _has_keys(
     pairs = listed & ((parts.size == 2) | (cas & (parts.size == 3)))
     if not pairs.any() or not (pairs | bare)[invoke].all():
         return False
-    if bare.any() and not _among(history.value, bare, parts.first, pairs):
+    if bare.any() and not _bare_keys_occur_in_pairs(history.value, bare, parts.first, pairs):
         return False
     empty = bare | (pairs & (parts.size == 2) & (parts.second.kind == NIL))
-    asks = _always(history.f[invoke], empty[invoke])
-    named = {history.fs[code] for code in _present(history.f[invoke])}
-    if not asks and not (named <= REGISTER and (register or _versioned(history.pool, parts.second, pairs))):
+    has_key_only_function = _holds_for_some_function(history.f[invoke], empty[invoke])
+    named = {history.fs[code] for code in _distinct_codes(history.f[invoke])}
+    if not has_key_only_function and not (
+        named <= REGISTER and (register or _versioned(history.pool, parts.second, pairs))
+    ):
         return False
     done = (history.process != NEMESIS) & ~invoke & (opened >= 0)
     from_ = np.where(done, opened, np.arange(len(history)))
     key = Column(parts.first.kind[from_], parts.first.word[from_])
     same = (parts.size > 1) & (parts.first.kind == key.kind) & (parts.first.word == key.word)
     if (
-        done & ~bare[from_] & np.isin(parts.first.kind, NAMES) & (parts.size == parts.size[from_]) & ~same
+        done & ~bare[from_] & np.isin(parts.first.kind, KEY_KINDS) & (parts.size == parts.size[from_]) & ~same
     ).any():
         return False
     answers = done & (history.type == OK) & empty[from_] & ~bare[from_] & (history.value.kind != NIL)
@@ -136,27 +140,27 @@ def _split(history: History, parts: _Parts, bare: Array, invoke: Array, opened: 
     )
     apart = has & (parts.size > 1) & (parts.first.kind == key.kind) & (parts.first.word == key.word)
     pair, more = apart & (parts.size == 2), apart & (parts.size > 2)
-    told = copy(history)
+    result = copy(history)
     if more.any():  # cut off the key without copying the list: write the new length over the key in the pool
         rest = parts.place[more] + 1
-        told.pool = Column(history.pool.kind.copy(), history.pool.word.copy())
-        told.pool.kind[rest], told.pool.word[rest] = LEN, parts.size[more] - 1
-    told.key = key
-    told.value = Column(
+        result.pool = Column(history.pool.kind.copy(), history.pool.word.copy())
+        result.pool.kind[rest], result.pool.word[rest] = LEN, parts.size[more] - 1
+    result.key = key
+    result.value = Column(
         np.where(bare, NIL, np.where(pair, parts.second.kind, kind)).astype(np.uint8),
         np.where(bare, 0, np.where(pair, parts.second.word, np.where(more, parts.place + 1, word))),
     )
-    return _noting(told, APART)
+    return _with_note(result, APART)
 
 
-def _noting(history: History, note: str) -> History:
-    told = copy(history)
-    told.notes = (*history.notes, note)
-    return told
+def _with_note(history: History, note: str) -> History:
+    result = copy(history)
+    result.notes = (*history.notes, note)
+    return result
 
 
-def _among(value: Column, bare: Array, first: Column, pairs: Array) -> bool:
-    """Return whether each value that is no list is also the first item of one of the pairs."""
+def _bare_keys_occur_in_pairs(value: Column, bare: Array, first: Column, pairs: Array) -> bool:
+    """Return whether every scalar selected by the mask ``bare`` is also the key of some ``[key value]`` pair."""
     known = set(zip(first.kind[pairs].tolist(), first.word[pairs].tolist(), strict=True))
     return known.issuperset(zip(value.kind[bare].tolist(), value.word[bare].tolist(), strict=True))
 
@@ -169,17 +173,17 @@ def _versioned(pool: Column, second: Column, pairs: Array) -> bool:
     return bool(((pool.word[lists] == 2) & (pool.kind[lists + 1] == NIL)).all())
 
 
-def _always(f: Array, nil: Array) -> bool:
-    """Return whether there is a function all of whose ops are marked in ``nil``."""
-    return bool(_present(f) - _present(f[~nil]))
+def _holds_for_some_function(f: Array, nil: Array) -> bool:
+    """Return whether, for some function code in ``f``, the mask ``nil`` is true for all of its ops."""
+    return bool(_distinct_codes(f) - _distinct_codes(f[~nil]))
 
 
-def _present(f: Array) -> set[int]:
-    """Return the functions that occur. (numpy's ``unique`` would import its masked arrays, a tenth of a second.)"""
+def _distinct_codes(f: Array) -> set[int]:
+    """Return the distinct function codes in ``f``. Avoids ``np.unique``, whose lazy imports take 0.1 s."""
     return set(np.flatnonzero(np.bincount(f)).tolist())
 
 
-def _opened(process: Array, invoke: Array) -> Array:
+def _invocation_positions(process: Array, invoke: Array) -> Array:
     """Return for each op the position of its process's last invocation before it, or -1."""
     order = np.argsort(process, kind="stable")
     last = np.maximum.accumulate(np.where(invoke[order], np.arange(len(order)), -1))

@@ -23,19 +23,19 @@ def ordered(history: History, path: Path) -> History:
         by_index = np.argsort(index, kind="stable")
         if (np.diff(index[by_index]) > 0).all():
             return history.rows(by_index)
-    if (time[1:] >= time[:-1]).all() or not _timed(history):
+    if (time[1:] >= time[:-1]).all() or not _has_usable_times(history):
         return history
     _check_processes(history, path)
-    clock = _clock(history)
+    clock = _monotonic_times(history)
     if (clock[1:] >= clock[:-1]).all():
         return history
-    merged = history.rows(_by(clock, history))
+    merged = history.rows(_order_by_time(clock, history))
     merged.index = np.arange(len(merged))
     return merged
 
 
-def _timed(history: History) -> bool:
-    """Return whether all ops have their own times. Some recorders note when an operation began or ended, not both."""
+def _has_usable_times(history: History) -> bool:
+    """Return whether both invocations and completions have timestamps. Some recorders set only one of the two."""
     order = np.argsort(history.process, kind="stable")
     process, time, began = history.process[order], history.time[order], history.type[order] == INVOKE
     ended_before = (process[1:] == process[:-1]) & ~began[1:] & (time[1:] < time[:-1])
@@ -60,7 +60,7 @@ def _check_processes(history: History, path: Path) -> None:
         )
 
 
-def _clock(history: History) -> Int64:
+def _monotonic_times(history: History) -> Int64:
     """Return for each op the greatest time so far in its client's file.
 
     The history has the files one after the other, and no process occurs in two files. So a file ends where none of
@@ -79,7 +79,7 @@ def _clock(history: History) -> Int64:
     return clock
 
 
-def _by(clock: Int64, history: History) -> Int64:
+def _order_by_time(clock: Int64, history: History) -> Int64:
     """Sort positions by time. Ops of the same time count as concurrent, as far as the order within each process
     allows.
     """

@@ -27,14 +27,14 @@ from checkers.formats._input import unmarked
 from checkers.history import MalformedHistoryError
 from checkers.text_files import as_utf8, encoding_of
 
-PACKED: dict[bytes, Callable[[BinaryIO], Any]] = {
+DECOMPRESSORS: dict[bytes, Callable[[BinaryIO], Any]] = {
     b"\x1f\x8b": lambda file: gzip.GzipFile(fileobj=file),
     b"BZh": bz2.BZ2File,
     b"\xfd7zXZ\x00": lzma.LZMAFile,
 }
-"""the first bytes of compressed files, and their readers"""
+"""Maps the magic bytes of a compression format to a function that opens such a file."""
 ZIP = b"PK\x03\x04"
-REFUSED = {b"\x28\xb5\x2f\xfd": "Zstandard", b"7z\xbc\xaf": "7-Zip", b"Rar!": "RAR"}
+UNSUPPORTED_ARCHIVES = {b"\x28\xb5\x2f\xfd": "Zstandard", b"7z\xbc\xaf": "7-Zip", b"Rar!": "RAR"}
 COLUMNS = "meta.npy"
 """A file that every columnar history contains. Columnar histories are zip archives themselves, and stay as they are.
 Any zip archive without this file is unpacked.
@@ -87,11 +87,11 @@ def _opener(file: BinaryIO, path: Path) -> Callable[[BinaryIO], Any] | None:
     """Return the reader of a compressed file; None for an uncompressed one, and for columnar histories."""
     head = file.read(HEAD_BYTES)
     file.seek(0)
-    refused = next((name for magic, name in REFUSED.items() if head.startswith(magic)), None)
+    refused = next((name for magic, name in UNSUPPORTED_ARCHIVES.items() if head.startswith(magic)), None)
     if refused or head[TAR_AT:].startswith(TAR):
         raise MalformedHistoryError(f"{path}: an archive ({refused or 'tar'}): unpack it first")
     if not head.startswith(ZIP):
-        return next((opener for magic, opener in PACKED.items() if head.startswith(magic)), None)
+        return next((opener for magic, opener in DECOMPRESSORS.items() if head.startswith(magic)), None)
     try:
         members = [name for name in zipfile.ZipFile(file).namelist() if not name.endswith("/")]
     except DAMAGED:
@@ -111,9 +111,11 @@ def _recoded(found: Path, path: Path, scratch: Path) -> Path:
         head = file.read(HEAD_BYTES)
         is_wide = encoding_of(head)[0] != "utf-8"
         # early Macs and some spreadsheets end lines with a carriage return alone; it is replaced below
-        is_old = b"\r" in head and b"\n" not in head
+        has_cr_endings = b"\r" in head and b"\n" not in head
         stamped = STAMP.match(unmarked(head)) is not None
-        if not is_wide and (head.startswith(ZIP[:2]) or not (is_old or stamped or _has_colours(file))):
+        if not is_wide and (
+            head.startswith(ZIP[:2]) or not (has_cr_endings or stamped or _has_colours(file))
+        ):
             return found
         file.seek(0)
         text = file.read()
@@ -121,7 +123,7 @@ def _recoded(found: Path, path: Path, scratch: Path) -> Path:
         text = COLOUR.sub(b"", as_utf8(text))
     except UnicodeDecodeError as e:
         raise MalformedHistoryError(f"{path}:1:1: begins as UTF-16 and goes on otherwise: {e.reason}") from e
-    if is_old:
+    if has_cr_endings:
         text = text.replace(b"\r", b"\n")
     return _copy(io.BytesIO(STAMP.sub(b"", text) if STAMP.match(text) else text), scratch)
 

@@ -1,4 +1,4 @@
-"""Columns that grow while a history is read, filled by the kernel's parser or op by op."""
+"""A builder of columnar histories, filled in bulk by the fast parser (checkers/kernels) or one op at a time."""
 
 from __future__ import annotations
 
@@ -33,8 +33,8 @@ from checkers.kernels import text, view
 
 OP_BYTES_MIN = 10
 """length of the shortest possible op in any format"""
-PASSED_MAX = 64
-"""how many unread fields the kernel can skip by itself"""
+SKIPPED_FIELDS_MAX = 64
+"""The maximum number of unknown field names that the fast parser can be told to skip."""
 
 _FIXED = {
     "index": np.int64,
@@ -56,8 +56,8 @@ class Rows:
         self.fields = Fields() if fields is None else fields
         self.parser.by_hand = int(self.fields.by_hand)
         self._passed = 0
-        self._room = 0
-        self._pool_room = 0
+        self._row_capacity = 0
+        self._pool_capacity = 0
         self._fixed: dict[str, npt.NDArray[Any]] = {}
         self._pieces: dict[str, list[npt.NDArray[Any]]] = {name: [] for name in (*_FIXED, "kinds", "words")}
         self._pool: tuple[npt.NDArray[Any], npt.NDArray[Any]] = (np.zeros(0, np.uint8), np.zeros(0, np.int64))
@@ -75,25 +75,28 @@ class Rows:
 
     def widen(self, size: int = 0) -> None:
         """Double the capacity for strings, and make room for another string of ``size`` bytes."""
-        room = max(2 * len(self._hashes), 1 << 12)
-        self._hashes = _longer(self._hashes, room)
-        self._starts = _longer(self._starts, room + 1)
-        self._arena = _longer(self._arena, max(2 * len(self._arena), 1 << 16) + size)
+        capacity = max(2 * len(self._hashes), 1 << 12)
+        self._hashes = _resized(self._hashes, capacity)
+        self._starts = _resized(self._starts, capacity + 1)
+        self._arena = _resized(self._arena, max(2 * len(self._arena), 1 << 16) + size)
         self.parser.strings(
-            view(np.zeros(2 * room, np.int32)), view(self._hashes), view(self._starts), view(self._arena)
+            view(np.zeros(2 * capacity, np.int32)), view(self._hashes), view(self._starts), view(self._arena)
         )
 
     def piece(self, size: int) -> None:
         """Prepare arrays for as many ops as ``size`` bytes of text can hold."""
         self.flush()
-        room, pool_room = size // OP_BYTES_MIN + 16, size + 64
-        if room <= self._room and pool_room <= self._pool_room:
+        capacity, pool_capacity = size // OP_BYTES_MIN + 16, size + 64
+        if capacity <= self._row_capacity and pool_capacity <= self._pool_capacity:
             return
-        self._room, self._pool_room = max(room, self._room), max(pool_room, self._pool_room)
-        self._fixed = {name: np.empty(self._room, kind) for name, kind in _FIXED.items()}
-        self._fixed["kinds"] = np.empty(3 * self._room, np.uint8)
-        self._fixed["words"] = np.empty(3 * self._room, np.int64)
-        self._pool = (np.empty(self._pool_room, np.uint8), np.empty(self._pool_room, np.int64))
+        self._row_capacity, self._pool_capacity = (
+            max(capacity, self._row_capacity),
+            max(pool_capacity, self._pool_capacity),
+        )
+        self._fixed = {name: np.empty(self._row_capacity, kind) for name, kind in _FIXED.items()}
+        self._fixed["kinds"] = np.empty(3 * self._row_capacity, np.uint8)
+        self._fixed["words"] = np.empty(3 * self._row_capacity, np.int64)
+        self._pool = (np.empty(self._pool_capacity, np.uint8), np.empty(self._pool_capacity, np.int64))
         fixed = self._fixed
         self.parser.arrays(
             view(fixed["index"]),
@@ -106,8 +109,8 @@ class Rows:
             view(fixed["words"]),
             view(self._pool[0]),
             view(self._pool[1]),
-            view(np.empty(self._pool_room, np.uint8)),
-            view(np.empty(self._pool_room, np.int64)),
+            view(np.empty(self._pool_capacity, np.uint8)),
+            view(np.empty(self._pool_capacity, np.int64)),
             view(np.empty(2 * DEPTH_MAX + 2, np.int64)),
         )
 
@@ -127,7 +130,7 @@ class Rows:
     # --- op by op
 
     def string(self, value: str) -> int:
-        """Return the code of a string. Raises MalformedHistoryError if it is no Unicode text."""
+        """Intern a string and return its id. Raises MalformedHistoryError if it contains a lone surrogate."""
         try:
             raw = value.encode()
         except UnicodeEncodeError as e:
@@ -142,7 +145,7 @@ class Rows:
     def add(self, op: Op) -> None:
         """Append an op. Raises MalformedHistoryError for a value that no history can hold."""
         parser = self.parser
-        if parser.rows + 1 >= self._room:
+        if parser.rows + 1 >= self._row_capacity:
             self.piece(1 << 16)
         process = op.process
         if type(process) is not int or process < 0:
@@ -160,21 +163,24 @@ class Rows:
         parser.write(op.index, op.time, process, TYPE_CODES[op.type], f, node)
 
     def pass_over(self) -> None:
-        """Tell the kernel which fields to skip."""
+        """Tell the fast parser to skip the unknown fields seen so far."""
         names = self.fields.passed
-        if len(names) != self._passed and self._passed < PASSED_MAX:
+        if len(names) != self._passed and self._passed < SKIPPED_FIELDS_MAX:
             self._passed = len(names)
-            codes = np.array([self.string(name) for name in islice(names, PASSED_MAX)], np.int32)
+            codes = np.array([self.string(name) for name in islice(names, SKIPPED_FIELDS_MAX)], np.int32)
             self.parser.pass_over(view(codes), len(codes))
 
     def put(self, value: Any) -> tuple[int, int]:
-        """Return a JSON value as (kind, word). Raises MalformedHistoryError."""
+        """Encode a JSON value as a type tag and a 64-bit payload. Raises MalformedHistoryError.
+
+        The items of a list or dict are appended to the pool of nested values, and the payload is their offset there.
+        """
         if not isinstance(value, (list, dict)):
             return self._scalar(value)
         kinds: list[int] = []
         words: list[int] = []
         found = self._put(value, kinds, words, self.parser.pool_base + self.parser.pool_used, 0)
-        if self.parser.pool_used + len(kinds) > self._pool_room:
+        if self.parser.pool_used + len(kinds) > self._pool_capacity:
             rows = self.parser.rows
             self._grow_pool(len(kinds))
             assert self.parser.rows == rows
@@ -185,18 +191,18 @@ class Rows:
         return found
 
     def _grow_pool(self, size: int) -> None:
-        """Flush and enlarge the pool alone, because a row may be half written."""
+        """Make space for ``size`` more items of nested values. Rows are not flushed, as one may be half written."""
         for pieces, array in zip(self._pool_pieces, self._pool, strict=True):
             pieces.append(array[: self.parser.pool_used].copy())
         self.parser.pool_base += self.parser.pool_used
         self.parser.pool_used = 0
-        if size <= self._pool_room:
+        if size <= self._pool_capacity:
             return
-        rows, room = self.parser.rows, self._room
+        rows, capacity = self.parser.rows, self._row_capacity
         kept = {name: array.copy() for name, array in self._fixed.items()}
         self.parser.rows = 0
         self._fixed = {}
-        self.piece(max(size, room * OP_BYTES_MIN))
+        self.piece(max(size, capacity * OP_BYTES_MIN))
         for name, array in kept.items():
             self._fixed[name][: len(array)] = array
         self.parser.rows = rows
@@ -283,14 +289,14 @@ def _by_key(value: dict[str, Any]) -> list[Any]:
     return [part for key in sorted(value) for part in (key, value[key])]
 
 
-def _longer(array: npt.NDArray[Any], size: int) -> npt.NDArray[Any]:
+def _resized(array: npt.NDArray[Any], size: int) -> npt.NDArray[Any]:
     longer = np.zeros(size, array.dtype)
     longer[: len(array)] = array
     return longer
 
 
 def _renumbered(f: npt.NDArray[Any]) -> tuple[npt.NDArray[Any], list[int]]:
-    """Number the functions in the order of their first occurrence; return the new codes, and the string of each."""
+    """Renumber function names from 0 in order of appearance. Return the new codes and each code's string id."""
     if not len(f):
         return f, []
     present = np.flatnonzero(np.bincount(f))

@@ -129,6 +129,6 @@ def _fail(path: Path, line: int, what: str) -> NoReturn:
 
 
 def write(history: History, out: BinaryIO) -> None:
-    """Refuse to write: cells cannot tell the number 1 from the text 1."""
+    """Raise CannotWriteError: CSV is read-only, since it cannot distinguish the number 1 from the string "1"."""
     del history, out
     raise CannotWriteError("csv is only read; write jsonl")

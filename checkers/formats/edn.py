@@ -1,6 +1,6 @@
 """Jepsen's ``history.edn``, and Knossos' and Elle's files: maps one after the other, or one vector or list of maps.
 
-The kernel parses plain maps. ``_edn_text`` parses those with tags, sets, characters, escapes, floats and the like,
+The fast parser (checkers/kernels) handles plain maps. ``_edn_text`` parses those with tags, sets, floats and so on,
 and documents how it converts them.
 """
 
@@ -25,10 +25,10 @@ from checkers.kernels.edn_ops import EdnParser
 
 def read(path: Path, fields: Fields | None = None) -> History:
     """Read a history from EDN. Raises MalformedHistoryError and OSError."""
-    return read_forms(path, EdnParser(), take, fields)
+    return read_forms(path, EdnParser(), _parse_op, fields)
 
 
-def take(source: Input, begin: int, end: int, rows: Rows) -> None:
+def _parse_op(source: Input, begin: int, end: int, rows: Rows) -> None:
     raw = bytes(source.data[begin:end])
     try:
         text = raw.decode()

@@ -44,16 +44,16 @@ _BLANK = re.compile(r"\s*")
 
 
 class Step(NamedTuple):
-    """What a request does to one key. ``asked`` is the invocation's value, ``told`` the completion's."""
+    """The part of a request that concerns one key, with the values of its invocation and its completion."""
 
     f: str
     key: str | None
-    asked: Any = None
-    told: Any = None
+    request: Any = None
+    reply: Any = None
 
 
 class Event(NamedTuple):
-    """An op. Events are sorted by ``time``, ``phase`` and ``number``."""
+    """An invocation or completion, before sorting by ``time``, ``phase`` and ``number``."""
 
     time: int
     phase: int
@@ -73,10 +73,10 @@ def read(path: Path, fields: Fields | None = None) -> History:
         raise MalformedHistoryError(f"{path}: expected {EXPECTED}")
     found = [(one, form) for one in paths for form in _forms(one)]
     report = _Report()
-    for take in (report.learn, report.take):
+    for translate in (report.collect_values, report.translate):
         for one, form in found:
             try:
-                take(form)
+                translate(form)
             except (KeyError, TypeError, AttributeError, ValueError) as e:
                 what = f"it has no {e}" if isinstance(e, KeyError) else str(e)
                 raise MalformedHistoryError(f"{one}:1:1: not an operation of etcd's tests: {what}") from e
@@ -125,26 +125,26 @@ class _Report:
         self._read: dict[tuple[str, str], None] = {}
         self._values: dict[tuple[str, int], str] = {}
         """(key, revision) -> the value that was written there"""
-        self._gone: dict[int, list[str]] = {}
+        self._deleted_keys: dict[int, list[str]] = {}
         """revision -> keys whose deletion watches reported"""
         self._keys: set[str] = set()
 
-    def learn(self, form: Form) -> None:
-        """Collect keys, and values by revision. Call this with the whole report before any ``take``."""
-        for response in _all(form, "Responses"):
-            for event in _all(response, "Events"):
+    def collect_values(self, form: Form) -> None:
+        """Collect keys, and values by revision. Call this with the whole report before any ``translate``."""
+        for response in _list_field(form, "Responses"):
+            for event in _list_field(response, "Events"):
                 key, revision = event["Key"], event["Revision"]
                 self._keys.add(key)
                 if event["Type"] == PUT:
                     self._values[key, revision] = _text(event)
-                elif key not in self._gone.setdefault(revision, []):
-                    self._gone[revision].append(key)
+                elif key not in self._deleted_keys.setdefault(revision, []):
+                    self._deleted_keys[revision].append(key)
         if "Input" not in form:
             return
         txn, output = form["Input"].get("Txn") or {}, form["Output"]
         writes = [
             step
-            for step in _all(txn, "OperationsOnSuccess") + _all(txn, "OperationsOnFailure")
+            for step in _list_field(txn, "OperationsOnSuccess") + _list_field(txn, "OperationsOnFailure")
             if step["Type"] == PUT
         ]
         for step in writes:
@@ -153,8 +153,8 @@ class _Report:
             self._written.add((key, value))
             if output.get("Txn") and output.get("Revision"):
                 self._values.setdefault((key, output["Revision"]), value)
-        for answer in (output.get("Range") or {}, *_all(output.get("Txn") or {}, "Results")):
-            for pair in _all(answer, "KVs"):
+        for answer in (output.get("Range") or {}, *_list_field(output.get("Txn") or {}, "Results")):
+            for pair in _list_field(answer, "KVs"):
                 self._keys.add(pair["Key"])
                 if pair.get("Value"):
                     self._values[pair["Key"], pair["ModRevision"]] = _text(pair)
@@ -184,16 +184,16 @@ class _Report:
                 "all clients, as in the folder of the report"
             )
 
-    def take(self, form: Form) -> None:
+    def translate(self, form: Form) -> None:
         """Translate a request, or a watch with all that it delivered."""
         if "Request" in form:
             self._watch(form)
             return
-        asked, output = form["Input"], form["Output"]
+        request, output = form["Input"], form["Output"]
         unknown = any(output.get(name) for name in ("Error", "Persisted", "PartialResponse"))
-        if output.get("ClientError") or (unknown and asked["Type"] == "range"):
+        if output.get("ClientError") or (unknown and request["Type"] == "range"):
             return  # the request had no effect, or it was a read without an answer
-        steps = list(self._unknown(asked) if unknown else self._known(asked, output))
+        steps = list(self._possible_steps(request) if unknown else self._completed_steps(request, output))
         process = form.get("ClientId", form.get("ClientID"))
         for number, step in enumerate(steps):
             self._add(
@@ -209,37 +209,38 @@ class _Report:
         self, step: Step, process: Any, begin: int, end: int, outcome: OpType, error: str | None
     ) -> None:
         number = len(self._events)
-        self._events.append(Event(begin, INVOKED, number, process, "invoke", step.f, step.key, step.asked))
-        told = step.asked if outcome == "info" else step.told
-        self._events.append(Event(end, COMPLETED, number, process, outcome, step.f, step.key, told, error))
+        self._events.append(Event(begin, INVOKED, number, process, "invoke", step.f, step.key, step.request))
+        reply = step.request if outcome == "info" else step.reply
+        self._events.append(Event(end, COMPLETED, number, process, outcome, step.f, step.key, reply, error))
 
-    def _known(self, asked: Form, output: Form) -> Iterator[Step]:
-        """Yield what an answered request did."""
+    def _completed_steps(self, request: Form, output: Form) -> Iterator[Step]:
+        """Yield the single-key steps of a request that was answered."""
         revision = output.get("Revision", 0)
-        if asked["Type"] == "range" and not asked["Range"].get("Revision"):
-            yield from self._ranged(asked["Range"], output["Range"])
-        elif asked["Type"] == REVOKE:
+        if request["Type"] == "range" and not request["Range"].get("Revision"):
+            yield from self._range_reads(request["Range"], output["Range"])
+        elif request["Type"] == REVOKE:
             yield from (
-                Step("delete", key, None, {"revision": revision}) for key in self._gone.get(revision, ())
+                Step("delete", key, None, {"revision": revision})
+                for key in self._deleted_keys.get(revision, ())
             )
-        elif asked["Type"] == "txn":
+        elif request["Type"] == "txn":
             failed = output["Txn"].get("Failure", False)
-            taken = _all(asked["Txn"], "OperationsOnFailure" if failed else "OperationsOnSuccess")
-            for step, result in zip(taken, _all(output["Txn"], "Results"), strict=False):
+            taken = _list_field(request["Txn"], "OperationsOnFailure" if failed else "OperationsOnSuccess")
+            for step, result in zip(taken, _list_field(output["Txn"], "Results"), strict=False):
                 if step["Type"] == RANGE:
-                    yield from self._ranged(step["Range"], result)
+                    yield from self._range_reads(step["Range"], result)
                 elif step["Type"] == DELETE and not result.get("Deleted"):
                     yield Step("get", step["Delete"]["Key"])
                 else:
-                    yield self._write(step, {} if failed else asked["Txn"])._replace(
-                        told={"revision": revision}
+                    yield self._write(step, {} if failed else request["Txn"])._replace(
+                        reply={"revision": revision}
                     )
 
-    def _unknown(self, asked: Form) -> Iterator[Step]:
-        """Yield what a request without an answer may have done."""
-        txn = asked.get("Txn") or {}
+    def _possible_steps(self, request: Form) -> Iterator[Step]:
+        """Yield the writes that a request with an unknown outcome may have made."""
+        txn = request.get("Txn") or {}
         for name in ("OperationsOnSuccess", "OperationsOnFailure"):
-            for step in _all(txn, name):
+            for step in _list_field(txn, name):
                 if step["Type"] != RANGE:
                     yield self._write(step, txn if name == "OperationsOnSuccess" else {})
 
@@ -248,7 +249,7 @@ class _Report:
         is_put = step["Type"] == PUT
         key = step["Put" if is_put else "Delete"]["Key"]
         value = _text(step["Put"]) if is_put else None
-        for condition in _all(txn, "Conditions"):
+        for condition in _list_field(txn, "Conditions"):
             revision = condition.get("ExpectedRevision", 0)
             if condition["Key"] != key or condition.get("ExpectedVersion"):
                 continue
@@ -256,12 +257,12 @@ class _Report:
                 return Step("cas", key, [self._values.get((key, revision)) if revision else None, value])
         return Step("put", key, value) if is_put else Step("delete", key)
 
-    def _ranged(self, asked: Form, answer: Form) -> Iterator[Step]:
-        """Yield a read of each key that a range shows or lacks."""
-        if asked.get("KeysOnly"):
+    def _range_reads(self, request: Form, answer: Form) -> Iterator[Step]:
+        """Yield a ``get`` for each known key in the requested range. Keys missing from the answer read as None."""
+        if request.get("KeysOnly"):
             return
-        shown = {pair["Key"]: _text(pair) for pair in _all(answer, "KVs")}
-        start, end = asked["Start"], asked.get("End") or ""
+        shown = {pair["Key"]: _text(pair) for pair in _list_field(answer, "KVs")}
+        start, end = request["Start"], request.get("End") or ""
         if not end:
             yield Step("get", start, None, shown.get(start))
             return
@@ -272,31 +273,31 @@ class _Report:
                 yield Step("get", key, None, shown.get(key))
 
     def _watch(self, form: Form) -> None:
-        """Translate a watch: each answer is an operation, and only the first one says where it begins."""
-        asked = form["Request"] or {}
+        """Translate each response of a watch into a ``watch`` operation. The first carries the start revision."""
+        request = form["Request"] or {}
         self._watches += 1
         name = f"watch {self._watches}"
         value: dict[str, Any] = {"watch": name}
-        if asked.get("WithPrefix"):
-            value["prefix"] = asked.get("Key", "")
-        first = {**value, "from": asked["Revision"]} if asked.get("Revision") else value
+        if request.get("WithPrefix"):
+            value["prefix"] = request.get("Key", "")
+        first = {**value, "from": request["Revision"]} if request.get("Revision") else value
         last = -1
-        for response in _all(form, "Responses"):
+        for response in _list_field(form, "Responses"):
             if response.get("Error"):
                 continue
-            told: dict[str, Any] = {"events": [_event(e, asked) for e in _all(response, "Events")]}
+            reply: dict[str, Any] = {"events": [_event(e, request) for e in _list_field(response, "Events")]}
             if response.get("IsProgressNotify"):
-                told["bookmark"] = response["Revision"]
-            key = None if asked.get("WithPrefix") else asked.get("Key")
+                reply["bookmark"] = response["Revision"]
+            key = None if request.get("WithPrefix") else request.get("Key")
             last = max(last + 1, response.get("Time", 0))
-            self._add(Step("watch", key, first, told), name, last, last, "ok", None)
+            self._add(Step("watch", key, first, reply), name, last, last, "ok", None)
             first = value
 
 
-def _event(event: Form, asked: Form) -> dict[str, Any]:
+def _event(event: Form, request: Form) -> dict[str, Any]:
     found = {"revision": event["Revision"], "key": event["Key"]}
     found |= {"value": _text(event)} if event["Type"] == PUT else {"type": "delete"}
-    if asked.get("WithPrevKV"):
+    if request.get("WithPrevKV"):
         found["previous"] = _text(event["PrevValue"]) if event.get("PrevValue") else None
     return found
 
@@ -307,7 +308,7 @@ def _text(holder: Form) -> str:
     return value.get("Value") or (f"#{value['Hash']}" if value.get("Hash") else "")
 
 
-def _all(form: Form, name: str) -> list[Any]:
+def _list_field(form: Form, name: str) -> list[Any]:
     """Return the list in field ``name``; an empty one if the field is null, as Go writes empty lists, or missing."""
     return form.get(name) or []
 

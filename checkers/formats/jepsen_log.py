@@ -33,16 +33,16 @@ _OP_WITHIN = re.compile(
 )
 """An op anywhere in a line. The second half of the pattern finds an op that was cut off after its type."""
 _BARE_HEAD = re.compile(rb"\s*(?:\[\s*)?:?[\w.-]+\s+:(?:invoke|ok|fail|info)\s+:")
-_REST = re.compile(rb"\s*\d[\d\s]*[\])}\s]*|\s*[\])}]+\s*")
+_VALUE_TAIL = re.compile(rb"\s*\d[\d\s]*[\])}\s]*|\s*[\])}]+\s*")
 """a line that holds only the end of a value"""
-_BEGINNING = re.compile(rb"[\s:\[-]*(?:(?:\d+|:nemesis)(?:\s+:\S*){0,2}\s*)?")
+_OP_HEAD = re.compile(rb"[\s:\[-]*(?:(?:\d+|:nemesis)(?:\s+:\S*){0,2}\s*)?")
 """An op that a line break cut off before its value: at most process, type and function. If this is all that follows
 the logger's name, the file is refused because its lines were broken.
 """
-_END = re.compile(rb"(?:^\s*|\s(?:\d+|:nemesis)\s+):(?:invoke|ok|fail|info)\s+:")
+_OP_TAIL = re.compile(rb"(?:^\s*|\s(?:\d+|:nemesis)\s+):(?:invoke|ok|fail|info)\s+:")
 """an op that lacks its process, or that stands in the middle of a line, because lines were broken"""
-_CUT = frozenset({"n", "ni", "t", "tr", "tru", "f", "fa", "fal", "fals"})
-"""what is left of nil, true and false if the line was cut off within them"""
+_TRUNCATED_LITERALS = frozenset({"n", "ni", "t", "tr", "tru", "f", "fa", "fal", "fals"})
+"""Prefixes of ``nil``, ``true`` and ``false``, which indicate a wrapped line."""
 WRAPPED = "its lines were broken, as by a narrow terminal"
 EXPECTED = "INFO  jepsen.util - 0 :invoke :read nil"
 BARE_EXPECTED = "0 :invoke :read nil"
@@ -66,7 +66,7 @@ def read(path: Path, fields: Fields | None = None) -> History:
             if len(raw) == OP_BYTES_MAX:
                 _fail(path, number, 1, f"a line of more than {OP_BYTES_MAX >> 20} MB")
             if not raw.strip() if bare else LOGGERS.search(raw) is None:
-                if not bare and (_END.search(raw) or (len(rows) and _REST.fullmatch(raw))):
+                if not bare and (_OP_TAIL.search(raw) or (len(rows) and _VALUE_TAIL.fullmatch(raw))):
                     _fail(path, number, 1, f"{WRAPPED}; expected {EXPECTED} on one line")
                 continue
             try:
@@ -77,7 +77,7 @@ def read(path: Path, fields: Fields | None = None) -> History:
             if found is None:
                 if bare and error is None:
                     _fail(path, number, 1, f"expected an op, {BARE_EXPECTED}, got {line!r:.40}")
-                _check_no_part(path, number, raw, bare=bare)
+                _reject_partial_op(path, number, raw, bare=bare)
                 continue
             name, kind, f, text = found.groups()
             if bare and line.lstrip()[0] == "[":
@@ -87,10 +87,10 @@ def read(path: Path, fields: Fields | None = None) -> History:
                     what = f"expected invoke, ok, fail or info, got {kind!r}"
                     _fail(path, number, found.start(2) + 1, what)
                 continue
-            if not text.strip() and not _is_ended(raw):
+            if not text.strip() and not _has_line_ending(raw):
                 continue
             try:
-                value, error = (*_remembered(text, parsed), None, None)[:2]
+                value, error = (*_cached_values(text, parsed), None, None)[:2]
                 process: int | str = (
                     int(name) if name.isdecimal() and len(name) < 19 else name.removeprefix(":")
                 )
@@ -107,27 +107,27 @@ def read(path: Path, fields: Fields | None = None) -> History:
     return rows.history()
 
 
-def _is_ended(raw: bytes) -> bool:
+def _has_line_ending(raw: bytes) -> bool:
     """Return whether a line has its line ending. The last one lacks it while a test is still writing the line."""
     return raw[-1:] in (b"\n", b"\r")
 
 
-def _check_no_part(path: Path, line: int, raw: bytes, *, bare: bool) -> None:
-    """Refuse a line that has a part of an op. Other lines belong to an error, or are not about ops."""
+def _reject_partial_op(path: Path, line: int, raw: bytes, *, bare: bool) -> None:
+    """Raise MalformedHistoryError if a line that did not parse contains a fragment of an op."""
     logger = LOGGERS.search(raw)
     if not bare and (op := _OP_WITHIN.search(raw.decode())) is not None:
         _fail(path, line, op.start() + 1, f"an op that cannot be read; expected {EXPECTED}")
     head = raw if bare or logger is None else raw[logger.end() :]
-    is_beginning = _is_ended(raw) and head.strip() and _BEGINNING.fullmatch(head)
-    if is_beginning or (bare and _END.search(raw)):
+    is_beginning = _has_line_ending(raw) and head.strip() and _OP_HEAD.fullmatch(head)
+    if is_beginning or (bare and _OP_TAIL.search(raw)):
         _fail(path, line, 1, f"{WRAPPED}; expected {BARE_EXPECTED if bare else EXPECTED} on one line")
 
 
-def _remembered(text: str, parsed: dict[str, list[Any]]) -> list[Any]:
+def _cached_values(text: str, parsed: dict[str, list[Any]]) -> list[Any]:
     """Return the same as ``_values``, but parse equal short texts only once. Raises EdnError."""
     values = parsed.get(text)
     if values is None:
-        if not text.strip() or text.strip() in _CUT:
+        if not text.strip() or text.strip() in _TRUNCATED_LITERALS:
             raise EdnError(0, f"an op without its value, which is at least nil; {WRAPPED}")
         values = _values(text)
         if len(text) <= MEMO_TEXT_MAX:

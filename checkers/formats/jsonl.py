@@ -35,7 +35,7 @@ _exact = msgspec.json.Decoder(_Exact)
 EXPECTED = '{"index": 0, "time": 0, "process": 0, "type": "invoke", "f": "read"}'
 
 PARSED = COMPILED
-"""whether the kernel parses the lines; if it is not compiled, msgspec is faster"""
+"""Whether to use the parser in checkers/kernels. It is faster than msgspec only when compiled."""
 
 
 def read(path: Path, fields: Fields | None = None) -> History:
@@ -47,14 +47,14 @@ def read(path: Path, fields: Fields | None = None) -> History:
         at = 0
         timeless: list[int] = []
         while source.more(at):
-            at = _piece(source, rows, parser, timeless)
+            at = _parse_chunk(source, rows, parser, timeless)
     history = rows.history()
     if timeless and history.time.any():
         raise MalformedHistoryError(f"{path}: op {timeless[0]} has no time, though others have one")
     return history
 
 
-def _piece(source: Input, rows: Rows, parser: JsonParser, timeless: list[int]) -> int:
+def _parse_chunk(source: Input, rows: Rows, parser: JsonParser, timeless: list[int]) -> int:
     """Parse all whole lines, and return the position behind them. ``timeless`` collects ops whose time is null."""
     size = source.data.rfind(b"\n", 0, source.size) + 1
     if not size:
@@ -75,7 +75,7 @@ def _piece(source: Input, rows: Rows, parser: JsonParser, timeless: list[int]) -
                     rows.add(_op(line, len(rows), timeless, rows.fields))
                     rows.pass_over()
             except (ValueError, RecursionError) as e:
-                what, offset = _explained(line, e)
+                what, offset = _describe_error(line, e)
                 source.fail(parser.at + offset, what)
             parser.at = end + 1
     source.data[size] = behind
@@ -118,7 +118,7 @@ _BYTE = re.compile(r"\(byte (\d+)\)")
 _PATH = re.compile(r" - at `\$\.(\w+)")
 
 
-def _explained(line: bytes, error: Exception) -> tuple[str, int]:
+def _describe_error(line: bytes, error: Exception) -> tuple[str, int]:
     """Return what is wrong with a line, from the decoder's error, and at which byte."""
     if isinstance(error, RecursionError):
         return "not an op of a history: nested too deeply", 0
@@ -135,7 +135,7 @@ def _explained(line: bytes, error: Exception) -> tuple[str, int]:
         # msgspec's offset of trailing characters is one too high
         offset = int(place[1]) - ("trailing" in text_)
     elif field is not None:
-        offset = _field(line, field[1])
+        offset = _field_offset(line, field[1])
     elif "truncated" in text_:
         offset = len(line)
     else:
@@ -155,20 +155,20 @@ def _not_utf8(line: bytes) -> int:
     return 0
 
 
-def _field(line: bytes, name: str) -> int:
+def _field_offset(line: bytes, name: str) -> int:
     """Return the offset at which the last value of a field of a JSON object begins; 0 if it cannot be found."""
     text_ = line.decode("utf-8", "replace")
     decoder, found = JSONDecoder(parse_int=len, parse_float=len), 0
     at = text_.find("{") + 1
     try:
         while True:
-            at = _blank(text_, at)
+            at = _skip_whitespace(text_, at)
             key, at = decoder.raw_decode(text_, at)
-            at = _blank(text_, _blank(text_, at) + 1)
+            at = _skip_whitespace(text_, _skip_whitespace(text_, at) + 1)
             if key == name:
                 found = at
             _, at = decoder.raw_decode(text_, at)
-            at = _blank(text_, at)
+            at = _skip_whitespace(text_, at)
             if text_[at : at + 1] != ",":
                 break
             at += 1
@@ -177,7 +177,7 @@ def _field(line: bytes, name: str) -> int:
     return len(text_[:found].encode("utf-8", "replace"))
 
 
-def _blank(text_: str, at: int) -> int:
+def _skip_whitespace(text_: str, at: int) -> int:
     while text_[at : at + 1] in (" ", "\t", "\r", "\n"):
         at += 1
     return at

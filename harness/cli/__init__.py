@@ -66,13 +66,11 @@ COMMANDS = {
 }
 
 QUICK = frozenset({"check"})
-"""Commands that often take less time than loading the parser, so they are run without it where possible."""
+"""Commands that bypass typer's parser where possible, because loading it takes longer than they do."""
 
 
 def app_of(argv: Sequence[str]) -> typer.Typer:
-    """Make the command line. If ``argv`` names a known command, only that command's module is imported, which saves
-    time.
-    """
+    """Build the typer application. If ``argv`` names a command, only that command's module is imported."""
     app = typer.Typer(
         name="splitbrain",
         help="Find out whether a distributed system keeps its promises while things break.",
@@ -107,7 +105,7 @@ def _options(
     pass
 
 
-# the base of the errors by which the command line's parser refuses arguments, in all its versions
+# Click's base class of usage errors. It is looked up here because its module depends on the version of typer.
 _ParserError = next(c for c in typer.BadParameter.__mro__ if c.__name__ == "ClickException")
 
 
@@ -126,12 +124,12 @@ def _run(argv: list[str]) -> int:
         say_error("no command given; see splitbrain --help")
         return USAGE
     try:
-        code = _quickly(argv)
+        code = _run_without_typer(argv)
         if code is None:
             code = app_of(argv)(args=argv, prog_name="splitbrain", standalone_mode=False)
         sys.stdout.flush()
         if code == INTERRUPTED:  # newer versions of the parser return it in place of the exception
-            raise KeyboardInterrupt  # noqa: TRY301 (one place says it)
+            raise KeyboardInterrupt  # noqa: TRY301 (reported by the handler below)
     except UsageError as e:
         say_error(str(e))
         return USAGE
@@ -145,14 +143,14 @@ def _run(argv: list[str]) -> int:
         raise
     except Exception as e:  # noqa: BLE001 (the last resort: every other failure has its line above)
         if isinstance(e, _ParserError):
-            say_error(_refusal(e))
+            say_error(_format_parser_error(e))
             return USAGE
         return _crash(e, argv)
     return code if isinstance(code, int) else 0
 
 
-def _quickly(argv: list[str]) -> int | None:
-    """Run a command whose arguments need no parser, and return its exit code; None if they need one."""
+def _run_without_typer(argv: list[str]) -> int | None:
+    """Run a command in ``QUICK`` and return its exit code, or return None if its arguments need typer's parser."""
     name = argv[0]
     if name not in QUICK:
         return None
@@ -163,7 +161,7 @@ def _quickly(argv: list[str]) -> int | None:
     return None if given is None else command(**given)
 
 
-def _refusal(error: Exception) -> str:
+def _format_parser_error(error: Exception) -> str:
     """Return the parser's error with the command in front, such as ``cluster up: No such option: --nods``. If a group
     was called without a command, list the group's commands.
     """

@@ -23,8 +23,7 @@ INSTEAD = {
 }
 
 MEASURES = frozenset({"stats", "availability", "bite"})
-"""Checkers that judge the run and never the system, so ``check`` does not accept their names as a model or
-workload."""
+"""Checkers that assess the test run, not the system. ``check`` rejects them as a model or workload."""
 
 
 def named(model: str | None, workload: str | None) -> tuple[str | None, str | None]:

@@ -69,7 +69,7 @@ def bugs(
     conductor = Conductor(content, planned, str(path), open_store(store), progress(console()))
     conductor.open(resume=False)
     names = dict.fromkeys((run.spec.system, run.spec.bug or "") for run in planned)
-    several = _several(len(names))
+    several = _count_bugs(len(names))
     say(f"{several}; again: {shlex.join(['splitbrain', 'bugs', *(bug or ())])}")
     judgement = conductor.run(jobs or os.cpu_count() or 1)
     runs = conductor.state.runs
@@ -91,10 +91,15 @@ def _row(system: System, name: str, hunt: Hunt, entries: Sequence[Entry], folder
     seen = [(sign, seed) for sign, seed in hunt.seeds.items() if seed is not None]
     missed = [f"NOT by {sign}" for sign, seed in hunt.seeds.items() if seed is None]
     by_history = next(
-        (e for e in entries if e.cell == hunt.cell and any(_by_history(system, s) for s in e.caught_by)), None
+        (
+            e
+            for e in entries
+            if e.cell == hunt.cell and any(_visible_to_clients(system, s) for s in e.caught_by)
+        ),
+        None,
     )
-    calm = [e for e in entries if e.expect == "valid"]
-    clean = sum(e.verdict == "valid" for e in calm)
+    fault_free = [e for e in entries if e.expect == "valid"]
+    clean = sum(e.verdict == "valid" for e in fault_free)
     return (
         bug.name,
         str(bug.number),
@@ -102,21 +107,21 @@ def _row(system: System, name: str, hunt: Hunt, entries: Sequence[Entry], folder
         ", ".join([*(f"{sign} (seed {seed})" for sign, seed in seen), *missed]),
         bug.fault,
         str(hunt.runs) if hunt.caught else f"more than {hunt.runs}",
-        _alone(folder / by_history.folder / "history.jsonl", by_history.workload)
+        _verdict_without_trace(folder / by_history.folder / "history.jsonl", by_history.workload)
         if by_history and bug.client_symptom
         else "",
-        f"{clean} of {len(calm)} valid" if calm else "",
+        f"{clean} of {len(fault_free)} valid" if fault_free else "",
     )
 
 
-def _by_history(system: System, sign: str) -> bool:
-    """Return whether the anomaly shows in what clients saw, without the trace."""
+def _visible_to_clients(system: System, sign: str) -> bool:
+    """Return whether ``sign``, a ``checker:anomaly`` string, can be detected from the history without the trace."""
     return sign.partition(":")[0] not in system.monitors
 
 
-def _alone(history: Path, workload: str) -> str:
+def _verdict_without_trace(history: Path, workload: str) -> str:
     """Judge the history without the trace, as `splitbrain check --workload` does."""
-    from checkers import Record, create, merge  # noqa: PLC0415 (after the runs)
+    from checkers import Record, create, merge  # noqa: PLC0415 (imported lazily)
     from workloads import registry as workloads  # noqa: PLC0415
 
     _, ops = load_history(history)
@@ -124,5 +129,5 @@ def _alone(history: Path, workload: str) -> str:
     return merge([create(name).check(record) for name in checkers_of(workload, ops)])
 
 
-def _several(n: int) -> str:
+def _count_bugs(n: int) -> str:
     return f"{n} planted bug{'' if n == 1 else 's'}"

@@ -23,7 +23,7 @@ def register(app: typer.Typer) -> None:
 
 def _systems() -> Rows:
     from harness.systems.registry import adapters  # noqa: PLC0415
-    from nodes.systems import SYSTEMS  # noqa: PLC0415 (a listing loads what it lists)
+    from nodes.systems import SYSTEMS  # noqa: PLC0415 (imported lazily)
 
     served = {name: system.requests for name, system in SYSTEMS.items()}
     served |= {name: adapter.requests for name, adapter in adapters().items()}

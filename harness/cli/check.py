@@ -110,7 +110,7 @@ def check(
     if trace is not None and not trace.is_file():
         raise UsageError(f"check: --trace: {trace}: no such file; expected a trace, JSON lines")
     if report is not None:
-        refuse_page(report)
+        check_report_path(report)
     request = Request(history, model, workload, format, trace, engine, budget_s, budget_mb, option, report)
     from harness.cli.judging import judge  # noqa: PLC0415 (it needs numpy, which the other commands do not)
 
@@ -123,7 +123,7 @@ def check(
 
 
 def say_found(found: Found, report: Path | None) -> None:
-    """Print the verdict for people, and the path of its page."""
+    """Print the result in human-readable form, followed by the path of the HTML report, if any."""
     seconds = f"loaded in {found.load_s:.2f} s, checked in {found.check_s:.2f} s"
     names = ", ".join(found.checkers)
     say(f"{found.path}: {found.operations:,} operations, checked by {names}; {seconds}")
@@ -144,8 +144,8 @@ def say_found(found: Found, report: Path | None) -> None:
         say(f"report: {report}")
 
 
-def refuse_page(path: Path) -> None:
-    """Raise UsageError if the page could not be written. Called before the history is judged, which may take long."""
+def check_report_path(path: Path) -> None:
+    """Raise UsageError if the HTML report cannot be written to ``path``, before a long check is started."""
     if not path.parent.is_dir():
         raise UsageError(
             f"check: --report: {path.parent}: no such folder; expected one to write {path.name} to"
@@ -159,8 +159,9 @@ def refuse_page(path: Path) -> None:
 
 
 def ruled_out(results: Sequence[Result]) -> dict[str, list[str]]:
-    """Return the consistency models that the results rule out, under Elle's two names: ``not`` has the weakest ones,
-    and ``also-not`` the stronger ones, which fall with them.
+    """Return the consistency models that the history violates.
+
+    As in Elle, ``not`` lists the weakest violated models, and ``also_not`` the stronger ones that imply them.
     """
     found = [r.coverage for r in results if "not" in r.coverage]
     return {
@@ -169,7 +170,7 @@ def ruled_out(results: Sequence[Result]) -> dict[str, list[str]]:
 
 
 def as_json(found: Found) -> str:
-    """Make the object of ``--json``, on one line."""
+    """Return the output of ``check --json`` as one line of JSON."""
     results = found.results
     valid = {"valid": True, "invalid": False, "unknown": "unknown"}[merge(results)]
     anomalies = [

@@ -30,7 +30,7 @@ STYLES: dict[Verdict, str] = {"valid": "bold green", "invalid": "bold red", "unk
 
 def console() -> Console:
     """Make the console of standard output. It has colours only on a terminal, and breaks no lines."""
-    from rich.console import Console  # noqa: PLC0415 (its import costs as much as a small history's verdict)
+    from rich.console import Console  # noqa: PLC0415 (slow to import)
 
     return Console(soft_wrap=True, highlight=False, markup=False, emoji=False)
 

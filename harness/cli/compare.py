@@ -39,7 +39,7 @@ def compare(
     """Compare two campaigns and print the result. Returns 1 if the second campaign is worse, 0 if not, and 2 if there
     are too few runs to tell.
     """
-    import msgspec  # noqa: PLC0415 (after the arguments)
+    import msgspec  # noqa: PLC0415 (imported lazily)
 
     from harness.cli.run import check_output  # noqa: PLC0415
     from harness.comparing import sentences  # noqa: PLC0415

@@ -11,7 +11,7 @@ from harness.cli.common import say
 from harness.errors import INVALID, OK, UsageError, one_line, refused_file
 
 BYTES_MAX = 10_000_000
-"""A larger file is refused as no evidence. Real evidence has a few hundred bytes a member."""
+"""The maximum number of bytes read from an evidence file. Real ones have a few hundred bytes per member."""
 
 
 def register(app: typer.Typer) -> None:

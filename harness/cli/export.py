@@ -34,7 +34,7 @@ def export(
     ] = None,
     from_: Annotated[str, typer.Option("--from", help="The format of HISTORY.", metavar="FORMAT")] = "auto",
 ) -> int:
-    """Write a history in another format. Returns 0: a history that the format cannot express is refused first."""
+    """Convert a history to another format and return 0. Raises UsageError if the format cannot express it."""
     if format not in FORMATS:
         raise UsageError(f"export: --format: unknown format {format!r}{nearest(format, FORMATS)}")
     if from_ not in histories.FORMATS:

@@ -15,9 +15,9 @@ if TYPE_CHECKING:
 
 FORMATS = (formats.AUTO, *formats.NAMES)
 
-ELSEWHERE = ("history.edn", "history.txt", "jepsen.log", "operations.json")
+OTHER_TOOLS_FILES = ("history.edn", "history.txt", "jepsen.log", "operations.json")
 """histories in the folders of other tools: Jepsen, Maelstrom and etcd's tests; the first one that exists is read"""
-REPORT = "client-*/*.json"
+ETCD_REPORT_GLOB = "client-*/*.json"
 """a folder with such files is a report of etcd's tests"""
 
 
@@ -32,8 +32,8 @@ def load(
         history = Path("/dev/stdin")
     path = history / HISTORY if history.is_dir() else history
     if history.is_dir() and not path.exists():
-        path = next((history / name for name in ELSEWHERE if (history / name).is_file()), path)
-        path = history if any(history.glob(REPORT)) else path
+        path = next((history / name for name in OTHER_TOOLS_FILES if (history / name).is_file()), path)
+        path = history if any(history.glob(ETCD_REPORT_GLOB)) else path
     ours = path != history and path.name == HISTORY
     try:
         if ours and form == formats.AUTO and meant == formats.OURS:

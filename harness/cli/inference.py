@@ -18,7 +18,7 @@ REGISTER = frozenset({"read", "write", "cas"})
 WATCH = "watch"
 
 # name of an operation -> the workload that has it; the first match counts
-TELLING = (
+WORKLOAD_BY_FUNCTION = (
     ("send", "kafka"),
     ("transfer", "bank"),
     ("insert", "adya-g2"),
@@ -38,18 +38,18 @@ TELLING = (
 )
 
 # name of the step by which transactions write -> workload
-WRITING = {"append": "txn-list-append", "w": "txn-rw-register"}
+WORKLOAD_BY_WRITE = {"append": "txn-list-append", "w": "txn-rw-register"}
 
 # name of an operation that no workload has -> sequential model
-MODELLED = (("acquire", "mutex"), ("append", "kv"), ("put", "kv"))
+MODEL_BY_FUNCTION = (("acquire", "mutex"), ("append", "kv"), ("put", "kv"))
 
 
 def functions(ops: History) -> set[str]:
     """Return the names of the operations that clients invoke or, in a history without invocations, complete."""
     client = ops.process != NEMESIS
-    asked = client & (ops.type == INVOKE)
-    asked = asked if asked.any() else client
-    return {ops.fs[code] for code in np.flatnonzero(np.bincount(ops.f[asked])).tolist()}
+    invoked = client & (ops.type == INVOKE)
+    invoked = invoked if invoked.any() else client
+    return {ops.fs[code] for code in np.flatnonzero(np.bincount(ops.f[invoked])).tolist()}
 
 
 def model_of(ops: History) -> str | None:
@@ -59,26 +59,28 @@ def model_of(ops: History) -> str | None:
     from checkers.models import MODELS  # noqa: PLC0415
 
     seen = functions(ops)
-    micro = _micro(ops, ("txn", "read", "write"))
+    micro = _first_micro_op(ops, ("txn", "read", "write"))
     if micro in ("read", "write") or (micro in ("r", "w") and "txn" not in seen and not _writes_once(ops)):
         return "multi-register"
     if seen <= REGISTER and "read" in seen and _is_versioned(ops):
         return "versioned-register"
     if seen <= REGISTER and not {LIST, MAP} & (_kinds(ops, "read", OK) | _kinds(ops, "write", INVOKE)):
         return "cas-register" if seen else None
-    return next((model for f, model in MODELLED if f in seen and model in MODELS), None)
+    return next((model for f, model in MODEL_BY_FUNCTION if f in seen and model in MODELS), None)
 
 
 def with_transactions(ops: History) -> History:
-    """Rename functions to ``txn`` if their values are transactions. The functions ``read`` and ``write`` keep their
-    names if the transactions do not append to lists, because these names say more than ``txn``.
+    """Rename to ``txn`` every function whose values are lists of micro-operations.
+
+    ``read`` and ``write`` are renamed only if they contain appends. Otherwise their names are needed to recognize
+    the long-fork and multi-register workloads.
     """
     plain = ("read", "write")
-    return as_transactions(ops, () if _micro(ops, plain, besides="r") == "append" else plain)
+    return as_transactions(ops, () if _first_micro_op(ops, plain, besides="r") == "append" else plain)
 
 
 def without_watches(ops: History) -> History:
-    """Leave out the watches of clients, which are no operations on the store."""
+    """Return the history without its ``watch`` operations."""
     return ops.rows(ops.f != ops.code_of(WATCH))
 
 
@@ -92,11 +94,11 @@ def workload_of(path: Path, ops: History) -> str:
     unclear.
     """
     seen = functions(ops)
-    for f, workload in TELLING:
+    for f, workload in WORKLOAD_BY_FUNCTION:
         if f not in seen:
             continue
         if f == "txn":
-            return WRITING.get(writes(ops), workload)
+            return WORKLOAD_BY_WRITE.get(writes(ops), workload)
         kinds = _kinds(ops, "read", OK)
         if f == "add" and kinds and kinds <= {INT, FLOAT}:
             return "counter" if final_from(path) is None else "pn-counter"
@@ -104,7 +106,7 @@ def workload_of(path: Path, ops: History) -> str:
             break
         if f == "read" and kinds == {MAP}:
             return "bank"
-        if _micro(ops, ("read", "write")) in ("r", "w"):
+        if _first_micro_op(ops, ("read", "write")) in ("r", "w"):
             return "long-fork"
         if f == "write" and kinds == {LIST} and LIST not in _kinds(ops, "write", INVOKE):
             return "causal-reverse"
@@ -112,7 +114,7 @@ def workload_of(path: Path, ops: History) -> str:
     if not seen:
         raise UsageError(f"{path}: no client did anything; expected a history")
     what = ", ".join(sorted(seen)[:8])
-    known = {*dict(TELLING), *dict(MODELLED), *OTHERS.values()}
+    known = {*dict(WORKLOAD_BY_FUNCTION), *dict(MODEL_BY_FUNCTION), *OTHERS.values()}
     named = {f: other for f in sorted(seen - known) if (other := meant(f, known))}
     says = json.dumps(named) if named else f'{{"{min(seen - known or seen)}": NAME}}'
     raise UsageError(
@@ -136,10 +138,10 @@ def final_from(path: Path) -> int | None:
 
 def _is_versioned(ops: History) -> bool:
     """Return whether clients invoke with pairs of a version and a value, where the version is still null."""
-    asked = (ops.type == INVOKE) & (ops.process != NEMESIS)
-    if not asked.any() or not (ops.value.kind[asked] == LIST).all():
+    invoked = (ops.type == INVOKE) & (ops.process != NEMESIS)
+    if not invoked.any() or not (ops.value.kind[invoked] == LIST).all():
         return False
-    places = ops.value.word[asked]
+    places = ops.value.word[invoked]
     return bool(((ops.pool.word[places] == 2) & (ops.pool.kind[places + 1] == NIL)).all())
 
 
@@ -163,11 +165,11 @@ def _kinds(ops: History, f: str, kind: int) -> set[int]:
 
 
 def writes(ops: History) -> str:
-    """Return the step by which transactions write, such as ``append`` or ``w``; empty if they only read."""
-    return _micro(ops, ("txn",), besides="r")
+    """Return the name of the micro-operation that writes, such as ``append`` or ``w``; "" if there is none."""
+    return _first_micro_op(ops, ("txn",), besides="r")
 
 
-def _micro(ops: History, fs: tuple[str, ...], besides: str = "") -> str:
+def _first_micro_op(ops: History, fs: tuple[str, ...], besides: str = "") -> str:
     """Return the name of the first micro-operation (such as ``r`` or ``append``) in the invocations of ``fs`` that is
     not ``besides``; empty if there is none.
     """

@@ -1,4 +1,4 @@
-"""How this very Splitbrain was installed, so that other machines can install the same."""
+"""Find out how Splitbrain was installed, so that a CI workflow can install the same version."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class Origin(NamedTuple):
 
 
 def origin() -> Origin:
-    """Read what pip wrote down as it installed this Splitbrain (PEP 610)."""
+    """Return the source of this installation, from pip's ``direct_url.json`` (PEP 610)."""
     found = json.loads(distribution("splitbrain").read_text("direct_url.json") or "{}")
     url = found.get("url", "")
     wheel = f"splitbrain-{version('splitbrain')}-py3-none-any.whl"
@@ -40,7 +40,7 @@ def origin() -> Origin:
 
 
 def wheel_command(path: str) -> str:
-    """Write the command that makes the wheel which ``origin`` expects."""
+    """Return the shell command that builds or copies a wheel from ``path`` into the user's project."""
     if path.endswith(".whl"):
         return f"cp {quote(path)} {FOLDER}/"
     return f"SPLITBRAIN_PURE=1 pip wheel --no-deps --wheel-dir {FOLDER} {quote(path)}"

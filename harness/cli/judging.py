@@ -27,7 +27,7 @@ from harness.cli.histories import load
 from harness.errors import UsageError, refused_file
 from harness.tracefile import load_trace
 
-BESIDE = frozenset({"stats", "availability", "progress", "bite"})
+RUN_CHECKERS = frozenset({"stats", "availability", "progress", "bite"})
 """Checkers that judge how a run went, not whether answers were right. They are left out if there is only a
 history."""
 
@@ -50,9 +50,9 @@ def judge(request: Request) -> Found:
     if not of_run:
         ops = inference.with_transactions(ops)
     trace = request.trace or trace_beside(request.history)
-    model, names = chosen(request, path, ops, traced=trace is not None)
+    model, names = choose_checkers(request, path, ops, traced=trace is not None)
     check_options(request, given, names)
-    options = {**of_run, **given, **limits(request, model)}
+    options = {**of_run, **given, **flag_options(request, model)}
     if "pn-counter" in names and (marked := inference.final_from(path)) is not None:
         options.setdefault("final_from", marked)
     try:
@@ -63,7 +63,7 @@ def judge(request: Request) -> Found:
             ops = functions.fitted(ops, judges, model, options, keys=meant.keys)
         testimony = Testimony(_Trace(trace)) if trace is not None else ()
         record = excused(Record(ops, testimony, tuple(options.get("nodes", ())), options))
-        results = [judge.check(_seen_by(judge, record, names)) for judge in judges]
+        results = [judge.check(_record_for(judge, record, names)) for judge in judges]
         if request.model is None and model is not None and inference.is_unwritten(ops):
             results = [Result("unknown", names[0], why=UNWRITTEN)]
     except (ValueError, registry.UnknownCheckerError) as e:
@@ -87,7 +87,7 @@ def judge(request: Request) -> Found:
     )
 
 
-def _seen_by(judge: Checker, record: Record, names: Sequence[str]) -> Record:
+def _record_for(judge: Checker, record: Record, names: Sequence[str]) -> Record:
     """Return the part of the record that is for this checker. Clients' subscriptions to keys (watches) are left out
     if another checker judges those.
     """
@@ -102,7 +102,9 @@ def trace_beside(history: Path) -> Path | None:
     return path if history.is_dir() and path.is_file() else None
 
 
-def chosen(request: Request, path: Path, ops: History, *, traced: bool) -> tuple[str | None, tuple[str, ...]]:
+def choose_checkers(
+    request: Request, path: Path, ops: History, *, traced: bool
+) -> tuple[str | None, tuple[str, ...]]:
     """Choose the model, if one is used, and the checkers: as requested, or else inferred from the history."""
     model, workload = request.model, request.workload
     is_known = run_folder.is_run(request.history) and run_folder.workload_of(request.history) is not None
@@ -130,7 +132,7 @@ def check_options(request: Request, given: dict[str, Any], names: Sequence[str])
         raise UsageError(f"check: --option {e}") from e
 
 
-def limits(request: Request, model: str | None) -> dict[str, Any]:
+def flag_options(request: Request, model: str | None) -> dict[str, Any]:
     """Collect the checkers' options that the user gave by a flag, such as ``--engine``, and not by ``--option``."""
     flags = {
         "budget_s": request.budget_s,
@@ -154,8 +156,8 @@ class _Trace:
 def write_page(
     path: Path, ops: History, results: list[Result], *, history: Path, command: str, trace: Path | None
 ) -> None:
-    """Write the page of a history and its results. Raises UsageError if the file cannot be written."""
-    from harness.report import history_report  # noqa: PLC0415 (templates are for who wants a page)
+    """Write the HTML report of a history. Raises UsageError if the file cannot be written."""
+    from harness.report import history_report  # noqa: PLC0415 (slow to import)
 
     try:
         history_report(path, ops, results, name=str(history), command=command, trace=trace)
@@ -229,7 +231,7 @@ def checkers_of(workload: str, ops: History, *, traced: bool = False) -> tuple[s
     except ValueError as e:
         raise UsageError(f"check: --workload: {e}") from e
     final = inference.has_final_reads(ops)
-    unfit = BESIDE if final else BESIDE | {"convergence"}
+    unfit = RUN_CHECKERS if final else RUN_CHECKERS | {"convergence"}
     return tuple(name for name in names if name not in unfit and (traced or not is_traced(name)))
 
 

@@ -20,7 +20,7 @@ def known(
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
     """Print a line for each known failure: its name, workload, when it was found, and since when it is gone."""
-    from harness.campaigns.known import drop as forget  # noqa: PLC0415 (after the arguments)
+    from harness.campaigns.known import drop as forget  # noqa: PLC0415 (imported lazily)
     from harness.campaigns.known import failures  # noqa: PLC0415
 
     where = open_store(store)

@@ -1,4 +1,4 @@
-"""The option of `run` and `hunt` for making runs on other machines."""
+"""The ``--dask`` option of the commands ``run`` and ``hunt``."""
 
 from __future__ import annotations
 
@@ -16,13 +16,11 @@ DaskOption = Annotated[
 
 
 def place_of(scheduler: str | None, jobs: int | None, *, simulated: bool) -> Place | None:
-    """Connect to the cluster that the user named; None if there is none. Raises UsageError if the cluster cannot be
-    used.
-    """
+    """Connect to the Dask scheduler, or return None if none was given. Raises UsageError if it cannot be used."""
     if scheduler is None:
         return None
     if not simulated:
         raise UsageError("--dask: expected simulated runs; those on real clusters are made on this machine")
-    from harness.campaigns.dask_cluster import DaskCluster  # noqa: PLC0415 (an extra)
+    from harness.campaigns.dask_cluster import DaskCluster  # noqa: PLC0415 (optional dependency)
 
     return DaskCluster(scheduler, jobs)

@@ -17,14 +17,13 @@ from typing import Any, get_args, get_type_hints
 
 from typer.models import ArgumentInfo, OptionInfo, ParameterInfo
 
-_FORMS: dict[Any, tuple[str, Callable[[str], Any]]] = {
+_CONVERTERS: dict[Any, tuple[str, Callable[[str], Any]]] = {
     str: (r"(?s).+", str),
     Path: (r"(?s).+", Path),
     int: (r"\d{1,18}", int),
     float: (r"\d{1,15}(\.\d{1,15})?", float),
 }
-"""type of an argument -> the pattern of the texts that this module reads itself, and the function that converts them
-"""
+"""Maps each supported argument type to a regular expression for its values and a conversion function."""
 
 _KNOWN = frozenset({"default", "param_decls", "help", "metavar", "min", "max", "envvar"})
 """the attributes of a parameter that this module understands"""
@@ -32,7 +31,7 @@ _KNOWN = frozenset({"default", "param_decls", "help", "metavar", "min", "max", "
 
 def arguments(command: Callable[..., Any], argv: Sequence[str]) -> dict[str, Any] | None:
     """Parse keyword arguments for the command; None if typer's parser is needed."""
-    places: list[str] = []
+    positionals: list[str] = []
     options: dict[str, str] = {}
     kinds: dict[str, Any] = {}
     needed: set[str] = set()
@@ -43,7 +42,7 @@ def arguments(command: Callable[..., Any], argv: Sequence[str]) -> dict[str, Any
             return None
         kinds[name] = _kind(kind)
         if isinstance(info, ArgumentInfo):
-            places.append(name)
+            positionals.append(name)
         else:
             # within Annotated, typer keeps the first name of an option as its default
             given = [word for word in (info.default, *(info.param_decls or ())) if isinstance(word, str)]
@@ -54,7 +53,7 @@ def arguments(command: Callable[..., Any], argv: Sequence[str]) -> dict[str, Any
     left = iter(argv)
     for word in left:
         if not word.startswith("-"):
-            if not places or not _take(found, places.pop(0), kinds, word):
+            if not positionals or not _store_argument(found, positionals.pop(0), kinds, word):
                 return None
             continue
         option, equals, text = word.partition("=")
@@ -63,7 +62,7 @@ def arguments(command: Callable[..., Any], argv: Sequence[str]) -> dict[str, Any
             return None
         if kinds[name] is bool:
             found[name] = True
-        elif not _take(found, name, kinds, text if equals else next(left, "")):
+        elif not _store_argument(found, name, kinds, text if equals else next(left, "")):
             return None
     return found if needed <= found.keys() else None
 
@@ -87,13 +86,13 @@ def _kind(hint: Any) -> Any:
     return list(get_args(hint)) if get_args(hint) else hint
 
 
-def _take(found: dict[str, Any], name: str, kinds: dict[str, Any], text: str) -> bool:
+def _store_argument(found: dict[str, Any], name: str, kinds: dict[str, Any], text: str) -> bool:
     """Convert an argument's text and put the value into ``found``. Returns False if only typer can read the text. Of
     an option given twice the last value counts, except that lists keep all values.
     """
     kind = kinds[name]
     many = isinstance(kind, list)
-    form, read = _FORMS.get(kind[0] if many else kind, ("(?!)", str))
+    form, read = _CONVERTERS.get(kind[0] if many else kind, ("(?!)", str))
     if text.startswith("-") or not re.fullmatch(form, text):
         return False
     if many:

@@ -37,7 +37,7 @@ def replay(
     ] = 1,
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
-    """Make a run again. Returns the worst verdict's exit code, or 255 if a simulation did not repeat itself."""
+    """Repeat a run. Return the exit code of the worst verdict, or 255 if a simulation diverged from its record."""
     place = None if env is None else one_of_envs(env, "replay: --env")
     where = open_store(store.absolute())
     folder = run_folder(where.find(run), where).absolute()
@@ -48,10 +48,10 @@ def replay(
             "replay: --times: a simulated run repeats itself byte for byte; expected one in real time"
         )
     say(f"seed {spec.seed}: {folder}")
-    _say_changed(made_by)
-    with _there(made_by):
+    _warn_of_changed_files(made_by)
+    with _in_original_directory(made_by):
         if not simulated:
-            return _repeated(folder, where, place, times)
+            return _replay_schedule(folder, where, place, times)
         result = again(folder, where, place)
     say(f"verdict: recorded {result.recorded or 'none'}, replayed {result.replayed}", STYLES[result.replayed])
     if result.identical:
@@ -60,20 +60,18 @@ def replay(
                 say(f"identical: {name} (SHA-256 {value})")
         if result.restored:
             say(f"written again: {', '.join(result.restored)}")
-            _page(folder)
+            _write_report(folder)
         return VERDICT_CODES[result.replayed]
-    return _diverged(result)
+    return _report_divergence(result)
 
 
-def _there(made_by: dict[str, Any]) -> AbstractContextManager[None]:
-    """Work in the folder in which the run was started, because the paths of the run's files are relative to that
-    folder.
-    """
+def _in_original_directory(made_by: dict[str, Any]) -> AbstractContextManager[None]:
+    """Return a context manager that changes to the original run's working directory, for its relative paths."""
     folder = made_by.get("folder")
     return chdir(folder) if isinstance(folder, str) and Path(folder).is_dir() else nullcontext()
 
 
-def _say_changed(made_by: dict[str, Any]) -> None:
+def _warn_of_changed_files(made_by: dict[str, Any]) -> None:
     changed = changed_files(made_by)
     if changed:
         say(
@@ -81,7 +79,7 @@ def _say_changed(made_by: dict[str, Any]) -> None:
         )
 
 
-def _repeated(folder: Path, store: Store, env: EnvName | None, times: int) -> int:
+def _replay_schedule(folder: Path, store: Store, env: EnvName | None, times: int) -> int:
     """Play the faults of a run again, in real time or in another environment, and print each outcome."""
     if times == 1:
         result = again(folder, store, env)
@@ -109,13 +107,13 @@ def _repeated(folder: Path, store: Store, env: EnvName | None, times: int) -> in
     return VERDICT_CODES[max(verdicts, key=SEVERITY.__getitem__)]
 
 
-def _page(folder: Path) -> None:
+def _write_report(folder: Path) -> None:
     from harness.report import run_report  # noqa: PLC0415
 
     say(f"report: {run_report(folder)}")
 
 
-def _diverged(result: Replayed) -> int:
+def _report_divergence(result: Replayed) -> int:
     say(f"NOT identical: {', '.join(result.differing)}", "bold red")
     if result.difference is not None:
         for line in describe(result.difference):

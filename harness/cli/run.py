@@ -80,7 +80,9 @@ def run(
     known = of_systems(where, (run.spec for run in planned if run.expect == "valid"))
     conductor = Conductor(content, planned, str(campaign), where, progress(console()), known)
     resumed = conductor.open(resume=resume)
-    say(f"{content.name}: {_seeds(planned)}, {len(planned)} runs; again: {again(campaign, overrides, store)}")
+    say(
+        f"{content.name}: {_seeds(planned)}, {len(planned)} runs; again: {rerun_command(campaign, overrides, store)}"
+    )
     if any(run.spec.env == "sim" for run in planned) and (slow := slow_python()):
         say(slow)
     if resumed:
@@ -121,7 +123,7 @@ def check_output(path: Path, flag: str) -> None:
 
 
 def say_outcome(state: State, judgement: Judgement, page: Path) -> None:
-    """Print a campaign's figures, how they compare with those of its previous execution, and the gate's lines."""
+    """Print a campaign's totals, those of its previous execution, and the result of each pass criterion."""
     total = state.figures
     say(
         f"{total.runs} runs: {total.valid} valid, {total.invalid} invalid, {total.unknown} unknown; "
@@ -145,26 +147,24 @@ def say_outcome(state: State, judgement: Judgement, page: Path) -> None:
 
 
 def say_known(state: State, folder: Path) -> None:
-    """Print what became of known failures, and which ones are new, with the runs that showed them."""
+    """Print which failures of earlier campaigns recurred or disappeared, and which failures are new."""
     for one in state.known:
         where = f": {folder / one.folder}" if one.folder else ""
         say(f"  {one.line}{where}", {"again": "red", "new": "red", "gone": "green"}.get(one.state))
 
 
 def say_refused(state: State, campaign: Path) -> None:
-    """Print, as an error, why the first refused run could not start, and how many more there are, if any."""
-    barred = [entry for entry in (*state.baseline, *state.runs) if entry.refused]
-    if barred:
-        first = barred[0]
+    """Print an error if any runs could not start: the reason for the first, and the number of others."""
+    not_started = [entry for entry in (*state.baseline, *state.runs) if entry.refused]
+    if not_started:
+        first = not_started[0]
         where = f"{first.group}, seed {first.seed}".removeprefix(", ")
-        others = f", and {len(barred) - 1} more" if len(barred) > 1 else ""
+        others = f", and {len(not_started) - 1} more" if len(not_started) > 1 else ""
         say_error(one_line(f"{campaign}: {where}: {first.why}{others}"))
 
 
 def check_plan(planned: list[Planned], source: str) -> None:
-    """Raise UsageError for runs that cannot start, before any run is made. One run of each cell is checked, as seeds
-    make no difference.
-    """
+    """Raise UsageError if any planned run is misconfigured. Runs that differ only in seed are checked once."""
     from harness.options import check_read  # noqa: PLC0415 (imports every system)
     from harness.plan import checked  # noqa: PLC0415 (imports every environment)
 
@@ -183,7 +183,7 @@ def check_plan(planned: list[Planned], source: str) -> None:
         raise UsageError(f"{source}: {e}") from e
 
 
-def again(campaign: Path, overrides: Overrides, store: Path) -> str:
+def rerun_command(campaign: Path, overrides: Overrides, store: Path) -> str:
     """Return the command that makes the same runs again."""
     words = ["splitbrain", "run", str(campaign)]
     given = {

@@ -19,7 +19,7 @@ def is_run(folder: Path) -> bool:
 
 def workload_of(folder: Path) -> Workload | None:
     """Return the workload of a run; None if it is not installed."""
-    from harness.replay import load_spec  # noqa: PLC0415 (a history alone needs no run)
+    from harness.replay import load_spec  # noqa: PLC0415 (imported lazily)
     from workloads import registry as workloads  # noqa: PLC0415
 
     try:

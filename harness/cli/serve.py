@@ -21,7 +21,7 @@ def serve(
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
     """Serve the store until ctrl-C."""
-    from harness.serving.server import Server  # noqa: PLC0415 (after the arguments)
+    from harness.serving.server import Server  # noqa: PLC0415 (imported lazily)
 
     with Server(open_store(store).root, port) as server:
         say(f"{server.url} shows {store}; ctrl-C ends it")

@@ -43,8 +43,8 @@ def shrink(
     if whole.env != "sim":
         tries = f"each try takes {whole.time_limit + whole.quiet:g} s and more, and up to {REPEATS} are made"
         say(f"a run on a real cluster: {tries} for whatever may be left out")
-    with telling() as told:
-        smallest, outcome = make_small(folder, jobs or os.cpu_count() or 1, told)
+    with progress_reporter() as on_progress:
+        smallest, outcome = make_small(folder, jobs or os.cpu_count() or 1, on_progress)
     if smallest is None:
         say(f"no smaller run was found that shows {outcome.sign} ({outcome.tried} runs tried)")
         return VERDICT_CODES["unknown"]
@@ -62,7 +62,7 @@ def shrink(
 
 CAMPAIGN_S = 20.0
 """the time limit for shrinking the failures of a campaign"""
-NEWS_S = 30.0
+PROGRESS_INTERVAL_S = 30.0
 """seconds between two lines of progress where there is no terminal"""
 
 
@@ -80,8 +80,8 @@ def shrink_failures(folder: Path, runs: Sequence[Entry], jobs: int, time_s: floa
         ends = partial(_is_past, min(until, now + share_s) - one_s)
         smallest = None
         # A run that cannot be shrunk must not make the campaign fail.
-        with suppress(UsageError, HarnessError), telling() as told:
-            smallest, outcome = make_small(folder / run.folder, jobs, told, ends=ends)
+        with suppress(UsageError, HarnessError), progress_reporter() as on_progress:
+            smallest, outcome = make_small(folder / run.folder, jobs, on_progress, ends=ends)
         if smallest is None:
             longer = f"splitbrain shrink {folder / run.folder}"
             say(f"{run.sign} (seed {run.seed}): nothing smaller was found in that time; longer: {longer}")
@@ -108,19 +108,19 @@ def _count(n: int, what: str) -> str:
 
 
 @contextmanager
-def telling() -> Iterator[Callable[[RunSpec, int], None]]:
-    """Report how small the run is by now: on a terminal in one line that changes, else in a line now and then."""
+def progress_reporter() -> Iterator[Callable[[RunSpec, int], None]]:
+    """Yield a callback that shows the progress of shrinking: a status line on a terminal, else periodic lines."""
     screen = console()
     if not screen.is_terminal:
-        said = time.perf_counter()
+        last_report = time.perf_counter()
 
-        def tell(spec: RunSpec, tried: int) -> None:
-            nonlocal said
-            if time.perf_counter() - said > NEWS_S:
-                said = time.perf_counter()
+        def report(spec: RunSpec, tried: int) -> None:
+            nonlocal last_report
+            if time.perf_counter() - last_report > PROGRESS_INTERVAL_S:
+                last_report = time.perf_counter()
                 say(f"{size(spec)} still fail; {tried} runs tried")
 
-        yield tell
+        yield report
         return
     with screen.status("shrinking") as status:
         yield lambda spec, tried: status.update(f"{size(spec)} still fail; {tried} runs tried")

@@ -21,14 +21,14 @@ stored = journal.read()
 whole = stored[: stored.rfind("\\n") + 1]  # a crash may tear the last line, which was not acknowledged yet
 journal.truncate(len(whole))
 os.fsync(journal.fileno())
-os.fsync(os.open(folder, os.O_RDONLY))  # a new file's name is stored with its folder
+os.fsync(os.open(folder, os.O_RDONLY))  # make the journal's directory entry durable
 data = dict(map(json.loads, whole.splitlines()))
 lock = threading.Lock()
 
 
-class Door(BaseHTTPRequestHandler):
+class Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
-    wbufsize = -1  # an answer leaves in one packet
+    wbufsize = -1  # buffer the response, so that it is sent in one packet
 
     def do_GET(self):
         if self.path == "/":
@@ -39,13 +39,13 @@ class Door(BaseHTTPRequestHandler):
             self.answer(421, "ask the primary")
 
     def do_PUT(self):
-        asked = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         if address != primary:
             return self.answer(421, "ask the primary")
         with lock:
-            if "from" in asked and data.get(self.path) != asked["from"]:
+            if "from" in body and data.get(self.path) != body["from"]:
                 return self.answer(409, "another value")
-            value = asked["to"] if "to" in asked else asked["value"]
+            value = body["to"] if "to" in body else body["value"]
             print(json.dumps([self.path, value]), file=journal, flush=True)
             os.fsync(journal.fileno())
             data[self.path] = value
@@ -74,7 +74,7 @@ def copy():
 
 threading.Thread(target=copy, daemon=True).start()
 ThreadingHTTPServer.allow_reuse_address = True
-ThreadingHTTPServer((address, 8080), Door).serve_forever()
+ThreadingHTTPServer((address, 8080), Handler).serve_forever()
 '''
 
 CLIENT = '''\
@@ -106,8 +106,8 @@ class Client:
         answer = self.http.getresponse()
         value = json.loads(answer.read())
         if answer.status >= 500:
-            raise OSError(value)  # nobody knows whether it was done
-        return value if answer.status == 200 else False  # False: it certainly was not
+            raise OSError(value)  # raising means that the outcome is unknown
+        return value if answer.status == 200 else False  # False means that the request had no effect
 
     def close(self):
         self.http.close()
@@ -128,7 +128,7 @@ defaults:
   quiet: 1
 seeds: {start: 1, count: 5}
 baseline: false
-gate: {invalid: 0, unknown: 0, min_ok_fraction: 0.05}  # the backup refuses, and so does who is down
+gate: {invalid: 0, unknown: 0, min_ok_fraction: 0.05}  # requests to the backup or to a killed member fail
 """
 
 INSTALLED = "./splitbrain/splitbrain-0.1.0-py3-none-any.whl"

@@ -20,8 +20,8 @@ from harness.store import slug
 from nemeses.schedule import Schedule, parse_yaml
 from nemeses.strict_yaml import StrictLoader
 
-ALIVE_S = 30
-"""how often a run in real time prints its progress without a terminal"""
+PROGRESS_INTERVAL_S = 30
+"""Seconds between progress lines when standard output is not a terminal."""
 FLAGS = {field: "--" + field.replace("_", "-") for field in RunSpec.__struct_fields__}
 
 
@@ -141,14 +141,14 @@ def make_run(spec: RunSpec, store: Path) -> int:
     """Make the run in a new folder of the store, and print its outcome. Returns the verdict's exit code."""
     from harness.options import check_read  # noqa: PLC0415 (imports every system)
     from harness.plan import make_plan  # noqa: PLC0415 (imports every environment)
-    from harness.report import run_headline  # noqa: PLC0415 (after the arguments)
+    from harness.report import run_headline  # noqa: PLC0415 (imported lazily)
     from harness.run import execute  # noqa: PLC0415 (imports every environment)
 
     planned = make_plan(spec)
     check_read([planned])
     folder = open_store(store).new(spec.name, spec.seed)
     say(f"seed {spec.seed}; again: splitbrain replay {folder}")
-    with watching(spec) as progress:
+    with progress_reporter(spec) as progress:
         outcome = execute(planned, folder, on_progress=progress)
     if stop := outcome.summary.get("stopped"):
         say(f"stopped at op {stop['op']}: {stop['checker']} saw a violation")
@@ -179,37 +179,37 @@ def load_schedule(path: Path, spec: RunSpec) -> Schedule:
 
 
 @contextmanager
-def watching(spec: RunSpec) -> Iterator[Callable[[int, int], None] | None]:
-    """Show the progress of a live run: on a terminal in one line that changes, elsewhere in a line now and then.
+def progress_reporter(spec: RunSpec) -> Iterator[Callable[[int, int], None] | None]:
+    """Yield a callback that shows a run's progress: a status line on a terminal, else periodic lines.
 
-    Simulated runs end before anybody could read it.
+    Yields None for simulated runs, which finish too quickly to need it.
     """
     screen = console()
     if spec.simulated:
         yield None
         return
     if not screen.is_terminal:
-        yield _now_and_then(spec.time_limit + spec.quiet)
+        yield _periodic_progress(spec.time_limit + spec.quiet)
         return
     with screen.status("starting the nodes") as status:
         end = spec.time_limit + spec.quiet
         yield lambda now_ns, ops: status.update(f"{now_ns / SECOND:.1f} of about {end:.0f} s, {ops:,} ops")
 
 
-def _now_and_then(end_s: float) -> Callable[[int, int], None]:
-    told = 0
+def _periodic_progress(end_s: float) -> Callable[[int, int], None]:
+    last_s = 0
 
-    def tell(now_ns: int, ops: int) -> None:
-        nonlocal told
-        if now_ns // SECOND >= told + ALIVE_S:
-            told = now_ns // SECOND
-            say(f"{told} of about {end_s:.0f} s, {ops:,} ops")
+    def report(now_ns: int, ops: int) -> None:
+        nonlocal last_s
+        if now_ns // SECOND >= last_s + PROGRESS_INTERVAL_S:
+            last_s = now_ns // SECOND
+            say(f"{last_s} of about {end_s:.0f} s, {ops:,} ops")
 
-    return tell
+    return report
 
 
 def spec_of(fields: dict[str, Any], command: str) -> RunSpec:
-    """Make a specification. Each field is checked alone, so that the error names the flag that is wrong."""
+    """Build a RunSpec from command-line values. Fields are validated one by one so that errors name the flag."""
     for field, value in fields.items():
         try:
             decode({field: value}, RunSpec, "", known)

@@ -46,29 +46,29 @@ def code(value: Any) -> str:
     return b64encode(msgspec.json.encode(value)).decode()
 
 
-LEARNS = "rpc not supported for learner"
-NOT_YET = (
+LEARNER_ERROR = "rpc not supported for learner"
+RETRYABLE_ERRORS = (
     "unhealthy cluster",
     "not enough started members",
     "in sync with leader",
     "too many learner members",
 )
 """errors of membership changes that may succeed when tried again"""
-SENSELESS = ("member not found", "already exists", "can only promote a learner member")
+PERMANENT_ERRORS = ("member not found", "already exists", "can only promote a learner member")
 
 
-class Seen(msgspec.Struct):
+class KeyState(msgspec.Struct):
     """A key as a range request found it. ``revision`` is 0 if it does not exist."""
 
     revision: int
     value: Any
 
 
-def seen(reply: Mapping[str, Any]) -> Seen:
+def seen(reply: Mapping[str, Any]) -> KeyState:
     found = reply.get("kvs")
     if not found:
-        return Seen(0, None)
-    return Seen(int(found[0]["mod_revision"]), msgspec.json.decode(b64decode(found[0]["value"])))
+        return KeyState(0, None)
+    return KeyState(int(found[0]["mod_revision"]), msgspec.json.decode(b64decode(found[0]["value"])))
 
 
 class EtcdClient:
@@ -90,7 +90,7 @@ class EtcdClient:
             case "cas":
                 key = code(body["key"])
                 was = {"key": key, "target": "VALUE", "result": "EQUAL", "value": code(body["from"])}
-                if not await self._if([was], [{"key": key, "value": code(body["to"])}]):
+                if not await self._put_if([was], [{"key": key, "value": code(body["to"])}]):
                     raise RefusedError(PRECONDITION_FAILED, "another value")
                 return {}
             case "txn":
@@ -111,7 +111,7 @@ class EtcdClient:
             return await self._http.post(f"/v3/{path}", body)
         except HttpError as e:
             text = str(e)
-            if LEARNS in text:
+            if LEARNER_ERROR in text:
                 raise RefusedError(UNAVAILABLE, text) from e
             if any(words in text for words in NOT_PROPOSED):
                 raise RefusedError(UNSERVED, text) from e
@@ -132,16 +132,16 @@ class EtcdClient:
         """Add a member as a learner, promote it to a voter, or remove a member."""
         if kind == "add_member":
             peer = next(peer for peer, known in self._peers.items() if known == name)
-            path, asked = "add", {"peerURLs": [peer], "isLearner": True}
+            path, request_body = "add", {"peerURLs": [peer], "isLearner": True}
         else:
             members = await self._members()
             if name not in members:
                 raise RefusedError(PRECONDITION_FAILED, f"{name} is no member")
-            path, asked = kind.removesuffix("_member"), {"ID": members[name][0]}
+            path, request_body = kind.removesuffix("_member"), {"ID": members[name][0]}
         try:
-            await self.call(f"cluster/member/{path}", asked)
+            await self.call(f"cluster/member/{path}", request_body)
         except UnknownError as e:
-            for code_, words in ((UNAVAILABLE, NOT_YET), (PRECONDITION_FAILED, SENSELESS)):
+            for code_, words in ((UNAVAILABLE, RETRYABLE_ERRORS), (PRECONDITION_FAILED, PERMANENT_ERRORS)):
                 if any(word in str(e) for word in words):
                     raise RefusedError(code_, str(e)) from e
             raise
@@ -150,7 +150,7 @@ class EtcdClient:
     def _range(self, key: Any) -> dict[str, Any]:
         return {"key": code(key), "serializable": self._serializable}
 
-    async def _if(self, compare: list[dict[str, Any]], puts: list[dict[str, Any]]) -> bool:
+    async def _put_if(self, compare: list[dict[str, Any]], puts: list[dict[str, Any]]) -> bool:
         """Put all values if every comparison holds. Returns whether they did."""
         success = [{"requestPut": put} for put in puts]
         reply = await self.call("kv/txn", {"compare": compare, "success": success})
@@ -173,7 +173,7 @@ class EtcdClient:
                 {"key": code(k), "target": "MOD", "result": "EQUAL", "mod_revision": str(found[k].revision)}
                 for k in keys
             ]
-            if await self._if(compare, [{"key": code(k), "value": code(v)} for k, v in after.items()]):
+            if await self._put_if(compare, [{"key": code(k), "value": code(v)} for k, v in after.items()]):
                 return done
         raise RefusedError(TXN_CONFLICT, f"others were faster {ATTEMPTS} times")
 

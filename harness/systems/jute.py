@@ -126,7 +126,7 @@ class Session:
 
 
 async def ask_word(host: str, port: int, word: str) -> str:
-    """Send a server one of its four-letter words and return the answer. Raises OSError."""
+    """Send one of ZooKeeper's four-letter admin commands, such as ``srvr``, and return the reply. Raises OSError."""
     reader, writer = await asyncio.open_connection(host, port)
     try:
         writer.write(word.encode())

@@ -15,10 +15,11 @@ import msgspec
 from nodes.description import Membership
 
 UNANSWERED = 0
-"""the code of a request whose outcome nobody knows"""
+"""The error code for a request that timed out, so that its outcome is unknown."""
 UNSERVED = 1
-"""The code of a request that no server took. A member that gives only this code counts as dead. So a member that runs
-but cannot serve refuses requests with ``UNAVAILABLE`` instead."""
+"""The error code for a request that reached no server. A member that only ever gives this code is considered dead;
+one that is running but cannot serve should give ``UNAVAILABLE``.
+"""
 UNAVAILABLE = 11
 CRASH = 13
 KEY_DOES_NOT_EXIST = 20
@@ -32,11 +33,11 @@ ASKING: ContextVar[str] = ContextVar("asking", default="")
 HISTORIES = "histories"
 """the folder in a run's folder for histories that clients write themselves"""
 FAILURES = (OSError, EOFError, TimeoutError, ValueError, HTTPException, SubprocessError)
-"""the exceptions that mean a failed peer (EOFError: asyncio's IncompleteReadError)"""
+"""Exceptions that indicate a failed server or connection, as opposed to a bug in the adapter."""
 
 
 def blame(what: str, error: BaseException) -> str:
-    """Say what the user's own code raised, and in which file and line."""
+    """Describe an exception from user code, with its file and line. ``what`` names the function that raised it."""
     if isinstance(error, UnknownError) and error.__cause__ is not None:
         error = error.__cause__
     ours = str(Path(__file__).parent.parent)
@@ -87,7 +88,7 @@ class Place(msgspec.Struct, frozen=True):
     starts: int = 1
     """how often the member has been started, this time included"""
     helper: bool = False
-    """whether this is no member that clients ask, but a supervisor, a proxy or the like (``Adapter.helpers``)"""
+    """True for an auxiliary node, such as a supervisor or proxy, which receives no client requests."""
     histories: Path | None = None
     """the folder for histories that clients write themselves, if the run has any"""
 
@@ -116,7 +117,7 @@ class Event(msgspec.Struct, frozen=True):
 
 
 def role(*, leads: bool, term: int) -> Event:
-    """Make the event that tells who leads: to faults that target the leader, and to the report."""
+    """Return a ``role`` event, from which faults and reports learn whether a member is the leader."""
     return Event("role", {"role": "leader" if leads else "follower", "term": term})
 
 
@@ -148,16 +149,16 @@ class Adapter:
     packages: tuple[str, ...] = ()
     image: str = ""
     recovery_s: float | None = None
-    """about how long the system takes to serve again without its leader or a member; None: campaigns measure it"""
+    """The approximate failover time in seconds. If it is None, campaigns measure it."""
     faults: frozenset[str] = frozenset({"partition", "link", "kill", "pause", "clock", "power-loss", "disk"})
     bears: frozenset[str] = frozenset()
-    """faults that its members tolerate although not every system does (``disk:lost``)"""
+    """Opt-in faults, such as ``disk:lost``, that this system is expected to tolerate."""
     membership: Membership | None = None
-    """how members change while the system runs, by requests that its client serves; None: they cannot"""
+    """The requests that add and remove members at run time, or None if the membership is fixed."""
     restart_s: float | None = None
     """after how many seconds a supervisor restarts a member that ended by itself; None: there is no supervisor"""
     helpers: int = 0
-    """how many of the run's last nodes are helpers: they suffer faults as members do, but clients do not ask them"""
+    """The number of auxiliary nodes at the end of the node list. They get faults but no client requests."""
     settings: Mapping[str, str] = {}
 
     def check(self, config: Mapping[str, Any]) -> None:
@@ -170,8 +171,10 @@ class Adapter:
                 raise ValueError(f"{self.name} has no setting {key!r}; it knows {known}")
 
     def runs(self, *, inside: bool, image: str) -> None:
-        """Raise ValueError, one line, if members cannot run as wanted: in containers of ``image`` if ``inside`` is
-        true, and otherwise as processes.
+        """Raise ValueError if members cannot run in the chosen environment.
+
+        ``inside`` is true for containers and false for processes. ``image`` is the image that the user chose, if
+        any.
         """
         if inside and not (image or self.image or self.packages):
             raise ValueError(
@@ -201,7 +204,7 @@ class Adapter:
         return {}
 
     def client(self, place: Place) -> Client:
-        """Make a client of this member's present incarnation."""
+        """Create a client for the member at ``place``. This is called again after each restart."""
         raise NotImplementedError
 
     def port(self) -> int:
@@ -236,9 +239,9 @@ class Adapter:
         del places
 
     async def repair(self, places: Mapping[str, Place]) -> Iterable[str]:
-        """Do what an operator does after the last fault is healed. Returns the members to restart.
+        """Perform the manual recovery steps after the last fault, and return the names of the members to restart.
 
-        Repeated as ``setup`` is.
+        The call is retried while it raises one of ``FAILURES``.
         """
         del places
         return ()

@@ -19,7 +19,7 @@ from harness.systems.port import Adapter, Client, Event, Place, led, role
 
 PORT, PEER_PORT = 7200, 7100
 VARIABLE = "SPLITBRAIN_PYSYNCOBJ"
-INSIDE = "/opt/pysyncobj"
+CONTAINER_PATH = "/opt/pysyncobj"
 NODE = Path(__file__).with_name("pysyncobj_node.py")
 
 
@@ -42,7 +42,7 @@ class PySyncObj(Adapter):
             raise ValueError(f"pysyncobj: {python}: not an interpreter")
 
     def runs(self, *, inside: bool, image: str) -> None:
-        """Accept every run: if it names no image, one is built from ``files`` alone."""
+        """Accept any environment. No image is required, since one can be built from ``files``."""
 
     def command(self, place: Place) -> list[str]:
         peers = [f"{at}:{PEER_PORT}" for name, at in place.addresses.items() if name != place.name]
@@ -54,10 +54,10 @@ class PySyncObj(Adapter):
             "journal": str(place.folder / "journal"),
             "local_reads": place.config.get("local_reads", False),
         }
-        told = msgspec.json.encode(settings).decode()
+        argument = msgspec.json.encode(settings).decode()
         if place.contained:  # the library lies beside the program
-            return ["python3", f"{INSIDE}/{NODE.name}", told]
-        return [_python(place.config), "-I", str(NODE), told]
+            return ["python3", f"{CONTAINER_PATH}/{NODE.name}", argument]
+        return [_python(place.config), "-I", str(NODE), argument]
 
     def clocks(self, config: Mapping[str, Any]) -> tuple[str, ...]:
         return (_python(config),)
@@ -68,7 +68,7 @@ class PySyncObj(Adapter):
         found = sorted(python.parent.parent.glob("lib/python3*/*-packages/pysyncobj"))
         if not found:
             raise ValueError(f"pysyncobj: no library beside {python}")
-        return {f"{INSIDE}/{NODE.name}": NODE, f"{INSIDE}/pysyncobj": found[-1]}
+        return {f"{CONTAINER_PATH}/{NODE.name}": NODE, f"{CONTAINER_PATH}/pysyncobj": found[-1]}
 
     def port(self) -> int:
         return PORT
@@ -81,8 +81,11 @@ class PySyncObj(Adapter):
 
     async def probe(self, place: Place, client: Client) -> list[Event]:
         del place
-        said = await client.request({"type": "status"})
-        return [role(leads=said["leads"], term=said["term"]), Event("apply", {"index": said["applied"]})]
+        status = await client.request({"type": "status"})
+        return [
+            role(leads=status["leads"], term=status["term"]),
+            Event("apply", {"index": status["applied"]}),
+        ]
 
     def formed(self, seen: Mapping[str, Mapping[str, dict[str, Any]]]) -> bool:
         return led(seen)

@@ -23,7 +23,7 @@ REFUSED = {
     FAIL_REASON.NOT_LEADER: "not the leader",
     FAIL_REASON.REQUEST_DENIED: "denied",
 }
-"""errors of commands that entered no log; after any other error the outcome is unknown"""
+"""Failure reasons that guarantee that the command was not logged. After any other, the outcome is unknown."""
 ANSWER_S = 10.0
 LEADER = 2
 """the library's number for the state of a leader"""
@@ -127,13 +127,13 @@ def main() -> None:
         time.sleep = wait
     node = Node(settings)
 
-    class Door(socketserver.StreamRequestHandler):
+    class Handler(socketserver.StreamRequestHandler):
         def handle(self) -> None:
             for line in self.rfile:
                 reply = node.answer(json.loads(line))
                 self.wfile.write(json.dumps(reply).encode() + b"\n")
 
-    with Server((settings["host"], settings["port"]), Door) as server:
+    with Server((settings["host"], settings["port"]), Handler) as server:
         server.serve_forever()
 
 

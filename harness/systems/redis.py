@@ -35,7 +35,7 @@ SET = "set"
 APPENDFSYNC = ("always", "everysec", "no")
 
 REFUSALS = ("READONLY", "LOADING", "MASTERDOWN", "NOREPLICAS", "MISCONF", "EXECABORT", "BUSY")
-"""first words of errors that come before a command has any effect"""
+"""Prefixes of the Redis errors that guarantee that the command had no effect."""
 
 CAS = (
     "if redis.call('GET', KEYS[1]) == ARGV[1] then redis.call('SET', KEYS[1], ARGV[2]) return 1 end return 0"
@@ -52,8 +52,8 @@ class RedisClient:
         self.servers = {at: Resp(*place.door(PORT, name)) for name, at in place.addresses.items()}
         self.own = self.servers[place.address]
         self.names = {at: name for name, at in place.addresses.items()}
-        self._hastened = False
-        self.reign: int | None = None
+        self._discovery_sped_up = False
+        self.master_epoch: int | None = None
         """the epoch (number of the failover) in which the sentinels made this member's server master; None while it
         is not the master"""
 
@@ -84,15 +84,15 @@ class RedisClient:
             raise RefusedError(UNSERVED, "sentinel knows no master")
         return str(found[0].decode())
 
-    async def hasten(self) -> None:
+    async def speed_up_discovery(self) -> None:
         """Have the sentinel ask servers for their replicas every second instead of every ten (Redis 7).
 
         Otherwise a sentinel may begin a failover before it knows the replicas, and has to abort it.
         """
-        if not self._hastened:
+        if not self._discovery_sped_up:
             with suppress(RespError):  # before version 7
                 await self.sentinel.command("SENTINEL", "DEBUG", "INFO-PERIOD", INFO_MS)
-            self._hastened = True
+            self._discovery_sped_up = True
 
     async def close(self) -> None:
         for server in (self.sentinel, *self.servers.values()):
@@ -254,19 +254,19 @@ class Redis(Adapter):
     async def probe(self, place: Place, client: Client) -> list[Event]:
         """Return the server's role and epoch, and which server its sentinel takes for the master."""
         assert isinstance(client, RedisClient)
-        await client.hasten()
-        said = await client.own.command("ROLE")
+        await client.speed_up_discovery()
+        role_reply = await client.own.command("ROLE")
         words = await client.sentinel.command("SENTINEL", "MASTER", GROUP)
         facts = {k.decode(): v.decode() for k, v in zip(words[::2], words[1::2], strict=True)}
-        leads, epoch = said[0] == b"master", int(facts["config-epoch"])
+        leads, epoch = role_reply[0] == b"master", int(facts["config-epoch"])
         if leads and facts["ip"] == place.address:
-            client.reign = epoch
+            client.master_epoch = epoch
         # a promoted server counts as leader from the time when its sentinel names it master until its own role
         # changes
-        leading = {"role": "leader", "term": client.reign} if client.reign is not None else None
+        leading = {"role": "leader", "term": client.master_epoch} if client.master_epoch is not None else None
         following = {"role": "candidate" if leads else "follower", "term": epoch}
         if not leads:
-            client.reign = leading = None
+            client.master_epoch = leading = None
         others = len(place.addresses) - 1
         sentinels, replicas = (int(facts[f"num-{what}"]) == others for what in ("other-sentinels", "slaves"))
         return [
@@ -274,7 +274,11 @@ class Redis(Adapter):
             Event("believes", {"master": client.names.get(facts["ip"], facts["ip"])}),
             Event(
                 "connected",
-                {"sentinels": sentinels, "replicas": replicas, "master": leads or said[3] == b"connected"},
+                {
+                    "sentinels": sentinels,
+                    "replicas": replicas,
+                    "master": leads or role_reply[3] == b"connected",
+                },
             ),
         ]
 

@@ -21,7 +21,7 @@ class Resp:
 
     async def command(self, *words: str | int) -> Any:
         """Execute one command. Returns its reply: bytes, int, None or a list of these."""
-        return _sound(await self._exchange([words]))[0]
+        return _raise_on_error(await self._exchange([words]))[0]
 
     async def atomic(self, commands: list[tuple[str | int, ...]]) -> list[Any]:
         """Execute commands in one transaction and return their replies. Raises the first error among them.
@@ -32,8 +32,8 @@ class Resp:
         replies = await self._exchange([("MULTI",), *commands, ("EXEC",)])
         if isinstance(replies[0], RespError):
             raise UnknownError(f"no transaction was begun: {replies[0]}")
-        found: list[Any] = _sound(replies)[-1]
-        return _sound(found)
+        found: list[Any] = _raise_on_error(replies)[-1]
+        return _raise_on_error(found)
 
     async def _exchange(self, commands: list[tuple[str | int, ...]]) -> list[Any]:
         """Send several commands at once. Returns their replies, errors among them."""
@@ -45,7 +45,7 @@ class Resp:
         self._connections.close()
 
 
-def _sound(replies: list[Any]) -> list[Any]:
+def _raise_on_error(replies: list[Any]) -> list[Any]:
     """Return the replies if none is an error; else raise the first error."""
     for reply in replies:
         if isinstance(reply, RespError):

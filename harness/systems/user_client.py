@@ -30,8 +30,8 @@ from harness.systems.port import (
 T = TypeVar("T")
 
 THREADS = 64
-"""how many requests one member gets at the same time; others wait"""
-ANSWERS = {
+"""The maximum number of concurrent requests to one member."""
+REPLY_FIELDS = {
     "read": "value",
     "dequeue": "value",
     "txn": "txn",
@@ -44,17 +44,17 @@ ANSWERS = {
     "claim": "name",
     "tasks": "tasks",
 }
-"""type of request -> the field of the reply that gets what ``invoke`` returned, if that is no mapping"""
-NOTHING = ("read", "dequeue", "claim")
+"""Maps a request type to the reply field that receives a plain (non-dict) result of ``invoke``."""
+NULLABLE_REPLIES = ("read", "dequeue", "claim")
 """requests for which a result of None is an answer: there is no value, or no task"""
 
 
-async def apart(call: Callable[[], T]) -> T:
+async def run_in_thread(call: Callable[[], T]) -> T:
     """Run ``call`` in a thread and return or raise its outcome. The end of the run does not wait for the thread."""
     loop = asyncio.get_running_loop()
     done: asyncio.Future[T] = loop.create_future()
 
-    def tell(put: Callable[[], None]) -> None:
+    def deliver(put: Callable[[], None]) -> None:
         if not done.cancelled():
             put()
 
@@ -66,58 +66,60 @@ async def apart(call: Callable[[], T]) -> T:
         except SystemExit as e:
             put = partial(done.set_exception, RuntimeError(f"it called exit({e.code!r})"))
         with suppress(RuntimeError):  # the run is over
-            loop.call_soon_threadsafe(tell, put)
+            loop.call_soon_threadsafe(deliver, put)
 
     threading.Thread(target=work, daemon=True).start()
     return await done
 
 
-class LeanClient:
-    """Sends requests through the blocking clients of a client file, each of which serves one request at a time.
+class ThreadedClient:
+    """An asynchronous client backed by a pool of the user's blocking ``Client`` objects.
 
-    ``make`` creates a blocking client, and ``told`` has attributes to set on it. A request that names its ``owner``
-    goes to the one that served this owner before, as a lock may belong to a connection. If ``make.alone`` is true, no
-    two of the harness's clients share a blocking client.
+    ``make`` creates such an object, the items of ``attributes`` are set on it, and it connects to ``door``, a
+    (host, port) pair. Exceptions in ``unsure`` mean that the outcome of a request is unknown.
+
+    Requests with the same ``owner`` use the same object, since a lock may be tied to a connection. If ``make.alone``
+    is true, each workload client gets its own object.
     """
 
     def __init__(
         self,
         make: Callable[[], Any],
         door: tuple[str, int],
-        told: Mapping[str, Any] | None = None,
+        attributes: Mapping[str, Any] | None = None,
         unsure: tuple[type[Exception], ...] = (),
     ) -> None:
         self._make = make
         self.door = door
-        self._told = told or {}
+        self._attributes = attributes or {}
         self._unsure = unsure
-        self._unopened: tuple[type[Exception], ...] = (*FAILURES, *unsure)
+        self._open_errors: tuple[type[Exception], ...] = (*FAILURES, *unsure)
         self._idle: list[Any] = []
         self._owned: dict[str, Any] = {}
-        self._turn = asyncio.Semaphore(THREADS)
+        self._slots = asyncio.Semaphore(THREADS)
 
     async def request(self, body: dict[str, Any]) -> dict[str, Any]:
-        await self._turn.acquire()
+        await self._slots.acquire()
         owner = ASKING.get() if getattr(self._make, "alone", False) else body.get("owner")
 
         def ask() -> dict[str, Any]:
             try:
-                return self._ask(body, owner)
+                return self._invoke(body, owner)
             finally:
                 with suppress(RuntimeError):  # the run is over
-                    loop.call_soon_threadsafe(self._turn.release)
+                    loop.call_soon_threadsafe(self._slots.release)
 
         loop = asyncio.get_running_loop()
-        return await apart(ask)
+        return await run_in_thread(ask)
 
-    def _ask(self, body: dict[str, Any], owner: str | None) -> dict[str, Any]:
+    def _invoke(self, body: dict[str, Any], owner: str | None) -> dict[str, Any]:
         client = self._owned.pop(owner, None) if owner is not None else None
         if client is None:
-            client = self._idle.pop() if self._idle and owner is None else self._opened()
+            client = self._idle.pop() if self._idle and owner is None else self._open_client()
         try:
             result = client.invoke(dict(body))
         except RefusedError:
-            self._keep(client, owner)
+            self._return_to_pool(client, owner)
             raise
         except BaseException as e:
             with suppress(Exception):
@@ -125,25 +127,25 @@ class LeanClient:
             if isinstance(e, self._unsure):
                 raise UnknownError(f"{type(e).__name__}: {e}") from e
             raise
-        self._keep(client, owner)
+        self._return_to_pool(client, owner)
         return reply(body["type"], result)
 
-    def _keep(self, client: Any, owner: str | None) -> None:
+    def _return_to_pool(self, client: Any, owner: str | None) -> None:
         if owner is None:
             self._idle.append(client)
         else:
             self._owned[owner] = client
 
-    def _opened(self) -> Any:
+    def _open_client(self) -> Any:
         client = self._make()
-        for name, value in self._told.items():
+        for name, value in self._attributes.items():
             if name != "members" or not hasattr(
                 client, name
-            ):  # clients may have had this name for something else
+            ):  # keep a ``members`` attribute that the user's class defines itself
                 setattr(client, name, value)
         try:
             client.open(*self.door)
-        except self._unopened as e:
+        except self._open_errors as e:
             raise RefusedError(UNSERVED, f"cannot open a client: {e}") from e
         return client
 
@@ -161,8 +163,8 @@ def reply(kind: str, result: Any) -> dict[str, Any]:
         raise RefusedError(PRECONDITION_FAILED if kind == "cas" else UNAVAILABLE, f"{kind} was refused")
     if isinstance(result, dict):
         return result
-    if kind in ANSWERS and (kind in NOTHING or not (result is None or result is True)):
-        return {ANSWERS[kind]: sorted(result) if isinstance(result, set) else result}
+    if kind in REPLY_FIELDS and (kind in NULLABLE_REPLIES or not (result is None or result is True)):
+        return {REPLY_FIELDS[kind]: sorted(result) if isinstance(result, set) else result}
     if result is None or result is True:
         return {}
     raise TypeError(f"invoke returned {result!r} for {kind}; expected a mapping, True, False or nothing")

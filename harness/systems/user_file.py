@@ -21,59 +21,65 @@ from typing import Any
 from harness.errors import UsageError, one_line
 from harness.systems import mcp
 from harness.systems.port import Adapter, Client, Event, Place, UnknownError, blame, role
-from harness.systems.user_client import LeanClient, apart
+from harness.systems.user_client import ThreadedClient, run_in_thread
 
 REQUESTS = ("read", "write", "cas")
-PARTS = ("open", "invoke", "close")
+CLIENT_METHODS = ("open", "invoke", "close")
 HOOKS = ("setup", "ready", "leads", "clock", "repair")
-TOLD = ("config", "workload", "histories", "folders")
-"""names of values that are passed to each hook that has a parameter of that name"""
+HOOK_KEYWORDS = ("config", "workload", "histories", "folders")
+"""Optional keyword arguments of hooks. A hook receives those that appear in its signature."""
 
 
-class Lean(Adapter):
+class ClientFileAdapter(Adapter):
     """An adapter made from a file with a ``Client``. Raises ValueError, one line, if the file lacks something."""
 
-    def __init__(self, name: str, held: Mapping[str, Any]) -> None:
+    def __init__(self, name: str, namespace: Mapping[str, Any]) -> None:
         self.name = name
-        made = held["Client"]
-        missing = [part for part in PARTS if not callable(getattr(made, part, None))]
+        made = namespace["Client"]
+        missing = [part for part in CLIENT_METHODS if not callable(getattr(made, part, None))]
         if missing:
-            raise ValueError(f"class Client has no {', '.join(missing)}; expected {', '.join(PARTS)}")
-        hooks = {hook: held[hook] for hook in HOOKS if hook in held}
+            raise ValueError(
+                f"class Client has no {', '.join(missing)}; expected {', '.join(CLIENT_METHODS)}"
+            )
+        hooks = {hook: namespace[hook] for hook in HOOKS if hook in namespace}
         for hook, function in hooks.items():
             if not callable(function):
                 raise ValueError(f"{hook}: expected a function, got {function!r}")  # noqa: TRY004  as below
-        if any(map(inspect.iscoroutinefunction, (*(getattr(made, p) for p in PARTS), *hooks.values()))):
+        if any(
+            map(inspect.iscoroutinefunction, (*(getattr(made, p) for p in CLIENT_METHODS), *hooks.values()))
+        ):
             raise ValueError(
                 "class Client is asynchronous; expected functions that block, or a whole ADAPTER"
             )
         self._make: Callable[[], Any] = made
         self._hooks: Mapping[str, Callable[..., Any]] = hooks
-        self._wants = {hook: _parameters(function) & set(TOLD) for hook, function in hooks.items()}
-        port = held.get("port")
+        self._hook_keywords = {
+            hook: _parameters(function) & set(HOOK_KEYWORDS) for hook, function in hooks.items()
+        }
+        port = namespace.get("port")
         if not isinstance(port, int):
-            raise ValueError(  # noqa: TRY004  one kind of refusal
+            raise ValueError(  # noqa: TRY004  callers catch only ValueError
                 f"port: expected the number of the port that clients dial, got {port!r}"
             )
         self._port = port
-        self._command = held.get("command")
+        self._command = namespace.get("command")
         if self._command is not None and not callable(self._command) and not isinstance(self._command, list):
             raise ValueError("command: expected a list of words, or a function of the place that gives one")
-        self.image = str(held.get("image", ""))
-        wanted: Iterable[str] = held.get("requests", REQUESTS)
+        self.image = str(namespace.get("image", ""))
+        wanted: Iterable[str] = namespace.get("requests", REQUESTS)
         self.requests = frozenset(wanted)
-        self.programs = tuple(held.get("programs", ()))
-        self.packages = tuple(held.get("packages", ()))
-        here = Path(held.get("__file__", "")).parent
-        self._files = {str(to): here / path for to, path in dict(held.get("files", {})).items()}
-        self.restart_s = held.get("restart_s")
+        self.programs = tuple(namespace.get("programs", ()))
+        self.packages = tuple(namespace.get("packages", ()))
+        here = Path(namespace.get("__file__", "")).parent
+        self._files = {str(to): here / path for to, path in dict(namespace.get("files", {})).items()}
+        self.restart_s = namespace.get("restart_s")
         if self.restart_s is not None and not (type(self.restart_s) in (int, float) and self.restart_s >= 0):
             raise ValueError(f"restart_s: expected seconds, got {self.restart_s!r}")
-        self.helpers = held.get("helpers", 0)
+        self.helpers = namespace.get("helpers", 0)
         if type(self.helpers) is not int or self.helpers < 0:
             raise ValueError(f"helpers: expected a number of nodes, got {self.helpers!r}")
-        self._unsure = _exceptions(held.get("unsure", ()))
-        self.settings = held.get("settings", {})
+        self._unsure = _exceptions(namespace.get("unsure", ()))
+        self.settings = namespace.get("settings", {})
         if not isinstance(self.settings, Mapping):
             raise ValueError("settings: expected a mapping of names to what they do")  # noqa: TRY004  as above
 
@@ -121,49 +127,49 @@ class Lean(Adapter):
         """Call the function ``clock`` of the user's file, which returns seconds since 1970."""
         if not self.tells_clock():
             return None
-        assert isinstance(client, LeanClient)
-        told = await self._run_hook("clock", *client.door)
-        return int(float(told) * 10**9)
+        assert isinstance(client, ThreadedClient)
+        seconds = await self._run_hook("clock", *client.door)
+        return int(float(seconds) * 10**9)
 
     def port(self) -> int:
         return self._port
 
     def client(self, place: Place) -> Client:
-        told: dict[str, Any] = {"config": place.config} if self.settings else {}
+        values: dict[str, Any] = {"config": place.config} if self.settings else {}
         if not callable(getattr(self._make, "workload", None)):  # do not replace a method of that name
-            told["workload"] = place.workload
-        told["members"] = {name: place.door(self.port(), name) for name in place.addresses}
+            values["workload"] = place.workload
+        values["members"] = {name: place.door(self.port(), name) for name in place.addresses}
         if place.histories is not None:
-            told["histories"] = place.histories
-        return LeanClient(self._make, place.door(self.port()), told, self._unsure)
+            values["histories"] = place.histories
+        return ThreadedClient(self._make, place.door(self.port()), values, self._unsure)
 
     async def _call(self, hook: str, places: Mapping[str, Place], *arguments: Any) -> Any:
-        """Call a function of the user's file with ``arguments`` and those values of ``TOLD`` that it has parameters
-        for.
-        """
+        """Call a hook of the client file with ``arguments`` and the optional keyword arguments that it declares."""
         place = next(iter(places.values()))
         folders = {name: one.folder for name, one in places.items()}
-        told = {name: folders if name == "folders" else getattr(place, name) for name in self._wants[hook]}
-        return await self._run_hook(hook, *arguments, **told)
+        values = {
+            name: folders if name == "folders" else getattr(place, name) for name in self._hook_keywords[hook]
+        }
+        return await self._run_hook(hook, *arguments, **values)
 
     async def _run_hook(self, hook: str, *arguments: Any, **keywords: Any) -> Any:
         """Run a function of the client file in a thread. Exceptions listed in ``unsure`` become UnknownError."""
         try:
-            return await apart(lambda: self._hooks[hook](*arguments, **keywords))
+            return await run_in_thread(lambda: self._hooks[hook](*arguments, **keywords))
         except self._unsure as e:
             raise UnknownError(f"{type(e).__name__}: {e}") from e
 
     async def setup(self, places: Mapping[str, Place]) -> None:
         if "setup" in self._hooks:
-            await self._call("setup", places, self._doors(places))
+            await self._call("setup", places, self._endpoints(places))
 
     async def repair(self, places: Mapping[str, Place]) -> Iterable[str]:
         if "repair" not in self._hooks:
             return ()
-        again = await self._call("repair", places, self._doors(places))
+        again = await self._call("repair", places, self._endpoints(places))
         return (again,) if isinstance(again, str) else tuple(again or ())
 
-    def _doors(self, places: Mapping[str, Place]) -> dict[str, tuple[str, int]]:
+    def _endpoints(self, places: Mapping[str, Place]) -> dict[str, tuple[str, int]]:
         return {name: place.door(self.port()) for name, place in places.items()}
 
     async def probe(self, place: Place, client: Client) -> list[Event]:
@@ -199,7 +205,7 @@ def _parameters(function: Callable[..., Any]) -> set[str]:
 
 
 def _exceptions(given: Any) -> tuple[type[Exception], ...]:
-    """Check the exceptions that leave the outcome of a request unknown. Raises ValueError for anything else."""
+    """Return the client file's ``unsure`` setting as a tuple of exception classes, or raise ValueError."""
     found = tuple(given) if isinstance(given, list | tuple) else (given,)
     for one in found:
         if not (isinstance(one, type) and issubclass(one, Exception)):
@@ -207,15 +213,18 @@ def _exceptions(given: Any) -> tuple[type[Exception], ...]:
     return found
 
 
-def adapter_of(path: Path, held: Mapping[str, Any]) -> Adapter | None:
-    """Make the adapter of a file: its ADAPTER, or one from its Client or MCP server; None if the file has none of
-    these.
+def adapter_of(path: Path, namespace: Mapping[str, Any]) -> Adapter | None:
+    """Return the adapter defined by a user's file, given the file's globals. Raises ValueError if it is invalid.
 
-    Raises ValueError.
+    The file may define an ``ADAPTER``, a ``Client`` class or an MCP ``server``. Otherwise the result is None.
     """
-    found = held.get("ADAPTER")
+    found = namespace.get("ADAPTER")
     if isinstance(found, Adapter):
         return found
-    if "server" in held and "Client" not in held:
-        held = mcp.client_file(held)
-    return Lean(path.stem, held) if "Client" in held and "ADAPTER" not in held else None
+    if "server" in namespace and "Client" not in namespace:
+        namespace = mcp.client_file(namespace)
+    return (
+        ClientFileAdapter(path.stem, namespace)
+        if "Client" in namespace and "ADAPTER" not in namespace
+        else None
+    )

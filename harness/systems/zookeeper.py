@@ -43,7 +43,7 @@ PORT, PEER_PORT, ELECTION_PORT = 2181, 2888, 3888
 READS = ("ordered", "sync", "local")
 JARS = "/etc/zookeeper/conf:/usr/share/java/slf4j-simple.jar:/usr/share/java/zookeeper.jar"
 """the class path of Debian's package. Without slf4j-simple.jar a member would write no log"""
-INSIDE = 'exec java -cp "$0:$(echo /apache-zookeeper*/lib)/*" "$@"'
+CONTAINER_COMMAND = 'exec java -cp "$0:$(echo /apache-zookeeper*/lib)/*" "$@"'
 """a shell command that starts Java with the jars of Debian and those of ZooKeeper's own images"""
 MAIN = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
 TICK_MS = 500
@@ -63,8 +63,8 @@ admin.enableServer=false
 maxClientCnxns=0
 {servers}
 """
-"""``initLimit``: how long a member that believes it was elected waits for followers, in ticks. During this time it
-serves nobody, even if the others have elected another one
+"""The template of zoo.cfg. ``initLimit`` is the number of ticks for which a new leader waits for followers. It
+serves no requests meanwhile, even if the others have elected another leader.
 """
 
 
@@ -185,7 +185,7 @@ class ZooKeeper(Adapter):
     programs = ("java",)
     packages = ("zookeeper", "default-jre-headless")
     faults = frozenset({"partition", "link", "kill", "pause", "power-loss"})
-    """without ``clock``: under libfaketime 0.9.10 members find no leader, whatever the clock shows"""
+    """Clock faults are excluded: under libfaketime 0.9.10, ZooKeeper never elects a leader."""
     settings: Mapping[str, str] = {
         "reads": "ordered: behind a write through a quorum; sync: behind a sync; local: as they are, maybe stale",
         "tick_ms": "ZooKeeper's tickTime, of which its time-outs are multiples; 500",
@@ -223,7 +223,7 @@ class ZooKeeper(Adapter):
         small = ("-Xmx192m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData")
         rest = [*small, *properties(tick_ms), MAIN, str(conf)]
         if place.contained:
-            return ["sh", "-c", INSIDE, JARS, *rest]
+            return ["sh", "-c", CONTAINER_COMMAND, JARS, *rest]
         return [shutil.which("java") or "java", "-cp", JARS, *rest]
 
     def port(self) -> int:
@@ -238,8 +238,8 @@ class ZooKeeper(Adapter):
         """
         del place
         assert isinstance(client, ZooClient)
-        said = await ask_word(*client.door, "srvr")
-        mode, zxid = re.search(r"Mode: (\w+)", said), re.search(r"Zxid: 0x([0-9a-f]+)", said)
+        status = await ask_word(*client.door, "srvr")
+        mode, zxid = re.search(r"Mode: (\w+)", status), re.search(r"Zxid: 0x([0-9a-f]+)", status)
         if mode is None or zxid is None:
             return []  # it serves no requests now
         return [role(leads=mode[1] == "leader", term=int(zxid[1], 16) >> 32)]

@@ -17,7 +17,7 @@ from harness.plan import make_plan
 from harness.spec import RunSpec
 from harness.systems.port import Place, RefusedError, UnknownError, blame
 from harness.systems.registry import adapter
-from harness.systems.user_client import LeanClient, reply
+from harness.systems.user_client import ThreadedClient, reply
 
 WHOLE = """
 image, port = "it", 9000
@@ -120,7 +120,7 @@ class Fickle:
 
 def test_a_client_that_failed_is_closed_and_not_used_again() -> None:
     async def main() -> None:
-        client = LeanClient(Fickle, ("there", 1))
+        client = ThreadedClient(Fickle, ("there", 1))
         assert await client.request({"type": "read", "key": 1}) == {"value": 1}
         assert await client.request({"type": "read", "key": 2}) == {"value": 2}
         assert (Fickle.opened, Fickle.closed) == (1, 0)
@@ -136,7 +136,7 @@ def test_a_client_that_failed_is_closed_and_not_used_again() -> None:
 
 def test_what_fails_before_it_is_asked_is_refused() -> None:
     with pytest.raises(RefusedError):
-        asyncio.run(LeanClient(Fickle, ("nobody", 1)).request({"type": "read", "key": 1}))
+        asyncio.run(ThreadedClient(Fickle, ("nobody", 1)).request({"type": "read", "key": 1}))
 
 
 def test_a_read_that_was_not_done_is_no_read_of_false() -> None:
@@ -173,7 +173,7 @@ class Session:
 
 def test_requests_of_one_owner_go_to_one_client_and_a_drivers_errors_may_leave_the_outcome_open() -> None:
     async def main() -> None:
-        client = LeanClient(Session, ("there", 1), {"workload": "lock"}, unsure=(KeyError,))
+        client = ThreadedClient(Session, ("there", 1), {"workload": "lock"}, unsure=(KeyError,))
         for owner in ("p1", "p2"):
             assert (await client.request({"type": "acquire", "owner": owner}))["asked"] == ["acquire"]
         assert await client.request({"type": "release", "owner": "p1"}) == {

@@ -40,7 +40,7 @@ PENDING: Final = Pending.PENDING
 
 
 class Draws(Protocol):
-    """The random stream that the harness gives to generators: integers only, so that every Python draws the same."""
+    """A seeded source of random numbers. It uses only integers, so results are equal on all Python versions."""
 
     def below(self, n: int, /) -> int: ...
     def between(self, low: int, high: int, /) -> int: ...
@@ -76,7 +76,7 @@ class Context:
         self.asked = asked
 
     def restrict(self, threads: Collection[int]) -> Context:
-        """Return the same moment as seen by ``threads`` only."""
+        """Return a copy of this context that contains only the given threads."""
         if len(threads) == 1:  # fast path, because ``each_thread`` calls this for each of thousands
             return Context(
                 self.time,
@@ -121,9 +121,9 @@ Emission: TypeAlias = tuple[Op | Pending, Gen] | None
 
 
 def invocation(ctx: Context, f: str, key: Any = None, value: Any = None, node: str | None = None) -> Op:
-    """Build an invocation at this moment, on a free thread drawn from the stream. There must be one.
+    """Return an invocation at the current time on a randomly chosen idle thread. ``ctx.free`` must not be empty.
 
-    With ``node`` the operation goes to that node; without it the caller chooses one.
+    If ``node`` is None, the interpreter chooses the node.
     """
     free = ctx.free
     thread = free[ctx.stream.below(len(free))] if len(free) > 1 else free[0]
@@ -131,7 +131,7 @@ def invocation(ctx: Context, f: str, key: Any = None, value: Any = None, node: s
 
 
 def mark(time: int, f: str, value: Any = None) -> Op:
-    """Build a mark: an op that no client runs."""
+    """Return an annotation for the history: an ``info`` op that is recorded but never sent to a node."""
     return Op(-1, time, NEMESIS, "info", f, None, value)
 
 

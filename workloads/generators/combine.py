@@ -22,7 +22,7 @@ def _replaced(gens: Gens, i: int, gen: Gen) -> Gens:
 
 
 class Any(msgspec.Struct, frozen=True):
-    """Takes the earliest operation of all generators. It is exhausted when all are."""
+    """A generator that emits the earliest operation offered by any of ``gens``, until all are exhausted."""
 
     gens: Gens
 
@@ -54,7 +54,10 @@ class Any(msgspec.Struct, frozen=True):
 
 
 class Mix(msgspec.Struct, frozen=True):
-    """Takes each operation from a drawn generator. Exhausted ones drop out. ``turn`` is -1 before the first draw."""
+    """A generator that takes each operation from a randomly chosen one of ``gens``, until all are exhausted.
+
+    ``turn`` is the index of the chosen generator, or -1 if none is chosen yet.
+    """
 
     gens: Gens
     turn: int = -1
@@ -79,7 +82,7 @@ class Mix(msgspec.Struct, frozen=True):
 
 
 class Concat(msgspec.Struct, frozen=True):
-    """Runs one generator after the other. Only the one that runs at present gets updates."""
+    """A generator that runs ``gens`` in sequence. Only the current one receives updates."""
 
     gens: Gens
 
@@ -98,7 +101,7 @@ class Concat(msgspec.Struct, frozen=True):
 
 
 class FlipFlop(msgspec.Struct, frozen=True):
-    """Takes operations from the generators in turn. It is exhausted as soon as the present one is."""
+    """A generator that takes operations from ``gens`` round-robin, and stops when it meets an exhausted one."""
 
     gens: Gens
     turn: int = 0
@@ -118,7 +121,7 @@ class FlipFlop(msgspec.Struct, frozen=True):
 
 
 class Limit(msgspec.Struct, frozen=True):
-    """Takes at most ``remaining`` operations."""
+    """A generator that emits at most ``remaining`` operations of ``gen``."""
 
     remaining: int
     gen: Gen
@@ -137,7 +140,7 @@ class Limit(msgspec.Struct, frozen=True):
 
 
 class Repeat(msgspec.Struct, frozen=True):
-    """Repeats the first operation of ``gen``, which does not advance. ``remaining`` below 0 means without end."""
+    """A generator that emits the first operation of ``gen`` ``remaining`` times, or forever if that is negative."""
 
     remaining: int
     gen: Gen
@@ -158,7 +161,7 @@ class Repeat(msgspec.Struct, frozen=True):
 
 
 class Cycle(msgspec.Struct, frozen=True):
-    """Repeats all of ``gen``. ``remaining`` is the number of rounds, and below 0 means without end."""
+    """A generator that runs ``gen`` to its end ``remaining`` times, or forever if that is negative."""
 
     remaining: int
     gen: Gen
@@ -187,7 +190,7 @@ def any_of(*gens: Gen) -> Gen:
 
 
 def mix(*gens: Gen) -> Gen:
-    """Draw a generator uniformly for each operation."""
+    """Take each operation from one of the generators, chosen uniformly at random."""
     return Mix(gens)
 
 
@@ -197,7 +200,7 @@ def concat(*gens: Gen) -> Gen:
 
 
 def flip_flop(*gens: Gen) -> Gen:
-    """Take an operation of the first, of the second, of the first, ..."""
+    """Take operations from the generators round-robin, until one of them is exhausted."""
     return FlipFlop(gens) if gens else NOTHING
 
 

@@ -14,21 +14,21 @@ US = 1_000
 
 
 class Script(msgspec.Struct, frozen=True):
-    """Runs operations that were written down. ``left``: those still to run, with times counted from ``origin_ns``."""
+    """A generator that plays a fixed list of operations. ``left`` holds the rest, timed relative to ``origin_ns``."""
 
     left: tuple[Invocation, ...]
     origin_ns: int
 
     def op(self, ctx: Context) -> Emission:
         waiting: set[int] = set()
-        for place, asked in enumerate(self.left):
-            if asked.client in waiting:
+        for place, planned in enumerate(self.left):
+            if planned.client in waiting:
                 continue
-            if asked.client not in ctx.free:
-                waiting.add(asked.client)
+            if planned.client not in ctx.free:
+                waiting.add(planned.client)
                 continue
-            time, process = max(ctx.time, self.origin_ns + asked.at_us * US), ctx.processes[asked.client]
-            op = Op(-1, time, process, "invoke", asked.f, asked.key, asked.value, asked.node)
+            time, process = max(ctx.time, self.origin_ns + planned.at_us * US), ctx.processes[planned.client]
+            op = Op(-1, time, process, "invoke", planned.f, planned.key, planned.value, planned.node)
             return op, Script(self.left[:place] + self.left[place + 1 :], self.origin_ns)
         return (PENDING, self) if self.left else None
 
@@ -38,4 +38,4 @@ class Script(msgspec.Struct, frozen=True):
 
 def script(invocations: Iterable[Invocation], origin_ns: int) -> Gen:
     """Run exactly these operations, each at its time after ``origin_ns`` or as soon as its client is free."""
-    return Script(tuple(sorted(invocations, key=lambda asked: asked.at_us)), origin_ns)
+    return Script(tuple(sorted(invocations, key=lambda planned: planned.at_us)), origin_ns)

@@ -55,7 +55,7 @@ class One(msgspec.Struct, frozen=True):
 
 
 class Count(msgspec.Struct, frozen=True):
-    """Calls ``function(ctx, n)`` for n = 0, 1, 2, ..., which gives unique values without a mutable counter."""
+    """A generator that calls ``function(ctx, n)`` for n = 0, 1, 2, ... until it returns None."""
 
     function: Callable[[Context, int], Spec | None]
     n: int = 0
@@ -71,7 +71,7 @@ class Count(msgspec.Struct, frozen=True):
 
 
 class Log(msgspec.Struct, frozen=True):
-    """A line of text in the history, as a mark ``log``."""
+    """A generator that writes one ``log`` annotation with the given text to the history."""
 
     text: str
 
@@ -86,12 +86,12 @@ NOTHING = Nothing()
 
 
 def fn(function: Callable[[Context], Spec | None]) -> Gen:
-    """Make operations by a function of the context, until it returns None."""
+    """Generate operations by calling ``function(ctx)`` until it returns None."""
     return Fn(function)
 
 
 def count(function: Callable[[Context, int], Spec | None]) -> Gen:
-    """Make operations by a function of the context and the number of operations so far."""
+    """Generate operations by calling ``function(ctx, n)``, where n is the number of operations so far."""
     return Count(function)
 
 
@@ -101,5 +101,5 @@ def one(f: str, key: Any = None, value: Any = None, node: str | None = None) -> 
 
 
 def log(text: str) -> Gen:
-    """Write one line into the history, as a mark."""
+    """Write ``text`` to the history as an annotation, without sending a request."""
     return Log(text)

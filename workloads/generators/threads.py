@@ -12,7 +12,7 @@ from workloads.generators.combine import Any, Concat
 
 
 class OnThreads(msgspec.Struct, frozen=True):
-    """Runs ``gen`` on the threads that satisfy ``predicate``. ``gen`` does not see the other threads."""
+    """A generator that restricts ``gen`` to the threads that satisfy ``predicate``."""
 
     predicate: Callable[[int], bool]
     gen: Gen
@@ -126,7 +126,7 @@ class EachThread(msgspec.Struct, frozen=True):
 
 
 class Synchronize(msgspec.Struct, frozen=True):
-    """Waits until every thread is free, then becomes ``gen``."""
+    """A generator that waits until all threads are idle and then runs ``gen``."""
 
     gen: Gen
 
@@ -138,7 +138,10 @@ class Synchronize(msgspec.Struct, frozen=True):
 
 
 class ProcessLimit(msgspec.Struct, frozen=True):
-    """Stops before more than ``n`` processes take part. After a crash a thread goes on as a new process."""
+    """A generator that stops ``gen`` before it uses more than ``n`` distinct process ids.
+
+    A thread gets a new process id after each operation with an unknown outcome.
+    """
 
     n: int
     gen: Gen
@@ -159,7 +162,7 @@ class ProcessLimit(msgspec.Struct, frozen=True):
 
 
 class Clients(msgspec.Struct, frozen=True):
-    """Hides the nemesis' ops from ``gen``."""
+    """A generator that runs ``gen`` and passes it only the updates about client operations."""
 
     gen: Gen
 
@@ -172,7 +175,7 @@ class Clients(msgspec.Struct, frozen=True):
 
 
 class Nemesis(msgspec.Struct, frozen=True):
-    """Turns operations of ``gen`` into marks of the nemesis in the history. ``gen`` gets updates only on marks."""
+    """A generator that records the operations of ``gen`` as nemesis annotations instead of sending them."""
 
     gen: Gen
 
@@ -231,10 +234,10 @@ def clients(gen: Gen) -> Gen:
 
 
 def nemesis(gen: Gen) -> Gen:
-    """Run ``gen`` as marks of the nemesis. Faults themselves do not come from generators (nemeses/schedule.py)."""
+    """Record the operations of ``gen`` in the history as nemesis annotations. This injects no faults."""
     return Nemesis(gen)
 
 
 def routed(client: Gen, marks: Gen) -> Gen:
-    """Run ``client`` on the clients' threads and, at the same time, ``marks`` as marks of the nemesis."""
+    """Run ``client`` on the client threads while recording the operations of ``marks`` as nemesis annotations."""
     return Any((Clients(client), Nemesis(marks)))

@@ -33,14 +33,15 @@ def spacing(mean_ns: int, stream: Draws) -> int:
 
 
 class Spaced(msgspec.Struct, frozen=True):
-    """Spaces operations ``gap_ns`` apart, over all threads together: exactly, or with ``drawn`` on average.
+    """A generator that spaces the operations of all threads ``gap_ns`` apart: on average if ``randomized``, else
+    exactly.
 
-    Later operations do not make up for a delay.
+    It does not catch up after a delay.
     """
 
     gap_ns: int
     gen: Gen
-    drawn: bool
+    randomized: bool
     next_ns: int = UNSET
 
     def op(self, ctx: Context) -> Emission:
@@ -49,16 +50,16 @@ class Spaced(msgspec.Struct, frozen=True):
             return None
         op, after = answer
         if isinstance(op, Pending):
-            return PENDING, self._go_on(after, self.next_ns)
+            return PENDING, self._advance(after, self.next_ns)
         op.time = max(op.time, self.next_ns)
-        gap_ns = spacing(self.gap_ns, ctx.stream) if self.drawn else self.gap_ns
-        return op, self._go_on(after, op.time + gap_ns)
+        gap_ns = spacing(self.gap_ns, ctx.stream) if self.randomized else self.gap_ns
+        return op, self._advance(after, op.time + gap_ns)
 
     def update(self, ctx: Context, op: Op) -> Gen:
-        return self._go_on(self.gen.update(ctx, op), self.next_ns)
+        return self._advance(self.gen.update(ctx, op), self.next_ns)
 
-    def _go_on(self, gen: Gen, next_ns: int) -> Spaced:
-        return Spaced(self.gap_ns, gen, self.drawn, next_ns)
+    def _advance(self, gen: Gen, next_ns: int) -> Spaced:
+        return Spaced(self.gap_ns, gen, self.randomized, next_ns)
 
 
 class Sleep(msgspec.Struct, frozen=True):
@@ -81,7 +82,7 @@ class Sleep(msgspec.Struct, frozen=True):
 
 
 class TimeLimit(msgspec.Struct, frozen=True):
-    """Makes no operation at or after ``until_ns``, which is ``length_ns`` after the first call."""
+    """A generator that stops ``gen`` at ``until_ns``, which is set to ``length_ns`` after its first use."""
 
     length_ns: int
     gen: Gen
@@ -107,16 +108,16 @@ class TimeLimit(msgspec.Struct, frozen=True):
 
 def stagger(mean_ns: int, gen: Gen) -> Gen:
     """Space operations ``mean_ns`` apart on average, with about exponential gaps."""
-    return Spaced(mean_ns, gen, drawn=True)
+    return Spaced(mean_ns, gen, randomized=True)
 
 
 def delay(gap_ns: int, gen: Gen) -> Gen:
     """Space operations ``gap_ns`` apart."""
-    return Spaced(gap_ns, gen, drawn=False)
+    return Spaced(gap_ns, gen, randomized=False)
 
 
 def sleep(length_ns: int) -> Gen:
-    """Make no operation for a while. Open ones continue."""
+    """Emit no operations for ``length_ns``. Operations in progress continue."""
     return Sleep(length_ns)
 
 

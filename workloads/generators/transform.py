@@ -11,7 +11,7 @@ from workloads.generators.base import PENDING, Context, Emission, Gen, Pending
 
 
 class Map(msgspec.Struct, frozen=True):
-    """Applies ``function`` to each operation."""
+    """A generator that applies ``function`` to each operation of ``gen``."""
 
     function: Callable[[Op], Op]
     gen: Gen
@@ -51,10 +51,12 @@ class Filter(msgspec.Struct, frozen=True):
 
 
 class UntilOk(msgspec.Struct, frozen=True):
-    """Runs ``gen`` until one of its operations succeeds. ``mine``: the processes with open operations of ``gen``."""
+    """A generator that runs ``gen`` until an operation succeeds. ``in_flight`` lists the processes awaiting a
+    reply.
+    """
 
     gen: Gen
-    mine: tuple[int | str, ...] = ()
+    in_flight: tuple[int | str, ...] = ()
     done: bool = False
 
     def op(self, ctx: Context) -> Emission:
@@ -66,15 +68,15 @@ class UntilOk(msgspec.Struct, frozen=True):
             return None
         op, after = answer
         if isinstance(op, Pending):
-            return PENDING, UntilOk(after, self.mine)
-        return op, UntilOk(after, (*self.mine, op.process))
+            return PENDING, UntilOk(after, self.in_flight)
+        return op, UntilOk(after, (*self.in_flight, op.process))
 
     def update(self, ctx: Context, op: Op) -> Gen:
         gen = self.gen.update(ctx, op)
-        if op.type == "invoke" or op.process not in self.mine:
-            return UntilOk(gen, self.mine, self.done)
-        mine = tuple(p for p in self.mine if p != op.process)
-        return UntilOk(gen, mine, self.done or op.type == "ok")
+        if op.type == "invoke" or op.process not in self.in_flight:
+            return UntilOk(gen, self.in_flight, self.done)
+        in_flight = tuple(p for p in self.in_flight if p != op.process)
+        return UntilOk(gen, in_flight, self.done or op.type == "ok")
 
 
 def map_ops(function: Callable[[Op], Op], gen: Gen) -> Gen:

@@ -23,56 +23,52 @@ from harness.live.members.member import Member, OnExit, OnLine
 from harness.live.members.state import MemberState
 from harness.subject import Subject
 from harness.systems.port import FAILURES, HISTORIES, Adapter, Place, RefusedError, UnknownError, blame
-from harness.systems.user_client import apart
+from harness.systems.user_client import run_in_thread
 from nemeses.port import Link, LinkRule
 
 FORMED_S = 30.0
-RISE_S = 3.0
-"""how long a heal waits for a member that is starting"""
-LARGE = 4 << 20
+RESTART_WAIT_S = 3.0
+"""Seconds to wait for a restarted member before the fault schedule continues."""
+LARGE_FILE_BYTES = 4 << 20
 SEED_MAX = (1 << 62) - 1
 
 Failed = Callable[[Exception], None]
-Act = Callable[[Mapping[str, Place]], Awaitable[Any]]
+Hook = Callable[[Mapping[str, Place]], Awaitable[Any]]
 
 
-class Talking(Member, Protocol):
-    """A member of a foreign system, to which the harness sends requests through the adapter's client
-    (harness/live/foreign/conversation.py).
-    """
+class AdapterMember(Member, Protocol):
+    """A member of a third-party system. The harness sends it requests through the adapter's client."""
 
     talk: Conversation
     place: Place
     """the member's addresses, its folder, and the settings with which it will start next time"""
 
     async def settle(self) -> None:
-        """Sync what the member has written so far, if the run can cut its power."""
+        """Flush the member's files to disk, so that they survive an injected power loss."""
         ...
 
-    async def vacate(self) -> None:
+    async def unmount(self) -> None:
         """Unmount the member's data folder, if it is mounted. Called when the member is dead and will not start
         again.
         """
         ...
 
 
-class Quarters(Protocol):
-    """The means to run members: as processes of a machine (``ProcessQuarters``), or as containers in pods
-    (``Pods``).
-    """
+class MemberBackend(Protocol):
+    """The backend that creates members, either as local processes (``ProcessBackend``) or containers (``Pods``)."""
 
     firewall: Firewall | None
     packets: Packets | None
-    """carries the packets of links with faults; None where link faults are impossible"""
+    """The relay that delays or drops packets between members, or None if link faults are unavailable."""
 
     def place(self, name: str, folder: Path, config: Mapping[str, Any]) -> Place: ...
     def member(
         self, adapter: Adapter, place: Place, on_line: OnLine, on_exit: OnExit, failed: Failed
-    ) -> Talking: ...
+    ) -> AdapterMember: ...
 
 
 def member_environment(place: Place) -> dict[str, str]:
-    """Make the environment variables that every member gets, whatever starts it."""
+    """Return the ``SPLITBRAIN_*`` environment variables that tell a member its name, address and peers."""
     return {
         "SPLITBRAIN_DATA": str(place.folder),
         "SPLITBRAIN_NODE": place.name,
@@ -91,12 +87,12 @@ class ForeignCluster(LiveCluster):
         subject: Subject,
         folder: Path,
         able: frozenset[str],
-        quarters: Quarters,
+        backend: MemberBackend,
         hear: Hear,
     ) -> None:
         assert subject.adapter is not None
         adapter = subject.adapter
-        self._foreign: dict[str, Talking] = {}
+        self._foreign: dict[str, AdapterMember] = {}
         self._places: dict[str, Place] = {}
         self.started = False
         """whether all members have started and the cluster was set up"""
@@ -108,7 +104,7 @@ class ForeignCluster(LiveCluster):
         def member(name: str, home: Path, on_line: OnLine, on_exit: OnExit) -> Member:
             data = home / "data"
             data.mkdir(parents=True, exist_ok=True)
-            place = replace(quarters.place(name, data, subject.config), members=subject.spec.member_names())
+            place = replace(backend.place(name, data, subject.config), members=subject.spec.member_names())
             place = replace(
                 place,
                 workload=subject.workload.name,
@@ -116,17 +112,17 @@ class ForeignCluster(LiveCluster):
                 helper=name not in subject.served,
             )
             self._places[name] = place
-            made = quarters.member(adapter, place, on_line, on_exit, self._fail)
+            made = backend.member(adapter, place, on_line, on_exit, self._fail)
             self._foreign[name] = made
             return made
 
-        super().__init__(subject, folder, able, member, hear, firewall=quarters.firewall)
+        super().__init__(subject, folder, able, member, hear, firewall=backend.firewall)
         self.traced = True
         self._adapter = adapter
-        self._packets = quarters.packets
+        self._packets = backend.packets
         if self._packets is not None:
             self.network = self._packets
-            self._link_faults = LinkFaults(self._packets, quarters.firewall, None)
+            self._link_faults = LinkFaults(self._packets, backend.firewall, None)
 
     async def admit(self, node: str, members: Sequence[str]) -> None:
         member = self._foreign[node]
@@ -134,7 +130,7 @@ class ForeignCluster(LiveCluster):
         await super().admit(node, members)
         member.place = replace(member.place, joins=False)
 
-    def _founders(self) -> dict[str, Talking]:
+    def _initial_members(self) -> dict[str, AdapterMember]:
         """Return the members that the cluster starts with."""
         return {name: self._foreign[name] for name in self.nodes[: self.size]}
 
@@ -147,19 +143,19 @@ class ForeignCluster(LiveCluster):
 
     async def shape(self, links: Iterable[Link], rule: LinkRule) -> int:
         handle = await super().shape(links, rule)
-        await self._led_aside()
+        await self._apply_packet_routing()
         return handle
 
     async def release(self, handle: int) -> None:
         await super().release(handle)
-        await self._led_aside()
+        await self._apply_packet_routing()
 
-    async def _led_aside(self) -> None:
+    async def _apply_packet_routing(self) -> None:
         if self._packets is not None:
             await self._packets.settle()
 
     async def start(self, node: str) -> None:
-        """Start a dead member, and wait up to ``RISE_S`` until it serves.
+        """Start a dead member, and wait up to ``RESTART_WAIT_S`` until it serves.
 
         A member that needs longer goes on starting after the return, as it may wait for others that are down as well.
         """
@@ -172,16 +168,16 @@ class ForeignCluster(LiveCluster):
             except StartError as e:
                 self._note(node, "panic", {"why": str(e)})
                 return
-        self.spawn(self._rise(state, state.incarnation))
-        await self._risen((node,), RISE_S)
+        self.spawn(self._await_startup(state, state.incarnation))
+        await self._wait_until_serving((node,), RESTART_WAIT_S)
 
-    async def _rise(self, state: MemberState, incarnation: int) -> None:
+    async def _await_startup(self, state: MemberState, incarnation: int) -> None:
         while state.member.up and state.incarnation == incarnation and not state.initialised:
             # A StartError means that the member needs longer, or that it has ended, which the trace shows.
             with suppress(StartError):
                 await self._await_init(state)
 
-    async def _risen(self, nodes: Iterable[str], seconds: float) -> None:
+    async def _wait_until_serving(self, nodes: Iterable[str], seconds: float) -> None:
         """Wait up to ``seconds`` until every one of these members that is not dead serves clients."""
         states = [self._states[node] for node in nodes]
         deadline = asyncio.get_running_loop().time() + seconds
@@ -191,7 +187,7 @@ class ForeignCluster(LiveCluster):
             await asyncio.sleep(POLL_S)
 
     async def _start(self, state: MemberState) -> None:
-        """Start a member. If it ends by itself and has a supervisor, try again until the time for init is over."""
+        """Start a member. If it exits and the adapter sets ``restart_s``, retry until the startup timeout."""
         deadline = asyncio.get_running_loop().time() + self._init_timeout_s
         while True:
             try:
@@ -215,16 +211,16 @@ class ForeignCluster(LiveCluster):
         await self.start(node)
 
     async def tend(self) -> None:
-        """Wait for members that are starting, and call the adapter's ``repair``, which does what an operator of the
-        system would do by hand.
+        """Wait for restarting members, then run the adapter's ``repair`` hook and restart the members that it
+        returns.
         """
-        await self._risen(self.nodes, self._init_timeout_s)
+        await self._wait_until_serving(self.nodes, self._init_timeout_s)
         deadline = asyncio.get_running_loop().time() + FORMED_S
-        again = tuple(await self._by_hand("repair", self._adapter.repair, deadline) or ())
-        strangers = [name for name in again if name not in self._places]
-        if strangers:
+        again = tuple(await self._retry_hook("repair", self._adapter.repair, deadline) or ())
+        unknown_names = [name for name in again if name not in self._places]
+        if unknown_names:
             raise UsageError(
-                f"adapter {self._adapter.name}: its repair returned {strangers[0]!r}; expected names of members"
+                f"adapter {self._adapter.name}: its repair returned {unknown_names[0]!r}; expected names of members"
             )
 
         async def renew(node: str) -> None:
@@ -232,31 +228,33 @@ class ForeignCluster(LiveCluster):
             await self.start(node)
 
         await self.at_once([partial(renew, node) for node in again])
-        await self._risen(again, self._init_timeout_s)
+        await self._wait_until_serving(again, self._init_timeout_s)
 
     async def visit(self, node: str, act: Callable[[str, int], Any]) -> Any:
         door = self._places[node].door(self._adapter.port())
-        return await apart(lambda: act(*door))
+        return await run_in_thread(lambda: act(*door))
 
     async def start_all(self) -> None:
         """Start every node, and wait until they form a cluster. Raises StartError."""
         if self._firewall is not None:
             await self._firewall.open()
-        await self._led_aside()
+        await self._apply_packet_routing()
         await super().start_all()
         loop = asyncio.get_running_loop()
         deadline = loop.time() + FORMED_S
-        await self._by_hand("setup", self._adapter.setup, deadline)
-        while not self._adapter.formed({name: member.talk.seen for name, member in self._founders().items()}):
+        await self._retry_hook("setup", self._adapter.setup, deadline)
+        while not self._adapter.formed(
+            {name: member.talk.seen for name, member in self._initial_members().items()}
+        ):
             if loop.time() > deadline:
-                said = {name: member.talk.seen for name, member in self._founders().items()}
-                raise StartError(f"{self._adapter.name} did not form a cluster in {FORMED_S:g} s: {said}")
+                states = {name: member.talk.seen for name, member in self._initial_members().items()}
+                raise StartError(f"{self._adapter.name} did not form a cluster in {FORMED_S:g} s: {states}")
             await asyncio.sleep(POLL_S)
-        await asyncio.gather(*(member.settle() for member in self._founders().values()))
+        await asyncio.gather(*(member.settle() for member in self._initial_members().values()))
         self.started = True
         self.begin()
 
-    async def _by_hand(self, what: str, act: Act, deadline: float) -> Any:
+    async def _retry_hook(self, what: str, act: Hook, deadline: float) -> Any:
         """Call ``act``, the adapter's ``setup`` or ``repair``, until it succeeds. Raises StartError after
         ``deadline``.
         """
@@ -264,7 +262,7 @@ class ForeignCluster(LiveCluster):
         while True:
             try:
                 async with asyncio.timeout_at(deadline):
-                    return await act({name: self._places[name] for name in self._founders()})
+                    return await act({name: self._places[name] for name in self._initial_members()})
             except (RefusedError, UnknownError, *FAILURES) as e:
                 over = asyncio.get_running_loop().time() >= deadline
                 last = last if over and last else blame(what, e)
@@ -294,7 +292,7 @@ class ForeignCluster(LiveCluster):
         await asyncio.gather(*(member.talk.end() for member in self._foreign.values()))
         if self._packets is not None:
             self._packets.close()
-        await asyncio.gather(*(member.vacate() for member in self._foreign.values()))
+        await asyncio.gather(*(member.unmount() for member in self._foreign.values()))
         for folder in self.folders.values():
             await asyncio.to_thread(give_back, folder / "data")
 
@@ -305,7 +303,7 @@ def give_back(folder: Path) -> None:
     The contents of the files do not change.
     """
     for path in folder.rglob("*"):
-        if not path.is_file() or path.stat().st_size <= LARGE:
+        if not path.is_file() or path.stat().st_size <= LARGE_FILE_BYTES:
             continue
         with path.open("r+b") as file:
             written, size = 0, path.stat().st_size

@@ -22,9 +22,7 @@ from harness.subject import Subject
 
 
 def lacking(subject: Subject) -> dict[str, str]:
-    """Return the reasons why these members cannot have certain families of faults in this environment; an empty text
-    where they can.
-    """
+    """Map each fault family to the reason why it is unavailable in this environment, or to "" if it is available."""
     root = os.geteuid() == 0
     return {
         "partition": "" if root else "networks of their own take root",

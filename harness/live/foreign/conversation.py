@@ -44,7 +44,7 @@ HUNG_UP_S = 0.2
 port even if no program listens in the container, but closes them within this time."""
 ROLE_LOST_S = 3.0
 """A member that has not answered probes for this long, and is not paused, has no known role."""
-PATIENCE_S = 15.0
+REQUEST_TIMEOUT_S = 15.0
 """a request is cancelled after this time, as its sender has given up by then"""
 
 
@@ -59,15 +59,15 @@ class Request(msgspec.Struct):
 decode = msgspec.json.Decoder(Request).decode
 _encode = msgspec.json.Encoder().encode
 CLIENT_ERROR = 4
-OWN = 1000
+CUSTOM_CODE_BASE = 1000
 """Systems define their own error codes from this one on. Such an error leaves the outcome of the request unknown."""
 
 
 class Conversation:
-    """The conversation with one member, across its incarnations.
+    """The channel through which one member is sent requests and status probes. It survives restarts.
 
-    ``up`` and ``paused`` tell whether the member runs, and whether it is paused; ``failed`` is called when a function
-    of the adapter raises an error. ``seen``: the last event of each kind from the member.
+    The callbacks ``up`` and ``paused`` report the state of the member's process. ``failed`` is called if the adapter
+    raises an unexpected exception. ``seen`` holds the latest probe event of each kind.
     """
 
     def __init__(
@@ -90,26 +90,26 @@ class Conversation:
         self._tasks: set[asyncio.Task[None]] = set()
         self._requests: dict[tuple[str, int], asyncio.Task[None]] = {}
         """sender and message id of each request in progress -> its task"""
-        self._partings: set[asyncio.Task[None]] = set()
-        """tasks that close the clients of earlier incarnations"""
+        self._closing_tasks: set[asyncio.Task[None]] = set()
+        """Tasks that close the clients left over from before a restart."""
         self._trace: BinaryIO | None = None
 
     def write_to(self, trace: Path) -> None:
-        """Open the trace of the incarnation that is about to start."""
+        """Open the trace file for the member's next start."""
         self._trace = trace.open("ab", buffering=0)
 
     def open(self) -> None:
         """Begin to probe a member that has just started."""
         self.seen = {}
         self._client = self._adapter.client(self._place)
-        self._task(self._probe(self._client))
+        self._spawn(self._probe(self._client))
 
     def write(self, line: bytes) -> None:
         request = decode(line)
         if self._client is None:
             return
         if request.body["type"] == "init":
-            self._task(self._init(request))
+            self._spawn(self._init(request))
             return
         key = request.src, request.body["msg_id"]
         task = asyncio.get_running_loop().create_task(self._serve(request, self._client))
@@ -120,18 +120,20 @@ class Conversation:
         return (client, msg_id) in self._requests
 
     def note(self, event: Event) -> None:
-        """Write an event to the trace of the present incarnation, or of the one that has just ended."""
+        """Append an event to the member's trace file, if one is open."""
         if self._trace is not None:
             self._trace.write(_encode(Line(time.monotonic_ns(), event.kind, event.data)) + b"\n")
 
     async def close(self) -> None:
-        """End the conversation with one incarnation. Its client is closed once it has no requests in progress."""
+        """Stop probing and close the trace after the member has exited. Requests in progress are allowed to
+        finish.
+        """
         await _cancel(self._tasks)
         if self._client is not None:
-            parting = self._part(self._client, list(self._requests.values()))
+            closing = self._close_when_idle(self._client, list(self._requests.values()))
             self._client = None
-            self._partings.add(task := asyncio.get_running_loop().create_task(parting))
-            task.add_done_callback(self._partings.discard)
+            self._closing_tasks.add(task := asyncio.get_running_loop().create_task(closing))
+            task.add_done_callback(self._closing_tasks.discard)
         if self._trace is not None:
             self._trace.close()
             self._trace = None
@@ -139,13 +141,13 @@ class Conversation:
     async def end(self) -> None:
         """Give up the requests in progress, and wait until all clients are closed."""
         await _cancel(self._requests.values())
-        await asyncio.gather(*self._partings, return_exceptions=True)
+        await asyncio.gather(*self._closing_tasks, return_exceptions=True)
 
-    async def _part(self, client: Client, requests: list[asyncio.Task[None]]) -> None:
+    async def _close_when_idle(self, client: Client, requests: list[asyncio.Task[None]]) -> None:
         await asyncio.gather(*requests, return_exceptions=True)
         await client.close()
 
-    def _task(self, coroutine: Coroutine[Any, Any, None]) -> None:
+    def _spawn(self, coroutine: Coroutine[Any, Any, None]) -> None:
         task = asyncio.get_running_loop().create_task(coroutine)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
@@ -164,7 +166,7 @@ class Conversation:
         kind = request.body["type"]
         body = {k: v for k, v in request.body.items() if k != "msg_id"}
         try:
-            async with asyncio.timeout(PATIENCE_S):
+            async with asyncio.timeout(REQUEST_TIMEOUT_S):
                 reply = {**await client.request(body), "type": f"{kind}_ok"}
         except RefusedError as e:
             reply = {"type": "error", "code": e.code, "text": str(e)}
@@ -174,7 +176,7 @@ class Conversation:
             reply = {"type": "error", "code": CRASH, "text": f"{type(e).__name__}: {e}"}
         except Exception as e:  # noqa: BLE001  a user's adapter may raise anything: the run ends with its error
             hint = "where the server hung up, raise EOFError: the outcome is then unknown"
-            self._broken(f"{blame(f'client on {kind}', e)}; {hint}")
+            self._abort_run(f"{blame(f'client on {kind}', e)}; {hint}")
             return
         self._reply(request, reply)
 
@@ -190,43 +192,46 @@ class Conversation:
                 async with asyncio.timeout(PROBE_TIMEOUT_S):
                     events = await self._adapter.probe(self._place, client)
                 for event in events:
-                    self._tell(event)
+                    self._trace_if_changed(event)
                 answered = time.monotonic()
             except (RefusedError, UnknownError, *FAILURES):
                 # The member is still starting, paused, or out of order. One that is paused keeps its role.
                 if await self._paused():
                     answered = time.monotonic()
                 elif time.monotonic() - answered > ROLE_LOST_S and "role" in self.seen:
-                    self._tell(Event("role", {"role": "unknown"}))
+                    self._trace_if_changed(Event("role", {"role": "unknown"}))
             except Exception as e:  # noqa: BLE001  a user's adapter may raise anything
-                self._broken(blame("probe", e))
+                self._abort_run(blame("probe", e))
                 return
             await asyncio.sleep(PROBE_S)
 
-    def _broken(self, why: str) -> None:
-        """End the run: an adapter with an error cannot be relied on after that."""
+    def _abort_run(self, why: str) -> None:
+        """Abort the run because the adapter raised an unexpected exception."""
         self._failed(OwnCodeError(one_line(f"adapter {self._adapter.name}: {why}")))
 
-    def _tell(self, event: Event) -> None:
+    def _trace_if_changed(self, event: Event) -> None:
         """Write an event to the trace, if it differs from the last one of its kind."""
         if self.seen.get(event.kind) != event.data and self._trace is not None:
             self.seen[event.kind] = event.data
             self._trace.write(_encode(Line(time.monotonic_ns(), event.kind, event.data)) + b"\n")
 
     async def wall(self) -> tuple[int, int, int] | None:
-        """Return this machine's monotonic clock before and after the request, and the member's wall clock, in ns."""
+        """Query the member's wall clock. Return None if it does not answer.
+
+        The result is (local monotonic time before, local monotonic time after, member's wall time), in ns.
+        """
         if self._client is None:
             return None
-        asked = time.monotonic_ns()
+        before_ns = time.monotonic_ns()
         try:
             async with asyncio.timeout(PROBE_TIMEOUT_S):
-                told = await self._adapter.clock(self._client)
+                wall_ns = await self._adapter.clock(self._client)
         except (RefusedError, UnknownError, *FAILURES):
             return None
         except Exception as e:  # noqa: BLE001  a user's adapter may raise anything
-            self._broken(blame("clock", e))
+            self._abort_run(blame("clock", e))
             return None
-        return None if told is None else (asked, time.monotonic_ns(), told)
+        return None if wall_ns is None else (before_ns, time.monotonic_ns(), wall_ns)
 
 
 async def _cancel(tasks: Iterable[asyncio.Task[None]]) -> None:
@@ -244,7 +249,7 @@ def code_of(status: int) -> int:
     """
     refused = status // 100 == CLIENT_ERROR and status != HTTPStatus.REQUEST_TIMEOUT
     elsewhere = status in (HTTPStatus.TEMPORARY_REDIRECT, HTTPStatus.PERMANENT_REDIRECT)
-    return UNAVAILABLE if refused or elsewhere else OWN + status
+    return UNAVAILABLE if refused or elsewhere else CUSTOM_CODE_BASE + status
 
 
 async def listens(host: str, port: int, *, published: bool) -> bool:

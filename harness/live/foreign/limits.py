@@ -12,9 +12,7 @@ from nemeses.disk import DAMAGES
 
 
 def possible(subject: Subject, lacking: Mapping[str, str]) -> frozenset[str]:
-    """Return the families of faults that the adapter names, without those that its members cannot have in this
-    environment.
-    """
+    """Return the fault families that the adapter supports, except those for which ``lacking`` gives a reason."""
     assert subject.adapter is not None
     return (subject.adapter.faults | subject.changes) - {family for family, why in lacking.items() if why}
 

@@ -40,32 +40,32 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def able() -> bool:
-    """Return whether this process may make networks: it is root, and has the programs for it."""
+    """Return whether this process can create network namespaces, which needs root and the tools in ``PROGRAMS``."""
     return os.geteuid() == 0 and all(shutil.which(program) for program in PROGRAMS)
 
 
 class Machines:
-    """The networks of all nodes, as a context manager. ``addresses``: node -> IP address.
+    """A context manager that gives each node an IP address and, if ``apart`` is true, a network namespace.
 
-    ``firewall`` cuts links between them; None on loopback.
+    ``addresses`` maps node names to addresses. ``firewall`` creates partitions; it is None without namespaces.
     """
 
     def __init__(self, nodes: tuple[str, ...], *, apart: bool) -> None:
         self._nodes = nodes
-        self._apart = apart
+        self._isolated = apart
         self._namespaces: dict[str, int] = {}
         self._remotes: dict[str, LocalRemote] = {}
-        self._here = ""
-        """the name of the harness's end of its link to the switch"""
+        self._host_interface = ""
+        """The name of the host's veth interface that connects to the nodes' bridge."""
         self._claim: socket.socket | None = None
         self.addresses: dict[str, str] = {}
         self.firewall: Firewall | None = None
 
     def __enter__(self) -> Self:
         subnet = self._reserve()
-        base = f"{NETWORK if self._apart else LOOPBACK}.{subnet}"
+        base = f"{NETWORK if self._isolated else LOOPBACK}.{subnet}"
         self.addresses = {node: f"{base}.{number}" for number, node in enumerate(self._nodes, 1)}
-        if self._apart:
+        if self._isolated:
             try:
                 self._build(base, subnet)
             except BaseException:
@@ -84,9 +84,9 @@ class Machines:
     def close(self) -> None:
         for remote in self._remotes.values():
             remote.close()
-        if self._here:
+        if self._host_interface:
             # the kernel deletes the device with the namespaces, but only later
-            subprocess.run(["ip", "link", "delete", self._here], check=False, capture_output=True)
+            subprocess.run(["ip", "link", "delete", self._host_interface], check=False, capture_output=True)
         for descriptor in self._namespaces.values():
             os.close(descriptor)
         self._namespaces.clear()
@@ -95,15 +95,15 @@ class Machines:
 
     def enter(self, node: str) -> list[str]:
         """Return the command prefix that runs a program in a node's network; empty on loopback."""
-        return ["nsenter", f"--net={self.path(node)}", "--"] if self._apart else []
+        return ["nsenter", f"--net={self.path(node)}", "--"] if self._isolated else []
 
     def path(self, name: str) -> str:
         """Return the path of a node's network namespace; the empty name is the switch."""
         return f"/proc/{os.getpid()}/fd/{self._namespaces[name]}"
 
     def network(self, node: str) -> str:
-        """Return how /proc names a node's network; empty on loopback, which all nodes share."""
-        return str(Path(self.path(node)).readlink()) if self._apart else ""
+        """Return the id of a node's network namespace, such as ``net:[4026531840]``; "" without namespaces."""
+        return str(Path(self.path(node)).readlink()) if self._isolated else ""
 
     def _reserve(self) -> int:
         """Claim a subnet that no other harness on this machine uses. The claim is an abstract socket, which vanishes
@@ -128,7 +128,7 @@ class Machines:
         """Make the switch, its link to the harness, and a link to each node. Raises UsageError."""
         for name in ("", *self._nodes):
             self._namespaces[name] = namespace()
-        here = self._here = f"sb{subnet}"
+        here = self._host_interface = f"sb{subnet}"
         # the subnet is claimed, so a link of this name is left from a dead harness
         subprocess.run(["ip", "link", "delete", here], check=False, capture_output=True)
         _run(["ip", "link", "add", here, "type", "veth", "peer", "name", "here", "netns", self.path("")])
@@ -149,7 +149,10 @@ class Machines:
 
 
 def namespace() -> int:
-    """Make a network namespace and return a descriptor of it. A thread makes it, opens the descriptor, and ends."""
+    """Create a network namespace and return a file descriptor for it.
+
+    This is done in a temporary thread, so that the caller stays in its own namespace.
+    """
     found: list[int] = []
     failed: list[OSError] = []
 

@@ -30,7 +30,7 @@ from harness.live.containers.image import BASE
 from harness.live.faults import faketime
 from harness.live.faults.faketime import FakeClock
 from harness.live.faults.firewall import Firewall
-from harness.live.foreign.cluster import Failed, Talking, member_environment
+from harness.live.foreign.cluster import AdapterMember, Failed, member_environment
 from harness.live.foreign.conversation import Conversation
 from harness.live.foreign.systemimage import ensure
 from harness.live.links import packets
@@ -69,7 +69,7 @@ class PodMember(ContainerMember):
         self._pods = pods
         self.place = place
         self._log_from = 0
-        """the byte of the log at which this incarnation begins"""
+        """The offset in the log file at which the output of the latest start begins."""
         self.talk = Conversation(adapter, place, on_line, lambda: self.up, self.paused, failed)
         self.fake_clock = FakeClock(self.folder / "clock", self.talk.wall) if clock else None
 
@@ -83,7 +83,7 @@ class PodMember(ContainerMember):
 
     async def _begin(self, incarnation: int) -> None:
         self.container = await asyncio.to_thread(
-            self._pods.incarnate, self.place, incarnation, self.fake_clock
+            self._pods.create_container, self.place, incarnation, self.fake_clock
         )
         self._attend()
         await asyncio.to_thread(self.container.start)
@@ -97,7 +97,7 @@ class PodMember(ContainerMember):
     async def settle(self) -> None:
         """Do nothing: members in containers cannot lose power."""
 
-    async def vacate(self) -> None:
+    async def unmount(self) -> None:
         """Do nothing: only members that can lose power have a mounted folder."""
 
     async def discard(self) -> None:
@@ -106,7 +106,7 @@ class PodMember(ContainerMember):
 
 
 class Pods:
-    """The pods of one run; ``pods_of`` makes them. Blocking calls run in threads of the loop's executor."""
+    """The pods of one run. A pod is an idle container that keeps a member's address and ports across restarts."""
 
     def __init__(self, subject: Subject, folder: Path, host: Engine, *, clock: bool) -> None:
         spec, adapter = subject.spec, subject.adapter
@@ -118,10 +118,10 @@ class Pods:
         self._host = host
         self._adapter = adapter
         self._config: Mapping[str, Any] = subject.config
-        self._named = image_of(spec, adapter)
+        self._user_image = image_of(spec, adapter)
         self._image = ""
         self._streams = subject.streams
-        self._marks = engine.labels(**{engine.RUN: str(folder.absolute())})
+        self._labels = engine.labels(**{engine.RUN: str(folder.absolute())})
         self._names = spec.node_names()
         self._clock = clock
         self._network: Any = None
@@ -133,22 +133,26 @@ class Pods:
         self.watch = self._exits.watch
 
     async def open(self) -> None:
-        """Find or build the image, and make the network and the pods. Raises UsageError, TROUBLE."""
+        """Find or build the image, and create the network and the pods. Raises UsageError or a Docker error."""
         client, base = self._host.client, str(self._spec.options.get("base_image", BASE))
-        self._image = await asyncio.to_thread(ensure, client, self._adapter, self._config, self._named, base)
-        sleeper = await asyncio.to_thread(self._sleeper, base)
+        self._image = await asyncio.to_thread(
+            ensure, client, self._adapter, self._config, self._user_image, base
+        )
+        pod_image = await asyncio.to_thread(self._pod_image, base)
         name = f"splitbrain-{os.getpid()}-{self._streams.stream('network').bits() >> 40:06x}"
-        self._network, prefix = await asyncio.to_thread(engine.make_network, client, name, self._marks)
+        self._network, prefix = await asyncio.to_thread(engine.make_network, client, name, self._labels)
         self.addresses = {n: f"{prefix}.{FIRST_ADDRESS + i}" for i, n in enumerate(self._names)}
-        await asyncio.gather(*(asyncio.to_thread(self._pod, node, sleeper) for node in self._names))
+        await asyncio.gather(*(asyncio.to_thread(self._pod, node, pod_image) for node in self._names))
         if len(self._remotes) < len(self._names):
             # This process cannot enter the networks of the pods, so there are no packet filters.
             return
         self.firewall = Firewall(self._remotes, self.addresses)
         if packets.able():
-            self.packets = packets.Packets(self.addresses, self._space, self._streams, latency(self._spec))
+            self.packets = packets.Packets(
+                self.addresses, self._namespace_path, self._streams, latency(self._spec)
+            )
 
-    def _sleeper(self, base: str) -> str:
+    def _pod_image(self, base: str) -> str:
         """Choose an image for pods that has the program ``sleep``. The system's own image may have no program but the
         system.
         """
@@ -165,7 +169,7 @@ class Pods:
             entrypoint=SLEEP,
             name=f"{self._network.name}-{node}",
             hostname=node,
-            labels={**self._marks, engine.NODE: node},
+            labels={**self._labels, engine.NODE: node},
             network=self._network.name,
             networking_config={self._network.name: at},
             ports={f"{port}/tcp": (self.address, None) for port in self._adapter.ports()},
@@ -186,7 +190,7 @@ class Pods:
         if remote is not None:
             self._remotes[node] = remote
 
-    def _space(self, node: str) -> str:
+    def _namespace_path(self, node: str) -> str:
         return f"/proc/{int(self._pods[node].attrs['State']['Pid'])}/ns/net"
 
     def close(self) -> None:
@@ -195,7 +199,7 @@ class Pods:
         for remote in self._remotes.values():
             remote.close()
 
-    # --- what a cluster of members needs (foreign.Quarters) -------------------------------------------------
+    # --- what a cluster of members needs (MemberBackend) ----------------------------------------------------
 
     def place(self, name: str, folder: Path, config: Mapping[str, Any]) -> Place:
         folder.chmod(0o777)  # the image may have a user of its own
@@ -203,33 +207,33 @@ class Pods:
 
     def member(
         self, adapter: Adapter, place: Place, on_line: OnLine, on_exit: OnExit, failed: Failed
-    ) -> Talking:
+    ) -> AdapterMember:
         return PodMember(adapter, place, self, on_line, on_exit, failed, clock=self._clock)
 
     # --- what its members need ------------------------------------------------------------------------------
 
-    def incarnate(self, place: Place, incarnation: int, clock: FakeClock | None) -> Any:
-        """Create the container of an incarnation without starting it; blocking."""
+    def create_container(self, place: Place, incarnation: int, clock: FakeClock | None) -> Any:
+        """Create, but do not start, the container for a member's start number ``incarnation``. This call blocks."""
         mounts = [engine.mount(place.folder, str(place.folder))]
-        told = {**member_environment(place), **self._adapter.environment()}
+        variables = {**member_environment(place), **self._adapter.environment()}
         if clock is not None:
             mounts.append(engine.mount(clock.folder, str(clock.folder), read_only=True))
             mounts.append(engine.mount(Path(str(faketime.library())), LIBRARY, read_only=True))
-            told |= {**clock.environment(), "LD_PRELOAD": faketime.preload(LIBRARY)}
+            variables |= {**clock.environment(), "LD_PRELOAD": faketime.preload(LIBRARY)}
         # An image that the user named keeps its entry point and its user. The image that Splitbrain built has
         # neither.
         own: dict[str, Any] = {}
-        if not self._named:
+        if not self._user_image:
             own = {"entrypoint": [], "user": f"{os.getuid()}:{os.getgid()}", "cap_drop": ["ALL"]}
         return self._host.client.containers.create(
             self._image,
             self._adapter.command(replace(place, starts=incarnation)) or None,
             **own,
             name=f"{self._network.name}-{place.name}-{incarnation}",
-            labels={**self._marks, engine.NODE: place.name},
+            labels={**self._labels, engine.NODE: place.name},
             network_mode=f"container:{self._pods[place.name].id}",
             mounts=mounts,
-            environment=told,
+            environment=variables,
             security_opt=["no-new-privileges"],
             healthcheck={"test": ["NONE"]},
         )
@@ -237,9 +241,7 @@ class Pods:
 
 @asynccontextmanager
 async def pods_of(subject: Subject, folder: Path, *, clock: bool) -> AsyncIterator[Pods]:
-    """Sweep, find or build the image, make network and pods. The network and the pods are removed when the block
-    ends. Raises UsageError.
-    """
+    """Set up the image, the network and a pod for each member; remove network and pods on exit. Raises UsageError."""
     async with engine.held(len(subject.spec.node_names())) as host, AsyncExitStack() as leaving:
         try:
             pods = Pods(subject, folder, host, clock=clock)

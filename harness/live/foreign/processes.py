@@ -22,7 +22,7 @@ from harness.live.faults import faketime, lazyfs
 from harness.live.faults.faketime import FakeClock
 from harness.live.faults.lazyfs import Lossy, settle, sweep
 from harness.live.foreign import namespaces
-from harness.live.foreign.cluster import Failed, ForeignCluster, Talking, member_environment
+from harness.live.foreign.cluster import AdapterMember, Failed, ForeignCluster, member_environment
 from harness.live.foreign.conversation import Conversation
 from harness.live.foreign.limits import check_members, possible
 from harness.live.foreign.namespaces import Machines
@@ -40,9 +40,7 @@ SEED_MAX = (1 << 62) - 1
 
 
 def lacking(subject: Subject) -> dict[str, str]:
-    """Return the reasons why these members cannot have certain families of faults in this environment; an empty text
-    where they can.
-    """
+    """Map each fault family to the reason why it is unavailable in this environment, or to "" if it is available."""
     assert subject.adapter is not None
     root = namespaces.able()
     clocks = subject.adapter.clocks(subject.config)
@@ -85,8 +83,8 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
             able = faults(subject)
             clock, lossy = (family in able and subject.may_have(family) for family in ("clock", "power-loss"))
             write_back_s = float(spec.options.get("write_back_s", math.inf)) if lossy else None
-            quarters = ProcessQuarters(made, reaper, carried, clock=clock, write_back_s=write_back_s)
-            yield ForeignCluster(subject, folder, able, quarters, hear)
+            backend = ProcessBackend(made, reaper, carried, clock=clock, write_back_s=write_back_s)
+            yield ForeignCluster(subject, folder, able, backend, hear)
     finally:
         reaper.close()
 
@@ -114,7 +112,7 @@ class ForeignMember(ProcessMember):
         self._enter = enter
         self._network = network
         self._log_from = 0
-        """the byte of the log at which this incarnation begins"""
+        """The offset in the log file at which the output of the latest start begins."""
         reaper.mark(f"SPLITBRAIN_DATA={place.folder}")
         self.talk = Conversation(adapter, place, on_line, lambda: self.up, self.paused, failed)
         self.fake_clock = FakeClock(self.folder / "clock", self.talk.wall) if clock else None
@@ -179,7 +177,7 @@ class ForeignMember(ProcessMember):
         if self.disk is not None:
             await asyncio.to_thread(settle, self.place.folder)
 
-    async def vacate(self) -> None:
+    async def unmount(self) -> None:
         if self.disk is not None:
             await self.disk.close()
 
@@ -188,7 +186,7 @@ class ForeignMember(ProcessMember):
         await super().discard()
 
 
-class ProcessQuarters:
+class ProcessBackend:
     """The processes of one run on ``machines``. ``clock``: whether the harness sets their wall clocks.
 
     ``write_back_s`` is None unless members may lose power. Their folders are then mounted over FUSE, and changes
@@ -218,7 +216,7 @@ class ProcessQuarters:
 
     def member(
         self, adapter: Adapter, place: Place, on_line: OnLine, on_exit: OnExit, failed: Failed
-    ) -> Talking:
+    ) -> AdapterMember:
         enter, network = self._machines.enter(place.name), self._machines.network(place.name)
         return ForeignMember(
             adapter,

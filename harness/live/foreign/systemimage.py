@@ -32,10 +32,10 @@ QUIET = (
 """shell commands that keep packages from starting services during their installation, and make the folder of
 manuals, which Java's packages need and the base lacks
 """
-FETCHED = (
+INSTALL_DOWNLOADED = (
     "COPY debs/ /debs/\nRUN {quiet} && DEBIAN_FRONTEND=noninteractive dpkg -i /debs/*.deb && rm -rf /debs"
 )
-INSIDE = (
+INSTALL_WITH_APT = (
     "RUN {quiet} && apt-get update -qq && DEBIAN_FRONTEND=noninteractive "
     "apt-get install -y -qq --no-install-recommends {packages}"
 )
@@ -44,8 +44,8 @@ INSIDE = (
 def ensure(client: Any, adapter: Adapter, config: Mapping[str, Any], image: str, base: str) -> str:
     """Return the tag of the image for the system's containers: ``image`` if one is named. Raises UsageError."""
     if image:
-        return present(client, image, "docker pull or docker build brings it")
-    found = present(
+        return require_image(client, image, "docker pull or docker build brings it")
+    found = require_image(
         client, base, "make it with compose/base-image.sh, or name another with options.base_image"
     )
     try:
@@ -60,7 +60,7 @@ def ensure(client: Any, adapter: Adapter, config: Mapping[str, Any], image: str,
     return tag
 
 
-def present(client: Any, image: str, hint: str) -> str:
+def require_image(client: Any, image: str, hint: str) -> str:
     """Return the image's name if the engine has it. Raises UsageError."""
     try:
         client.images.get(image)
@@ -71,7 +71,7 @@ def present(client: Any, image: str, hint: str) -> str:
 
 def _digest(base: str, packages: tuple[str, ...], files: Mapping[str, Path]) -> str:
     made = blake2b(digest_size=6)
-    for part in (base, QUIET, FETCHED, INSIDE, *packages):
+    for part in (base, QUIET, INSTALL_DOWNLOADED, INSTALL_WITH_APT, *packages):
         made.update(part.encode() + b"\0")
     for target, source in sorted(files.items()):
         for path in [source] if source.is_file() else sorted(source.rglob("*")):
@@ -88,7 +88,11 @@ def _build(client: Any, base: str, tag: str, adapter: Adapter, files: Mapping[st
         try:
             if adapter.packages:
                 (context / "debs").mkdir()
-                how = FETCHED if _fetched(client, base, adapter.packages, context) else INSIDE
+                how = (
+                    INSTALL_DOWNLOADED
+                    if _download_packages(client, base, adapter.packages, context)
+                    else INSTALL_WITH_APT
+                )
                 lines.append(how.format(quiet=QUIET, packages=" ".join(adapter.packages)))
             for number, (target, source) in enumerate(files.items()):
                 copy = context / f"file{number}"
@@ -105,8 +109,11 @@ def _build(client: Any, base: str, tag: str, adapter: Adapter, files: Mapping[st
             raise UsageError(f"docker: the image of {adapter.name} cannot be built: {one_line(e)}") from e
 
 
-def _fetched(client: Any, base: str, packages: tuple[str, ...], context: Path) -> bool:
-    """Fetch the packages that the base lacks by this machine's apt. Returns False if its Debian release differs."""
+def _download_packages(client: Any, base: str, packages: tuple[str, ...], context: Path) -> bool:
+    """Download the packages missing from the base image into ``context``, using the host's apt.
+
+    Return False if nothing was downloaded, for example because the host runs another Debian release.
+    """
     if shutil.which("apt-get") is None or not RELEASE.exists():
         return False
     there = client.containers.run(
@@ -143,8 +150,8 @@ def _fetched(client: Any, base: str, packages: tuple[str, ...], context: Path) -
 
 def _reason(error: docker.errors.BuildError) -> str:
     """Return the first line of the build that mentions an error, or else the engine's message."""
-    said = [line for step in error.build_log for line in step.get("stream", "").splitlines()]
-    return one_line(next((line for line in said if "error" in line.lower()), error.msg))[:200]
+    output = [line for step in error.build_log for line in step.get("stream", "").splitlines()]
+    return one_line(next((line for line in output if "error" in line.lower()), error.msg))[:200]
 
 
 def _codename(release: str) -> str:
