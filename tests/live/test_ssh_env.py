@@ -302,3 +302,11 @@ def test_hosts_may_speak_ipv6_with_one_another(loopback: Path, tmp_path: Path) -
     outcome = played(path, tmp_path / "run", faults, nodes=3, time_limit=3)
     assert outcome.verdict == "valid"
     assert bites(outcome) == {"partition": (1, 1)}
+
+
+@pytest.mark.nightly
+def test_spares_on_hosts_take_the_place_of_members(hosts: Hosts, tmp_path: Path) -> None:
+    turnover = Fault(start_ms=1500, stop_ms=8000, family="membership", shape="turnover", target="all")
+    outcome = played(hosts.file, tmp_path, [turnover], nodes=3, spares=2, time_limit=10, rate=20)
+    assert outcome.verdict == "valid", [r.why for r in outcome.results if r.why]
+    assert outcome.summary["bite"]["membership"]["bit"] == 1
