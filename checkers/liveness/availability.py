@@ -23,15 +23,16 @@ from checkers.stepwise import span
 
 SECOND = 1_000_000_000
 WINDOW_NS = 500_000_000
-"""service is back in the first window of this length with at least half as many answers as without faults"""
+"""service counts as restored in the first window of this length with at least half the fault-free throughput"""
 
 Interval = tuple[int, int]
 
 
 class _Run(msgspec.Struct):
-    """The times of a run. ``done`` are the sorted times of answers, and ``faulty`` the times with a fault in force.
+    """The timeline of a run, in ns.
 
-    Between ``end`` and ``final`` clients are quiet.
+    The main phase lasts from ``begin`` to ``end``; clients then pause until the final reads start at ``final``.
+    ``done``: sorted completion times of answered operations. ``faulty``: intervals with an active fault.
     """
 
     begin: int
@@ -49,7 +50,7 @@ class _Run(msgspec.Struct):
         return self.done[at] if at < len(self.done) else None
 
     def rate(self, begin: int, end: int) -> int | None:
-        """Return the answered operations per second, in thousandths, or None if the span is empty."""
+        """Return the throughput in [begin, end) as operations per 1000 seconds, or None if the interval is empty."""
         return self.between(begin, end) * SECOND * 1000 // (end - begin) if end > begin else None
 
 
@@ -87,7 +88,7 @@ def _run(history: Sequence[Op], done: list[int], applied: Sequence[Fault]) -> _R
     at = final if final is not None else len(history) - 1
     while at > 0 and history[at].process == NEMESIS:
         at -= 1
-    end = history[at].time  # from here to the final phase clients are quiet
+    end = history[at].time  # clients send no requests between this time and the final reads
     spans = sorted(span(fault, end) for fault in applied)
     merged: list[Interval] = []
     for first, last in spans:
@@ -99,7 +100,7 @@ def _run(history: Sequence[Op], done: list[int], applied: Sequence[Fault]) -> _R
 
 
 def _calm_rate(run: _Run) -> int | None:
-    """Return the rate outside all faults, in thousandths of operations per second, or None."""
+    """Return the throughput while no fault was active, as operations per 1000 seconds; None without such a period."""
     count = time = 0
     at = run.begin
     for first, last in [*run.faulty, (run.end, run.end)]:
@@ -133,7 +134,7 @@ def _row(fault: Fault, run: _Run, calm: int | None) -> dict[str, Any]:
 
 
 def _half_rate(run: _Run, heal: int, calm: int | None) -> int | None:
-    """Return when the first window after the heal begins that has half of the calm rate, or None."""
+    """Return when throughput first reached half the fault-free rate ``calm`` after time ``heal``, or None."""
     if calm is None:
         return None
     needed = max(1, calm * WINDOW_NS // (2 * 1000 * SECOND))
@@ -144,7 +145,7 @@ def _half_rate(run: _Run, heal: int, calm: int | None) -> int | None:
 
 
 def _longest_gap(run: _Run) -> Interval:
-    """Return the longest time of the main phase without an answer."""
+    """Return the longest interval of the main phase in which no operation was answered."""
     inside = run.done[bisect_left(run.done, run.begin) : bisect_right(run.done, run.end)]
     marks = [run.begin, *inside, max(run.end, run.begin)]
     at = max(range(len(marks) - 1), key=lambda i: marks[i + 1] - marks[i])

@@ -36,7 +36,7 @@ ENDS = frozenset({"killed", "power_lost", "panic", "started"})
 
 
 class _Term(msgspec.Struct, gc=False):
-    """The first event of a term, or the event with which a node became its leader (``led``)."""
+    """A trace event that starts a term or, if ``led`` is true, in which a node becomes the term's leader."""
 
     time: int
     event: int
@@ -102,7 +102,7 @@ class Elections(Stepwise):
             self._lost_at, self._lost_event = event.time, event.index
 
     def violated(self) -> bool:
-        return bool(self._restless())
+        return bool(self._instability())
 
     def result(self) -> Result:
         calm = self._calm()
@@ -119,11 +119,13 @@ class Elections(Stepwise):
             why = "the trace tells of no roles"
         elif not calm:
             why = f"no time without faults was longer than {seconds(self._settle)}"
-        found = [*self._restless(), *self._nobody(calm)]
+        found = [*self._instability(), *self._no_leader(calm)]
         return self._verdict(coverage, why, found)
 
     def _calm(self) -> list[tuple[int, int]]:
-        """Return the times in which elections should have settled."""
+        """Return the fault-free intervals, each without its first ``settle_s``. The leader must be stable in
+        these.
+        """
         found = []
         begin = 0
         for first, last in [*self._nemesis.spans(self._end), (self._end + 1, self._end + 1)]:
@@ -132,7 +134,7 @@ class Elections(Stepwise):
             begin = last
         return found
 
-    def _restless(self) -> list[Anomaly]:
+    def _instability(self) -> list[Anomaly]:
         found = []
         for first, last in self._calm():
             inside = [t for t in self._terms if first <= t.time < last]
@@ -150,10 +152,10 @@ class Elections(Stepwise):
         return found
 
     def _unsettled(self, changes: list[_Term], first: int, last: int) -> Anomaly:
-        told = listing([f"{t.node} (term {t.number}, {seconds(t.time)})" for t in changes], 6)
+        summary = listing([f"{t.node} (term {t.number}, {seconds(t.time)})" for t in changes], 6)
         text = (
             f"with no fault in force from {seconds(first)} to {seconds(last)} the leader changed "
-            f"{len(changes)} times: {told}; at most {self._changes_max:g} are allowed"
+            f"{len(changes)} times: {summary}; at most {self._changes_max:g} are allowed"
         )
         return Anomaly(
             "unsettled", [], [t.event for t in changes[:SHOWN_MAX]], text, {"changes": len(changes)}
@@ -166,7 +168,7 @@ class Elections(Stepwise):
         )
         return Anomaly("leaderless-terms", [], [t.event for t in row[:SHOWN_MAX]], text, {"terms": len(row)})
 
-    def _nobody(self, calm: list[tuple[int, int]]) -> list[Anomaly]:
+    def _no_leader(self, calm: list[tuple[int, int]]) -> list[Anomaly]:
         if self._leading or not self._events or not calm or calm[-1][1] <= self._end:
             return []
         since = max(self._lost_at, calm[-1][0] - self._settle)

@@ -1,4 +1,4 @@
-"""The times for which clients certainly held a lease, and whether others asked for it meanwhile."""
+"""Tracks when clients definitely held a lease, and whether another client requested it during that time."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class Lease(msgspec.Struct, gc=False):
 
 
 class Held(Paired):
-    """Collects the leases of a history, from the operations that the checker "leases" takes."""
+    """A collector of the leases in a history, built from its ``grant``, ``renew`` and ``release`` operations."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -55,7 +55,9 @@ class Held(Paired):
             self.leases.append(lease)
 
     def over(self, start: int, stop: int) -> bool:
-        """Return whether a lease was held from before ``start`` until after ``stop``, and then asked for."""
+        """Return whether a lease granted by ``start`` was still held when a client requested its key after
+        ``stop``.
+        """
         return any(lease.begin <= start and lease.asked > stop for lease in self.leases)
 
     def _named(self, op: Op) -> Lease | None:

@@ -44,17 +44,15 @@ CANDIDACIES_MAX = 3
 """how often a member may stand for election while the same leader goes on committing"""
 CLOCKS = frozenset({CLOCK})
 HEALING = SECOND
-"""on a real network, links may work again this long before the op ``stop`` of their fault"""
+"""on a real network, a partition may already be healed this long before the history records its end"""
 DETAINING = frozenset({CLOCK, LIFE, MOTION, PERHAPS_LIFE})
-"""If a fault takes one of these away from a leader (see checkers/faults.py), it may notice too late that it was
-replaced.
-"""
+"""kinds of fault effects (clock skew, crash, pause) that excuse a deposed leader for stepping down late"""
 UNTIMELY = frozenset({CLOCK, MOTION, PERHAPS_LIFE, TIMELY_MESSAGES})
-"""If a fault takes one of these away from members, followers may wrongly believe that their leader is gone."""
+"""kinds of fault effects (clock skew, pause, delay) that can make followers wrongly suspect their leader"""
 
 
 class _Reign(msgspec.Struct, gc=False):
-    """The time for which a node led a term. ``committed``: when it first committed an entry of that term."""
+    """One node's period as leader of a term. ``committed``: when it first committed an entry of that term."""
 
     node: str
     term: int
@@ -74,10 +72,10 @@ class _Answer(msgspec.Struct, gc=False):
 
 
 class _Candidacies(msgspec.Struct):
-    """A member's failed elections while the same leader went on.
+    """The elections that one node started while the same leader stayed in office.
 
-    ``stood``: time, event and term of each such election. It counts only if the leader had committed something new
-    since the one before. ``commits``: how many commits the leader had made by the last election in ``stood``.
+    ``stood``: (time, trace index, term) of each election that followed a new commit by the leader. ``commits``: the
+    leader's commit count at the last of them.
     """
 
     node: str
@@ -120,7 +118,7 @@ class Leadership(Stepwise):
         self._leading: dict[str, _Reign] = {}
         self._candidacies: list[_Candidacies] = []
         self._stood: dict[str, list[tuple[int, int, int]]] = {}
-        """node -> time, trace index and term of each election in which it stood"""
+        """node -> (time, trace index, term) of each election that it started"""
         self._began: dict[str, int] = {}
         """when each node was first started"""
         self._voters: dict[str, list[tuple[int, frozenset[str]]]] = {}
@@ -128,7 +126,7 @@ class Leadership(Stepwise):
         self._liars: set[str] = set()
         self._ops = self._events = self._end = 0
 
-    # --- in -----------------------------------------------------------------------------------------------
+    # --- input: history and trace events ------------------------------------------------------------------
 
     def observe(self, op: Op) -> None:
         self._ops += 1
@@ -175,14 +173,14 @@ class Leadership(Stepwise):
             self._leading[event.node] = reign
             self._reigns.append(reign)
         elif event.data.get("role") == "candidate":
-            self._stands(event, term)
+            self._record_candidacy(event, term)
 
     def _step_down(self, event: TraceEvent) -> None:
         reign = self._leading.pop(event.node, None)
         if reign is not None:
             reign.until = event.time
 
-    def _stands(self, event: TraceEvent, term: int) -> None:
+    def _record_candidacy(self, event: TraceEvent, term: int) -> None:
         """Record that a member stood for election. This counts as disturbing the leader only if the leader has
         committed something since the member's last candidacy, which shows that a majority still follows the leader.
         """
@@ -198,19 +196,19 @@ class Leadership(Stepwise):
             row.commits = reign.commits
             row.stood.append((event.time, event.index, term))
 
-    # --- out ----------------------------------------------------------------------------------------------
+    # --- computing the result -----------------------------------------------------------------------------
 
     def result(self) -> Result:
         replaced = list(self._replaced())
         found = [
             anomaly
             for reign, by in replaced
-            for anomaly in (self._served(reign, by), self._clung(reign, by))
+            for anomaly in (self._stale_leader(reign, by), self._clinging_leader(reign, by))
             if anomaly is not None
         ]
-        found += [anomaly for reign in self._reigns if (anomaly := self._hurried(reign)) is not None]
-        found += [anomaly for reign in self._reigns if (anomaly := self._answered_alone(reign)) is not None]
-        found += self._stood_alone()
+        found += [anomaly for reign in self._reigns if (anomaly := self._hasty_leader(reign)) is not None]
+        found += [anomaly for reign in self._reigns if (anomaly := self._isolated_leader(reign)) is not None]
+        found += self._isolated_candidates()
         found += [
             anomaly
             for row in self._candidacies
@@ -226,9 +224,10 @@ class Leadership(Stepwise):
         return self._verdict(coverage, empty, found)
 
     def _replaced(self) -> Iterator[tuple[_Reign, _Reign]]:
-        """Yield each leader that still led after a leader of a later term had committed, and that later leader.
+        """Yield (old leader, new leader) wherever the old one still led after the new one committed in a later
+        term.
 
-        If there are several later leaders, it is the one that committed first.
+        Of several new leaders, the one that committed first is chosen.
         """
         first: _Reign | None = None
         for reign in sorted(self._reigns, key=lambda reign: reign.term, reverse=True):
@@ -242,8 +241,10 @@ class Leadership(Stepwise):
     def _until(self, reign: _Reign) -> int:
         return reign.until if reign.until is not None else self._end
 
-    def _served(self, reign: _Reign, by: _Reign) -> Anomaly | None:
-        """Report the first request that the leader answered though it was made after the leader had been replaced."""
+    def _stale_leader(self, reign: _Reign, by: _Reign) -> Anomaly | None:
+        """Return a ``stale-leader`` anomaly if the leader served a request sent after its successor ``by``
+        committed.
+        """
         since = _committed(by)
         answer = self._first_answer(reign.node, since, self._until(reign))
         if answer is None:
@@ -256,7 +257,7 @@ class Leadership(Stepwise):
         data = {"node": reign.node, "term": reign.term, "later": by.term}
         return Anomaly("stale-leader", list(answer.ops), [reign.event, by.event], text, data)
 
-    def _hurried(self, reign: _Reign) -> Anomaly | None:
+    def _hasty_leader(self, reign: _Reign) -> Anomaly | None:
         committed = self._until(reign) if reign.committed is None else reign.committed
         answer = self._first_answer(reign.node, reign.since, committed)
         if answer is None or reign.node in self._liars:
@@ -269,7 +270,7 @@ class Leadership(Stepwise):
         data = {"node": reign.node, "term": reign.term}
         return Anomaly("hasty-leader", list(answer.ops), [reign.event], text, data)
 
-    def _answered_alone(self, reign: _Reign) -> Anomaly | None:
+    def _isolated_leader(self, reign: _Reign) -> Anomaly | None:
         """Report the first request that the leader answered though a partition had cut it off from every majority."""
         if self._lease is None or reign.node in self._liars:
             return None
@@ -279,9 +280,9 @@ class Leadership(Stepwise):
                 continue
             first, last = span(fault, self._end)
             if self._lease and self._in_force(CLOCKS, first, last, reign.node):
-                continue  # a fault moved the leader's clock, and leases are safe only while clocks are almost right
+                continue  # leases assume bounded clock drift, and a clock fault broke that assumption
             if fault.since < first:
-                last -= HEALING  # on a real network, links work again some time before the op ``stop``
+                last -= HEALING  # a real partition heals shortly before the history records its end
             answer = self._first_answer(
                 reign.node, max(first + self._lease, reign.since), min(last, self._until(reign))
             )
@@ -296,11 +297,11 @@ class Leadership(Stepwise):
             return Anomaly("isolated-leader", list(answer.ops), [reign.event], text, data)
         return None
 
-    def _stood_alone(self) -> Iterator[Anomaly]:
-        """Yield the first two elections in which a member stood during a partition that kept it from every majority.
+    def _isolated_candidates(self) -> Iterator[Anomaly]:
+        """Yield an anomaly for each node that started two elections while partitioned from every majority.
 
-        Members ask first who would vote for them, and stand only if a majority would. A majority may have answered
-        just before the partition began, so one election proves nothing, but a second one does.
+        With pre-vote, a node starts an election only after a majority has agreed. One election is tolerated,
+        because those pre-votes may have arrived just before the partition.
         """
         for fault in self._nemesis.faults():
             first, last = span(fault, self._end)
@@ -311,7 +312,7 @@ class Leadership(Stepwise):
                     len(alone) < 2
                     or node in self._liars
                     or not self._needs(severed, node, first, alone[-1][0])
-                    or not self._is_initiated(node, first)
+                    or not self._uses_pre_vote(node, first)
                 ):
                     continue
                 text = (
@@ -323,13 +324,13 @@ class Leadership(Stepwise):
                 yield Anomaly("isolated-candidate", [], [event for _, event, _ in alone], text, data)
 
     def _needs(self, severed: frozenset[str], node: str, first: int, last: int) -> bool:
-        """Return whether the node needed one of the nodes ``severed`` from it for a majority.
+        """Return whether ``node`` could not form a majority without the unreachable nodes in ``severed``.
 
         This must hold for every list of voters that the node used from ``first`` to ``last``.
         """
-        told = self._voters.get(node, [])
-        before = [voters for time, voters in told if time <= first][-1:]
-        used = before + [voters for time, voters in told if first < time <= last]
+        configurations = self._voters.get(node, [])
+        before = [voters for time, voters in configurations if time <= first][-1:]
+        used = before + [voters for time, voters in configurations if first < time <= last]
         return bool(before) and all(2 * len(voters - severed) <= len(voters) for voters in used)
 
     def _first_answer(self, node: str, since: int, until: int) -> _Answer | None:
@@ -342,7 +343,7 @@ class Leadership(Stepwise):
                 return answer
         return None
 
-    def _clung(self, reign: _Reign, by: _Reign) -> Anomaly | None:
+    def _clinging_leader(self, reign: _Reign, by: _Reign) -> Anomaly | None:
         since, until = _committed(by), self._until(reign)
         if until - since <= self._patience or self._in_force(
             DETAINING, since - self._patience, until, reign.node
@@ -356,11 +357,13 @@ class Leadership(Stepwise):
         return Anomaly("clinging-leader", [], [reign.event, by.event], text, data)
 
     def _disturbed(self, row: _Candidacies) -> Anomaly | None:
-        """Report the first candidacies in a row that no wrong clock, slow member or late message excuses."""
+        """Return a ``disturbed-leader`` anomaly if a node kept starting elections against a working leader, unless
+        clock skew, a slow node or delayed messages explain them.
+        """
         for at in range(len(row.stood) - CANDIDACIES_MAX):
             stood = row.stood[at : at + CANDIDACIES_MAX + 1]
             first, last, term = stood[0][0], stood[-1][0], stood[-1][2]
-            if self._in_force(UNTIMELY, first - self._patience, last) or not self._is_initiated(
+            if self._in_force(UNTIMELY, first - self._patience, last) or not self._uses_pre_vote(
                 row.node, first
             ):
                 continue
@@ -374,7 +377,7 @@ class Leadership(Stepwise):
             )
         return None
 
-    def _is_initiated(self, node: str, before: int) -> bool:
+    def _uses_pre_vote(self, node: str, before: int) -> bool:
         """Return whether the node has had time to learn from a leader that all members support pre-votes.
 
         With pre-votes a member asks the others before it stands for election, and so does not disturb a leader whom
@@ -393,8 +396,8 @@ class Leadership(Stepwise):
         )
 
     def _in_force(self, takes: frozenset[str], first: int, last: int, node: str | None = None) -> bool:
-        """Return whether between ``first`` and ``last`` a fault was in force that takes one of ``takes`` away from
-        its targets, such as ``life``. With ``node`` only faults that hit this node count.
+        """Return whether a fault with one of the effects in ``takes`` (see checkers/faults.py) was active between
+        the times ``first`` and ``last``. If ``node`` is given, only faults that target it count.
         """
         spans = [
             span(fault, self._end)

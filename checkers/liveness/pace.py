@@ -1,4 +1,4 @@
-"""The pace at which a system serves operations before the first fault and after the last heal ("progress").
+"""Compares throughput before the first fault and after the last heal, for the "progress" checker.
 
 The pace before the first fault tells how many operations the system should have served after the last heal. This
 number is the *demand*. There are two estimates of it, and the greater one counts:
@@ -32,23 +32,21 @@ ASKED_MIN = 3
 SHOWN_MAX = 5
 """how many operations without an answer an anomaly lists"""
 SILENT_NS = 500_000_000
-"""no answer in this time means silence; a client that gives up sooner proves nothing"""
+"""an unanswered request is evidence of an outage only if its client waited at least this long"""
 UNSERVED = frozenset({0, 1, 11, 13})
-"""error codes that mean that nobody serves requests, and not that this request is wrong"""
+"""error codes that indicate an unavailable service, as opposed to a rejected request"""
 
 
-class _Stretch(msgspec.Struct):
-    """The operations that ended in a stretch of a run, which began at ``since``, in ns."""
+class _Window(msgspec.Struct):
+    """Statistics of the operations that completed in a time window starting at ``since`` (ns)."""
 
     since: int
     served: int = 0
     unserved: int = 0
     waited: int = 0
-    """sum of the times that clients waited in this stretch"""
+    """total time that clients waited for responses in this window"""
     patient: bool = False
-    """whether at least one failure proves something: the client waited long enough for an answer, or was told that
-    nobody serves requests
-    """
+    """whether some failure indicates an outage: an unavailability error, or a timeout of at least ``SILENT_NS``"""
     asked: int | None = None
     """when the first of the operations that were not served began"""
     last: int = 0
@@ -56,7 +54,7 @@ class _Stretch(msgspec.Struct):
     shown: list[int] = []
 
     def add(self, invoke: Op, op: Op) -> None:
-        """Add a completed operation. One that began before the stretch counts only if it was served."""
+        """Count a completed operation. A failure counts only if the operation was invoked within the window."""
         self.waited += op.time - max(invoke.time, self.since)
         self.last = op.time
         if is_served(op):
@@ -71,17 +69,19 @@ class _Stretch(msgspec.Struct):
 
 
 class Pace:
-    """The pace of a run, measured as operations end. ``bound``: ns that the system has to recover after a heal."""
+    """A comparison of throughput before and after faults. ``bound``: the recovery time allowed after a heal, in
+    ns.
+    """
 
     def __init__(self, bound: int) -> None:
         self._bound = bound
-        self._before: _Stretch | None = None
+        self._before: _Window | None = None
         self._until: int | None = None
         """when the first fault was applied"""
-        self._main: _Stretch | None = None
-        """the stretch from the last heal to the final phase"""
-        self._late: _Stretch | None = None
-        """the stretch from the last heal to the end of the run"""
+        self._main: _Window | None = None
+        """the window from the recovery deadline after the last heal to the final reads"""
+        self._late: _Window | None = None
+        """the window from the recovery deadline after the last heal to the end of the run"""
         self._final = False
         self._in_force = 0
         self._clients = 0
@@ -97,16 +97,16 @@ class Pace:
         """Note that a fault is over. After the last one, measure again once the system has had time to recover."""
         self._in_force = max(0, self._in_force - 1)
         if not self._in_force:
-            self._main, self._late = _Stretch(time + self._bound), _Stretch(time + self._bound)
+            self._main, self._late = _Window(time + self._bound), _Window(time + self._bound)
 
     def finish(self) -> None:
-        """Note that the final phase begins. Its requests come at another pace."""
+        """Record the start of the final reads, whose request rate is not comparable with that of the main phase."""
         self._final = True
 
     def began(self, op: Op, under_way: int) -> None:
         """Add an invocation. ``under_way`` is the number of open operations."""
         if self._before is None:
-            self._before = _Stretch(op.time)
+            self._before = _Window(op.time)
         self._clients = max(self._clients, under_way)
 
     def ended(self, invoke: Op, op: Op) -> None:
@@ -119,7 +119,7 @@ class Pace:
                 stretch.add(invoke, op)
 
     def stopped(self) -> tuple[list[int], str] | None:
-        """Return the operations that show that nothing was served any more, and an explanation; otherwise None."""
+        """Return (op indexes, explanation) if the system served nothing after its recovery deadline, else None."""
         late = self._late
         if (
             late is None
@@ -136,7 +136,7 @@ class Pace:
         )
 
     def slow(self, waiting: Iterable[Op]) -> tuple[list[int], str] | None:
-        """Return the operations that show that the system slowed down, and an explanation; otherwise None.
+        """Return (op indexes, explanation) if throughput stayed far below its level before the faults, else None.
 
         ``waiting``: invocations without a completion.
         """
@@ -164,5 +164,5 @@ def is_served(op: Op) -> bool:
 
 
 def timed_out(error: object) -> bool:
-    """Return whether the client gave up, as in ``no answer in time``, ``timeout`` or ``timed-out``."""
+    """Return whether an error is a client-side timeout, such as ``timeout`` or ``no answer in time``."""
     return isinstance(error, str) and "time" in error

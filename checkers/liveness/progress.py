@@ -41,11 +41,11 @@ from checkers.stepwise import SECOND, Disturbances, number, span
 from checkers.words import canonical, identity, plural, seconds
 
 BOUND_S = 2.0
-"""the default of the bound: how soon an operation must succeed"""
+"""the default time within which an operation must succeed after a heal"""
 
 
 class _Silent(msgspec.Struct, gc=False):
-    """A node or key without an answer so far. ``name`` is its name in messages."""
+    """The failed requests to a node or key that has not responded since the last heal. ``name`` is for display."""
 
     name: str
     since: int
@@ -99,7 +99,7 @@ class Progress(Running):
         self._patient = False
         """whether an operation failed in another way than by a short time-out"""
         self._nodes: dict[Hashable, _Silent | None] = {}
-        """node -> its silence so far; None once it has answered"""
+        """node -> its unanswered requests; None once it has responded"""
         self._keys: dict[Hashable, _Silent | None] = {}
         self._serving: set[Hashable] = set()
         """nodes that have answered an operation since the last heal"""
@@ -159,7 +159,7 @@ class Progress(Running):
                 silent.asked += 1
                 silent.rounds += invoke.time >= silent.until
                 silent.until = op.time
-                silent.error = _said(op.error)
+                silent.error = _error_text(op.error)
                 silent.nodes.add(identity(invoke.node))
                 if len(silent.shown) < SHOWN_MAX:
                     silent.shown.append(invoke.index)
@@ -168,16 +168,18 @@ class Progress(Running):
             if op.node is not None and op.node != invoke.node:
                 self._nodes[op.node] = None
 
-    # --- out ----------------------------------------------------------------------------------------------
+    # --- computing the result -----------------------------------------------------------------------------
 
     def violated(self) -> bool:
-        """Return whether a bound was missed. Silent nodes and keys may still answer, so they do not count yet."""
+        """Return whether a recovery exceeded ``max_recovery_s``. Unresponsive nodes and keys are judged only at the
+        end.
+        """
         return self._gated and bool(self._slow())
 
     def result(self) -> Result:
         applied = self._nemesis.faults()
         dead_nodes = [] if self.options.get("asks_all") else self._dead(self._nodes)
-        # nodes that refuse everything, as those do that were removed, say nothing of a key
+        # A key is not dead if its requests only went to nodes that reject every request, such as removed members.
         refusing = {node for node, silent in self._nodes.items() if silent is None} - self._serving
         dead_keys = [key for key in self._dead(self._keys) if not key.nodes <= refusing]
         recovery = {
@@ -205,10 +207,10 @@ class Progress(Running):
         ]
         if found:
             return Result("invalid", self.name, found, found[0].explanation, coverage)
-        why = self._untold()
+        why = self._why_unknown()
         return Result("unknown" if why else "valid", self.name, why=why, coverage=coverage)
 
-    def _untold(self) -> str:
+    def _why_unknown(self) -> str:
         """Return why the verdict is unknown although there is no anomaly, or an empty string."""
         if self._answered_since:
             return ""
@@ -245,7 +247,7 @@ class Progress(Running):
 
     def _dead(self, known: Mapping[Hashable, _Silent | None]) -> list[_Silent]:
         if not self._answered_since or all(silent is not None for silent in known.values()):
-            return []  # nobody answered, so no single one is to blame
+            return []  # all are unresponsive, which is a general outage and not one dead node or key
         return [
             s
             for s in known.values()
@@ -302,11 +304,11 @@ class Progress(Running):
 
 
 def _silent(since: int, until: int) -> bool:
-    """Return whether a client waited so long that the missing answer means silence."""
+    """Return whether a client waited long enough for a missing response to count as evidence of an outage."""
     return until - since >= SILENT_NS
 
 
-def _said(error: Any) -> str:
+def _error_text(error: Any) -> str:
     """Return an op's error as text, or an empty string."""
     return ": ".join(map(str, error)) if isinstance(error, list | tuple) else ""
 

@@ -37,7 +37,7 @@ HELD = {"data_bytes": "memory", "log_bytes": "log"}
 
 
 class _Usage(msgspec.Struct, gc=False):
-    """A member's usage at one time. ``life``: the index of the event with which the member had started."""
+    """A sample of the bytes that a node has sent and stores. ``life``: the trace index of the node's last start."""
 
     time: int
     event: int
@@ -60,14 +60,14 @@ class Rest(Stepwise):
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
-        self._while = int(number(self.options, "settle_s", SETTLE_S) * SECOND) // 2
+        self._grace = int(number(self.options, "settle_s", SETTLE_S) * SECOND) // 2
         self._recovery = int(number(self.options, "patience_s", 0) * SECOND) // 4 or int(RECOVERY_S * SECOND)
         self._liars = frozenset(names(self.options, "byzantine"))
         self._nemesis = Disturbances()
         self._usage: dict[str, list[_Usage]] = {}
         self._lives: dict[str, int] = {}
         self._work: list[tuple[int, int]] = []
-        """spans in which members learned something, with pauses of less than a second"""
+        """intervals in which nodes processed new data; gaps of less than a second are merged"""
         self._open: set[int | str] = set()
         self._idle: list[tuple[int, int]] = []
         """spans without an open request that are long enough to judge members"""
@@ -78,7 +78,7 @@ class Rest(Stepwise):
         if self._nemesis.observe(op):
             return
         if op.type == "invoke":
-            if not self._open and op.time > self._since + self._while:
+            if not self._open and op.time > self._since + self._grace:
                 self._idle.append((self._since, op.time))
             self._open.add(op.process)
         else:
@@ -97,11 +97,11 @@ class Rest(Stepwise):
             sizes = {name: value for name, value in event.data.items() if type(value) is int}
             held = {name: sizes[name] for name in HELD if name in sizes}
             life = self._lives.get(event.node, -1)
-            told = _Usage(event.time, event.index, life, sizes.get("sent_bytes", 0), held)
-            self._usage.setdefault(event.node, []).append(told)
+            sample = _Usage(event.time, event.index, life, sizes.get("sent_bytes", 0), held)
+            self._usage.setdefault(event.node, []).append(sample)
 
     def violated(self) -> bool:
-        """Return False, because the trace may report a fault only after it began."""
+        """Return False: this checker judges only at the end, because faults may be recorded with a delay."""
         return False
 
     def result(self) -> Result:
@@ -111,7 +111,7 @@ class Rest(Stepwise):
         judged = 0
         for begin, end in self._calm():
             for node in sorted(self._usage):
-                inside = [told for told in self._usage[node] if begin <= told.time <= end]
+                inside = [sample for sample in self._usage[node] if begin <= sample.time <= end]
                 if (
                     inside
                     and inside[-1].time - inside[0].time >= SECOND
@@ -125,12 +125,12 @@ class Rest(Stepwise):
         return self._verdict({"rests": judged}, "") if judged else Result("valid", self.name, why=why)
 
     def _calm(self) -> Iterator[tuple[int, int]]:
-        """Yield the spans in which members must be at rest."""
+        """Yield the intervals without requests, faults or leftover replication work, in which nodes must be idle."""
         faults = self._nemesis.spans(self._since)
         for idle, end in self._idle:
             healed = max((last for first, last in faults if first < end), default=0)
             learned = max((last for first, last in self._work if first < end), default=0)
-            begin = max(idle + self._while, healed + self._while, learned)
+            begin = max(idle + self._grace, healed + self._grace, learned)
             if begin < end:
                 yield begin, end
 

@@ -77,7 +77,7 @@ class Startup(Stepwise):
         self._nemesis = Disturbances()
         self._rows: list[
             tuple[str, list[tuple[int, int]], str]
-        ] = []  # node, its panics in a row, reason of the last one
+        ] = []  # (node, consecutive panics, reason for the last panic)
         self._starts = self._panics = self._end = 0
 
     def observe(self, op: Op) -> None:
@@ -123,7 +123,7 @@ class Startup(Stepwise):
         life.panics = []
 
     def _loops(self) -> list[Anomaly]:
-        """Return an anomaly for each series of successive panics that no fault excuses."""
+        """Return a ``panic-loop`` anomaly for each long run of consecutive panics that no injected fault explains."""
         open_ = [(node, life.panics, life.why) for node, life in sorted(self._lives.items())]
         found = []
         for node, panics, why in [*self._rows, *open_]:
@@ -137,7 +137,7 @@ class Startup(Stepwise):
         return found
 
     def _unexcused(self, node: str, panics: list[tuple[int, int]]) -> list[tuple[int, int]]:
-        """Return the longest series of successive panics of which no fault excuses any."""
+        """Return the node's longest run of consecutive panics that no injected fault explains."""
         if len(panics) < self._panics_max:
             return []
         best: list[tuple[int, int]] = []
@@ -174,7 +174,7 @@ class Startup(Stepwise):
         return life.worked or (life.state == UP and self._answers.get(node, -1) >= life.time)
 
     def _since(self) -> tuple[int, bool]:
-        """Return when the last fault was healed, and whether all faults are."""
+        """Return the time of the last heal, and whether every fault has been healed."""
         applied = self._nemesis.faults()
         stops = [f.stop.time for f in applied if f.stop is not None]
         return max(stops, default=0), len(stops) == len(applied)

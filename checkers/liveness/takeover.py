@@ -45,7 +45,7 @@ ASKED_MIN = 10
 
 
 class _Silence(msgspec.Struct, gc=False):
-    """A time in which no client was answered. ``asked``: operations that began in it."""
+    """An interval in which no client got a response. ``asked``: the number of operations invoked during it."""
 
     start: int
     end: int
@@ -129,8 +129,8 @@ class Takeover(Stepwise):
             self._led.append((event.time, event.node))
 
     def result(self) -> Result:
-        bitten = [fault for fault in self._nemesis.faults() if fault.bit]
-        hit = [fault for fault in bitten if self._struck(fault) is not None]
+        effective = [fault for fault in self._nemesis.faults() if fault.bit]
+        hit = [fault for fault in effective if self._disabled_leader(fault) is not None]
         taken = [(since, time) for fault in hit for since, time in self._succession(fault)]
         coverage = {
             "ops": self._ops,
@@ -145,16 +145,20 @@ class Takeover(Stepwise):
             )
         self._end_silence(self._silence.end)
         for fault in hit:
-            self._judge(fault, bitten)
+            self._judge(fault, effective)
         if self._found:
             return Result("invalid", self.name, list(self._found), "service stood still", coverage)
         why = self._untested(hit, taken)
         if not why:
             return Result("valid", self.name, coverage=coverage)
-        return Result("valid" if len(bitten) > len(hit) else "unknown", self.name, why=why, coverage=coverage)
+        return Result(
+            "valid" if len(effective) > len(hit) else "unknown", self.name, why=why, coverage=coverage
+        )
 
     def _untested(self, hit: list[Fault], taken: list[tuple[int, int]]) -> str:
-        """Say what the faults that hit a leader left untested; empty if they tested a change of leaders."""
+        """Explain why the faults on a leader (``hit``) did not exercise failover properly, or return "" if they
+        did.
+        """
         if not hit:
             return ""
         if not taken:
@@ -175,14 +179,14 @@ class Takeover(Stepwise):
             f"more than {lasted}, as no takeover took less than {soonest} ms, or more clients"
         )
 
-    def _judge(self, fault: Fault, bitten: list[Fault]) -> None:
-        """Report a standstill if nobody was answered while this fault, and no other, was in force.
+    def _judge(self, fault: Fault, effective: list[Fault]) -> None:
+        """Report a ``standstill`` if clients got no response for too long while only this fault was active.
 
-        ``bitten``: all faults that had an effect.
+        ``effective``: all faults that had an effect.
         """
         end = self._silence.end
         start, stop = span(fault, end)
-        others = (span(other, end) for other in bitten if other is not fault)
+        others = (span(other, end) for other in effective if other is not fault)
         if any(first < stop and last > start for first, last in others) or not self._leaves_majority(fault):
             return
         if any(start < time < stop for time in self._changes):
@@ -196,7 +200,7 @@ class Takeover(Stepwise):
                     [fault.start.index],
                     [],
                     f"from {seconds(first)} to {seconds(last)} no client was answered, though a majority of members "
-                    f"was up and together; {fault.describe()} had hit the leader, {self._struck(fault)}",
+                    f"was up and together; {fault.describe()} had hit the leader, {self._disabled_leader(fault)}",
                     fault=fault.number,
                 )
                 return
@@ -215,8 +219,10 @@ class Takeover(Stepwise):
         hit = [node for node in fault.targets if not voters or node in voters]
         return 2 * len(hit) < len(voters or self._members) and MESSAGES not in fault.takes
 
-    def _struck(self, fault: Fault) -> str | None:
-        """Return the leader that the fault removed from its role, or None."""
+    def _disabled_leader(self, fault: Fault) -> str | None:
+        """Return the leader that the fault killed, paused or cut off from the majority; None if no failover was
+        due.
+        """
         assert fault.start is not None
         leader = next((node for time, node in reversed(self._led) if time <= fault.start.time), None)
         if leader not in fault.targets or LED.isdisjoint(fault.takes):
@@ -228,8 +234,8 @@ class Takeover(Stepwise):
         return None if self._members and self._members.issubset(fault.targets) else leader
 
     def _succession(self, fault: Fault) -> list[tuple[int, int]]:
-        """Return when the leader was hit and when another member was first seen to lead; empty if none was."""
+        """Return [(time of the fault, time when another node took over)], or [] if no node took over."""
         assert fault.start is not None
-        hit, struck = fault.start.time, self._struck(fault)
+        hit, struck = fault.start.time, self._disabled_leader(fault)
         served = [(time, node) for node, time in self._served.items() if time]
         return [(hit, time) for time, node in sorted(self._led + served) if time > hit and node != struck][:1]
