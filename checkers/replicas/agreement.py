@@ -45,7 +45,7 @@ UNPROPOSED = 1000
 
 
 class _Decision(msgspec.Struct, gc=False):
-    """The first decision at an index. ``by`` has a bit for each node that decided the same."""
+    """The first decision seen for a log index. ``by`` is a bitmask of the nodes that decided the same value."""
 
     value: Any
     key: Hashable
@@ -54,7 +54,7 @@ class _Decision(msgspec.Struct, gc=False):
 
 
 def _packed(index: int, event: int, node: int) -> int:
-    """Pack the place of a value's first decision into one number: its index, the event, and the node's number."""
+    """Pack a log index, a trace index and a node number into one integer, to save memory."""
     return index << 64 | event << 16 | node
 
 
@@ -62,8 +62,8 @@ def _unpacked(place: int) -> tuple[int, int, int]:
     return place >> 64, place >> 16 & (1 << 48) - 1, place & (1 << 16) - 1
 
 
-class _Astray(msgspec.Struct, gc=False):
-    """A node that went astray: it delivered ``got`` where another node had delivered ``wanted``."""
+class _Divergence(msgspec.Struct, gc=False):
+    """The point where a node diverged: it delivered ``got`` where another node had delivered ``wanted``."""
 
     wanted: Hashable
     got: Hashable
@@ -72,7 +72,7 @@ class _Astray(msgspec.Struct, gc=False):
     event: TraceEvent
 
     def told(self) -> str:
-        """Return the value that the other node had delivered, in words."""
+        """Format the value that the other node delivered."""
         return _text(self.known.data.get("value", self.wanted))
 
 
@@ -105,12 +105,13 @@ class Agreement(Stepwise):
         self._positions = Positions(listed)
         self._bits: dict[str, int] = {}
         self._decided: dict[int, _Decision] = {}
-        self._places: dict[Hashable, int] = {}  # value -> place of its first decision (_packed), oldest first
+        # Value -> where it was first decided (see ``_packed``), oldest first.
+        self._places: dict[Hashable, int] = {}
         self._logs: dict[str, Log] = {}
         self._commits: dict[str, int] = {}
         self._life: dict[str, int] = {}  # node -> the last index it decided since it started
         self._delivered: dict[str, int] = {}
-        self._astray: dict[str, _Astray] = {}
+        self._diverged: dict[str, _Divergence] = {}
         self._proposed: dict[Hashable, None] = {}
         self._unproposed: dict[Hashable, tuple[Any, TraceEvent]] = {}
         self._invoked: dict[int, int] = {}  # process -> how many operations it invoked
@@ -128,7 +129,7 @@ class Agreement(Stepwise):
             "apply": self._commit,
         }
 
-    # --- in -----------------------------------------------------------------------------------------------
+    # --- input: history and trace events ------------------------------------------------------------------
 
     def observe(self, op: Op) -> None:
         if op.process == NEMESIS:
@@ -197,10 +198,10 @@ class Agreement(Stepwise):
         self._delivered[node] = index
         value = _value(event)
         key = identity(value)
-        astray = self._astray.get(node)
-        if astray is not None:
-            if key == astray.wanted:
-                self._crossed(node, astray, event.index)
+        divergence = self._diverged.get(node)
+        if divergence is not None:
+            if key == divergence.wanted:
+                self._report_order(node, divergence, event.index)
             self._events += 1
             return
         known = self._decided.get(index)
@@ -208,40 +209,40 @@ class Agreement(Stepwise):
         if known is not None and known.key != key:
             self._events += 1
             self._compared += 1
-            self._astray[node] = gone = _Astray(known.key, key, index, known.event, event)
+            self._diverged[node] = gone = _Divergence(known.key, key, index, known.event, event)
             if place is not None:
                 later, told, _ = _unpacked(place)
                 if later > index:
-                    self._crossed(node, gone, told)
+                    self._report_order(node, gone, told)
             return
         self._settle(node, index, value, event)
         if known is None:
-            for other, gone in list(self._astray.items()):
+            for other, gone in list(self._diverged.items()):
                 if gone.got == key and gone.index < index:
-                    self._crossed(other, gone, event.index)
+                    self._report_order(other, gone, event.index)
         self._placed(index, value, event)
         self._passed(node, index)
 
-    def _crossed(self, node: str, astray: _Astray, last: int) -> None:
+    def _report_order(self, node: str, divergence: _Divergence, last: int) -> None:
         """Report that two nodes delivered two values in opposite orders.
 
         They had delivered different values at one index. Now one of them has also delivered the other one's value. So
         they disagree on which of the two values comes first.
         """
-        if astray.index < 0:
+        if divergence.index < 0:
             return
-        first, other = astray.told(), _text(astray.event.data["value"])
+        first, other = divergence.told(), _text(divergence.event.data["value"])
         self._report(
             "order",
             [],
-            sorted({astray.known.index, astray.event.index, last}),
-            f"{astray.known.node} delivered {first} as its {_nth(astray.index)} and only then, or never, "
+            sorted({divergence.known.index, divergence.event.index, last}),
+            f"{divergence.known.node} delivered {first} as its {_nth(divergence.index)} and only then, or never, "
             f"{other}; {node} "
-            f"delivered {other} first (as its {_nth(astray.index)}, at {seconds(astray.event.time)})",
-            nodes=[astray.known.node, node],
-            index=astray.index,
+            f"delivered {other} first (as its {_nth(divergence.index)}, at {seconds(divergence.event.time)})",
+            nodes=[divergence.known.node, node],
+            index=divergence.index,
         )
-        astray.index = -1
+        divergence.index = -1
 
     def _commit(self, node: str, event: TraceEvent) -> None:
         """Compare the entries that a node has committed since its last ``commit`` with those of other nodes."""
@@ -259,7 +260,7 @@ class Agreement(Stepwise):
                 self._settle(node, index, value, event)
         self._passed(node, upto)
 
-    # --- what must hold -----------------------------------------------------------------------------------
+    # --- invariant checks ---------------------------------------------------------------------------------
 
     def _settle(self, node: str, index: int, value: Any, event: TraceEvent) -> None:
         """Compare the decision of ``value`` at ``index`` by ``node`` with those of others."""
@@ -326,7 +327,9 @@ class Agreement(Stepwise):
             )
 
     def _sources(self, value: Any, key: Hashable, event: TraceEvent) -> None:
-        """Note who asked for a new value and who proposed it. This is judged at the end, when all is known."""
+        """Record a newly decided value, so that ``result`` can check that a client requested it and a node proposed
+        it.
+        """
         client = parse(value) if type(value) is str else None
         if client is not None:
             process, number = client
@@ -348,10 +351,10 @@ class Agreement(Stepwise):
         for log in self._logs.values():
             log.forget(floor)
 
-    # --- out ----------------------------------------------------------------------------------------------
+    # --- computing the result -----------------------------------------------------------------------------
 
     def violated(self) -> bool:
-        return bool(self._counts or self._astray)
+        return bool(self._counts or self._diverged)
 
     def result(self) -> Result:
         found = [*self._strays(), *self._forgeries(), *self._orphans()]
@@ -387,7 +390,7 @@ class Agreement(Stepwise):
                 "prefix of the other",
                 {"nodes": [gone.known.node, node], "index": gone.index},
             )
-            for node, gone in self._astray.items()
+            for node, gone in self._diverged.items()
             if gone.index > 0
         ]
 
@@ -433,7 +436,7 @@ def _text(value: Any) -> str:
 
 
 def _when(event: TraceEvent) -> str:
-    """Return a time as in ``round 2, 1.2 s``."""
+    """Format an event's round and time, such as ``round 2, 1.2 s``."""
     tried = event.data.get("round")
     return f"round {tried}, {seconds(event.time)}" if tried is not None else seconds(event.time)
 

@@ -38,10 +38,9 @@ ENDS = frozenset({"killed", "power_lost", "panic"})
 
 
 class _Position(msgspec.Struct, gc=False):
-    """The position of a member, and the event that reported it.
+    """A node's replication progress ``at`` (such as its commit index), and the trace event that reported it.
 
-    ``since``: the time from which on the member stayed at this position although another one was ahead; None if no
-    other one is ahead.
+    ``since``: when the node began to lag at this position; None if no node is ahead of it.
     """
 
     at: int
@@ -51,7 +50,7 @@ class _Position(msgspec.Struct, gc=False):
 
 
 class _Scale:
-    """How far each member is, measured by events of one kind. Positions begin at 0."""
+    """The progress of every node by one measure, such as commit index or applied index. Positions start at 0."""
 
     def __init__(self) -> None:
         self.begun = 0
@@ -62,12 +61,12 @@ class _Scale:
         """the members at the greatest position, ``top``"""
 
     def restart(self, member: str) -> None:
-        """Forget a member's position."""
+        """Forget the progress of a node that has restarted."""
         self.positions.pop(member, None)
         self._first.discard(member)
 
     def move(self, member: str, at: int, event: TraceEvent) -> None:
-        """Note a member's new position."""
+        """Record that ``member`` has advanced to position ``at``."""
         before = self.positions.get(member)
         if before is not None and before.at == at:
             return
@@ -120,12 +119,12 @@ class CatchUp(Stepwise):
         self._lives: dict[str, tuple[int, int | None]] = {}
         """member -> when it started, and when it ended, or None"""
         self._silent: set[str] = set()
-        """members without any event since their start, which "startup" judges"""
+        """nodes without activity since they started; these are left to the "startup" checker"""
         self._held: dict[str, tuple[int, int]] = {}
         """member -> how many bytes it held last, and when they last grew"""
         self._members: dict[str, frozenset[str]] = {}
         """node -> the members of the cluster, by the node's last ``members`` event"""
-        self._last_op = self._last_event = self._told = 0
+        self._last_op = self._last_event = self._reports = 0
 
     def observe(self, op: Op) -> None:
         self._last_op = max(self._last_op, op.time)
@@ -148,7 +147,7 @@ class CatchUp(Stepwise):
             self._lives[node] = (
                 since,
                 event.time if ended is None else ended,
-            )  # a member that left the cluster ended then
+            )  # keep the earlier end time of a member that had already left the cluster
         elif kind == "member" and event.data.get("member") == node:
             since, ended = self._lives.get(node, (event.time, None))
             if event.data.get("state") == "left":
@@ -165,7 +164,7 @@ class CatchUp(Stepwise):
         elif kind in SCALES and node not in self._liars:
             at = next((v for f in SCALES[kind][0] if type(v := event.data.get(f)) is int), None)
             if at is not None:
-                self._told += 1
+                self._reports += 1
                 self._scales.setdefault(kind, _Scale()).move(node, at, event)
 
     def violated(self) -> bool:
@@ -183,9 +182,9 @@ class CatchUp(Stepwise):
         }
         if not self._last_op and not self._last_event:
             return Result("unknown", self.name, why="there is neither a history nor a trace")
-        coverage = {"positions": self._told, "running": len(running)}
+        coverage = {"positions": self._reports, "running": len(running)}
         why = ""
-        if not self._told:
+        if not self._reports:
             why = "the trace tells of no member how far it is"
         elif end - calm < self._settle:
             why = f"the history ends less than {seconds(self._settle)} after the last fault"
@@ -197,13 +196,13 @@ class CatchUp(Stepwise):
     def _left_behind(self, node: str, running: Mapping[str, int], calm: int, end: int) -> Anomaly | None:
         for kind, scale in self._scales.items():
             if kind == "decide" and "apply" in self._scales:
-                continue  # a member that received a state skips the decisions that led to it
+                continue  # a node that installs a snapshot skips ``decide`` events, so use ``apply``
             seen = scale.behind(node, running)
             if seen is None:
                 continue
             position, first = seen
             if node not in self._members.get(first, (node,)):
-                continue  # the node is no member any more, or has never been one
+                continue  # the node is not a cluster member, so it need not catch up
             since = max(position.since or 0, calm, self._held.get(node, (0, 0))[1])
             if end - since < self._settle:
                 continue

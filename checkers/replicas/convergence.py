@@ -43,7 +43,7 @@ ADDS = frozenset({"add", "broadcast"})
 
 
 class _Elements(msgspec.Struct):
-    """The elements of one key.
+    """The elements added to one set, and which nodes have returned them in reads.
 
     ``acknowledged`` maps each element to its place in the order of acknowledgements. ``indexes`` and ``times`` list
     the ops and times of the acknowledgements in that order. A read that begins now must show the elements in ``due``.
@@ -77,7 +77,8 @@ class Convergence(Running):
         bound = self.options.get("max_convergence_s")
         self._bound = None if bound is None else int(number(self.options, "max_convergence_s", 0) * SECOND)
         self._final: int | None = None
-        self._last: dict[bytes, dict[str, Operation]] = {}  # key -> node -> its last final read
+        # Key -> node -> its latest read in the final phase.
+        self._last: dict[bytes, dict[str, Operation]] = {}
         self._round: defaultdict[bytes, dict[int | str, Operation]] = defaultdict(dict)
         """key -> process -> its last final read"""
         self._refuses: dict[str, bool] = {}
@@ -97,7 +98,7 @@ class Convergence(Running):
         self._during: defaultdict[bytes, list[InFlight]] = defaultdict(list)
         """key -> updates that were acknowledged in the final phase"""
 
-    # --- in -----------------------------------------------------------------------------------------------
+    # --- input: history and trace events ------------------------------------------------------------------
 
     def disturbed(self, op: Op, position: int) -> None:
         value = op.value
@@ -123,7 +124,7 @@ class Convergence(Running):
 
     def ended(self, invoke: Op, begin: int, op: Op, end: int) -> None:
         if op.type == "info":
-            # the client goes on as another process, whose reads count instead
+            # After an indeterminate result the client gets a new process id, so discard the old id's reads.
             for answers in self._round.values():
                 answers.pop(op.process, None)
         if invoke.f != "read" and op.type == "info":
@@ -165,7 +166,7 @@ class Convergence(Running):
         key = canonical(invoke.key)
         last = self._last.setdefault(key, {})
         before = last.get(node)
-        # keep the earlier of two different reads if it began so late that it should have shown the same as the later
+        # The node's value changed after the convergence deadline: remember the earlier read as stale.
         if (
             before is not None
             and self._calm(before.invoke.time)
@@ -175,7 +176,7 @@ class Convergence(Running):
         last[node] = self._round[key][invoke.process] = operation
 
     def _calm(self, time: int) -> bool:
-        """Return whether no fault had been in force for the length of the bound."""
+        """Return whether, at ``time``, no fault has been active for at least ``max_convergence_s``."""
         return self._bound is not None and not self._active and time >= self._healed + self._bound
 
     def _shown(self, node: str, ids: frozenset[Hashable], invoke: Op, done: Op) -> None:
@@ -222,7 +223,7 @@ class Convergence(Running):
                 missing=len(late),
             )
 
-    # --- out ----------------------------------------------------------------------------------------------
+    # --- computing the result -----------------------------------------------------------------------------
 
     def result(self) -> Result:
         compared = {key: reads for key, reads in self._last.items() if len(reads) >= NODES_MIN}
@@ -255,14 +256,14 @@ class Convergence(Running):
         return Result("valid", self.name, coverage=coverage)
 
     def _alone(self, node: str) -> str:
-        """Return why no other node can be compared with this one, or an empty string."""
+        """Explain why it is acceptable that only ``node`` answered the final reads, or return "" if it is not."""
         others = [other for other in self._refuses if other != node]
         if others and all(self._refuses[other] for other in others):
             return f"{node} alone answers reads; {listing(sorted(others))} refused them"
         return "there is one node" if len(self.options.get("nodes") or ()) == 1 else ""
 
     def _diverged(self, key: bytes, last: dict[str, Operation]) -> Anomaly | None:
-        """Compare the last answer to each client and the last answer of each node."""
+        """Return a ``divergence`` anomaly if the last reads of ``key``, per client and per node, disagree."""
         answers = {read.begin: read for read in (*last.values(), *self._round[key].values())}
         return _divergence(
             key, [answers[begin] for begin in sorted(answers)], self._ordered, self._in_flight(key)
@@ -279,7 +280,7 @@ class Convergence(Running):
         ]
 
     def _late(self, compared: set[bytes]) -> list[Anomaly]:
-        """Report final reads that began later than the bound and still differ from the node's last one.
+        """Return ``too-late`` anomalies for nodes whose value still changed after the convergence deadline.
 
         Reads of sets are left out, because ``_shown`` judges them element by element.
         """
@@ -330,7 +331,7 @@ def _parts(operation: Operation, ordered: bool) -> tuple[bytes, ...]:
     if isinstance(value, list | tuple):
         elements = [canonical(v) for v in value]
         return tuple(elements if ordered else sorted(elements))
-    return (canonical(value), b"")  # the b"" tells a plain value from a list that contains only this value
+    return (canonical(value), b"")  # the trailing b"" distinguishes a scalar from a one-element list
 
 
 def _node(read: Operation) -> str:

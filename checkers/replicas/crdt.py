@@ -29,7 +29,7 @@ from checkers.faults import FINAL, PHASE
 from checkers.history import Op
 from checkers.record import Record
 from checkers.replicas.crdt_merges import MERGES, Case, Shown, Update
-from checkers.replicas.resurrections import told
+from checkers.replicas.resurrections import explain_resurrections
 from checkers.result import Result
 from checkers.running import Findings, Running, conclude
 from checkers.stepwise import number
@@ -46,7 +46,9 @@ class _Final(msgspec.Struct, gc=False):
 
 
 class _Key(msgspec.Struct):
-    """A key. ``open``: process -> its open update. ``final``: node -> its last final read."""
+    """The updates and reads of one key. ``open``: process -> pending update. ``final``: node -> its last final
+    read.
+    """
 
     key: Any
     updates: dict[int, Update] = {}
@@ -130,18 +132,20 @@ class Crdt(Running):
         if node is not None and self._final is not None and begin > self._final:
             key.final[node] = _Final(invoke, op)
 
-    # --- out ----------------------------------------------------------------------------------------------
+    # --- computing the result -----------------------------------------------------------------------------
 
     def check(self, record: Record) -> Result:
-        """Judge the record. If a removed element came back, the trace may tell who brought it."""
-        return told(super().check(record), record.trace)
+        """Check the record, and use its trace to explain how any removed element reappeared."""
+        return explain_resurrections(super().check(record), record.trace)
 
     def violated(self) -> bool:
         """Return False, because a later read of the final phase may replace an earlier one."""
         return False
 
     def _kind(self) -> str | None:
-        """Return the type: the option, or else the one that the functions suggest."""
+        """Return the CRDT type given by the option ``crdt``, or inferred from the operation names; None if
+        unclear.
+        """
         if self._asked is not None:
             return self._asked
         seen = self._functions

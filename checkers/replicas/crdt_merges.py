@@ -35,8 +35,8 @@ MS = 1_000_000
 
 
 class Update(msgspec.Struct, gc=False):
-    """An update that may have happened. ``done`` is None if its outcome is unknown. ``begin`` and ``end`` are
-    positions.
+    """An update that succeeded or may have. ``done`` is its completion, or None if the outcome is unknown.
+    ``begin`` and ``end`` are the positions of invocation and completion in the history.
     """
 
     invoke: Op
@@ -62,7 +62,7 @@ Shown = dict[str, dict[Hashable, int]]
 
 
 class Wrong(msgspec.Struct):
-    """Something wrong in a read: the anomaly, an explanation, the updates that show it, and more data."""
+    """An anomaly found in a read: its kind, an explanation, the updates that prove it, and extra report data."""
 
     kind: str
     text: str
@@ -71,7 +71,7 @@ class Wrong(msgspec.Struct):
 
 
 class Case(msgspec.Struct):
-    """A key: its updates in order of invocation, what reads of lists showed, and the options."""
+    """The input of a reference merge: one key's updates in invocation order, what reads returned, and the options."""
 
     updates: list[Update]
     shown: Shown
@@ -89,7 +89,7 @@ def _text(value: Any) -> str:
     return canonical(value).decode()
 
 
-def _asked(update: Update) -> str:
+def _describe(update: Update) -> str:
     """Describe an update, as in ``the add of 3 by process 1 at n0 (1.2 s)``."""
     op = update.invoke
     return f"the {op.f} of {_text(op.value)} by {who(op)} ({seconds(op.time)})"
@@ -120,7 +120,9 @@ def _set(case: Case, value: Any, *, removable: bool) -> Iterator[Wrong]:
             if kept:
                 after = ", after every remove of it" if taken else ""
                 yield Wrong(
-                    "missing-update", f"{_asked(kept[0])} was acknowledged{after}, and is not in it", kept[:1]
+                    "missing-update",
+                    f"{_describe(kept[0])} was acknowledged{after}, and is not in it",
+                    kept[:1],
                 )
         elif taken and (seen := _all_seen(element, tried, taken, case.shown)) is not None:
             yield Wrong(
@@ -138,7 +140,9 @@ def _set(case: Case, value: Any, *, removable: bool) -> Iterator[Wrong]:
 def _all_seen(
     element: Hashable, adds: Sequence[Update], removes: Sequence[Update], sights: Shown
 ) -> Update | None:
-    """Return the last of the removes that have surely seen every add of an element, or None."""
+    """If every add of ``element`` was definitely observed by some remove, return the latest such remove; else
+    None.
+    """
     last: Update | None = None
     for add in adds:
         if add.done is None:
@@ -168,7 +172,7 @@ SIGNS = {"add": 1, "increment": 1, "inc": 1, "decrement": -1, "dec": -1}
 
 
 def delta(op: Op) -> int | None:
-    """Return what an update adds, or None if that is not a number."""
+    """Return the signed amount by which ``op`` changes a counter, or None if it is not an integer counter update."""
     by = 1 if op.value is None and op.f != "add" else op.value
     return SIGNS[op.f] * by if op.f in SIGNS and type(by) is int else None
 
@@ -187,12 +191,12 @@ def counter(case: Case, value: Any) -> Iterator[Wrong]:
     if type(value) is int and sums.has(value - certain):
         return
     unknown = [u for u in case.updates if u.done is None]
-    told = (
+    explanation = (
         f"the acknowledged updates ({len(case.updates) - len(unknown)}) add up to {certain}, with any of the "
         f"{plural(len(unknown), 'unknown one')} to {sums.shown(certain)}"
     )
     under = type(value) is not int or value < certain
-    yield Wrong("counter-undershoot" if under else "counter-overshoot", told, case.updates[-1:])
+    yield Wrong("counter-undershoot" if under else "counter-overshoot", explanation, case.updates[-1:])
 
 
 # --- registers ---------------------------------------------------------------------------------------------
@@ -224,20 +228,20 @@ def last_writer_wins(case: Case, value: Any) -> Iterator[Wrong]:
         return
     if value is None:
         yield Wrong(
-            "missing-update", f"{_asked(winners[-1])} was acknowledged, and nothing is in it", winners[-1:]
+            "missing-update", f"{_describe(winners[-1])} was acknowledged, and nothing is in it", winners[-1:]
         )
         return
     loser = next((u for u in acknowledged if identity(u.invoke.value) == shown), None)
-    told = "nobody wrote that value" if loser is None else f"it is that of {_asked(loser)}"
+    explanation = "nobody wrote that value" if loser is None else f"it is that of {_describe(loser)}"
     also = [loser] if loser is not None else []
-    yield Wrong("lww-wrong-winner", f"{told}; {_asked(winners[-1])} {why}", [winners[-1], *also])
+    yield Wrong("lww-wrong-winner", f"{explanation}; {_describe(winners[-1])} {why}", [winners[-1], *also])
 
 
 def _lost_to(
     writes: Sequence[Update], value: Hashable, acknowledged: Sequence[Update], sights: Shown
 ) -> Iterator[Wrong]:
-    """Report that a later write was lost. It is surely later than the write whose value is shown, because its node
-    already knew that write when it accepted the later one.
+    """Yield a ``lost-update`` if a node that had already seen the final ``value`` acknowledged another write, which
+    should have won.
     """
     if len(writes) != 1:
         return
@@ -249,8 +253,8 @@ def _lost_to(
         if own or sights.get(update.node, {}).get(value, update.begin) < update.begin:
             yield Wrong(
                 "lost-update",
-                f"that is {_asked(winner)}; {update.node} knew it when it took {_asked(update)}, which is later "
-                "therefore, was acknowledged, and is lost",
+                f"that is {_describe(winner)}; {update.node} knew it when it took {_describe(update)}, which is "
+                "later therefore, was acknowledged, and is lost",
                 [winner, update],
             )
             return
@@ -282,12 +286,12 @@ def multi_value(case: Case, value: Any) -> Iterator[Wrong]:
             if over is not None and not any(identity(u.invoke.value) == ident for u in others):
                 yield Wrong(
                     "superseded-value",
-                    f"{_asked(update)} is in it, though {_asked(over)} had seen it",
+                    f"{_describe(update)} is in it, though {_describe(over)} had seen it",
                     [update, over],
                 )
         elif all(_follows(u, update) is False for u in others):
             yield Wrong(
-                "missing-update", f"{_asked(update)} was seen by no other, and is not in it", [update]
+                "missing-update", f"{_describe(update)} was seen by no other, and is not in it", [update]
             )
     known = {identity(u.invoke.value) for u in case.updates}
     for ident, original in shown.items():

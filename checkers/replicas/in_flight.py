@@ -71,7 +71,7 @@ def _leads(
 
 
 def _answer(read: Operation) -> Any:
-    """Return the elements of a list, or the value."""
+    """Return a read's result for comparison: a list with its elements canonically encoded, or the scalar itself."""
     assert read.completion is not None
     value = read.completion.value
     return [canonical(v) for v in value or ()] if value is None or isinstance(value, list | tuple) else value

@@ -36,15 +36,15 @@ SETTLE_S = 10.0
 ALIVE, SUSPECT, DEAD, LEFT = "alive", "suspect", "dead", "left"
 GONE = frozenset({DEAD, LEFT})
 ENDS = {"killed": "was killed", "power_lost": "lost power", "panic": "gave up"}
-"""kinds of events that end a process -> in words"""
+"""kind of event that ends a process -> its description in reports"""
 RECOVERY = 100 * MS
 """Within this time a restarted member writes to the trace which incarnations of the others it remembers, the oldest
 first. So an old incarnation proves nothing until then: a newer one may follow.
 """
 STORED = SECOND
-"""what a member has known for this long is on its disk"""
+"""a member is assumed to have persisted anything that it has known for this long"""
 OF_THE_NETWORK = frozenset({MESSAGES, TIMELY_MESSAGES})
-"""If a fault takes one of these away from some members, the others may not hear from each other in time either."""
+"""kinds of fault effects (lost or delayed messages) that can also affect members that the fault does not target"""
 
 
 class _Process(msgspec.Struct, gc=False):
@@ -60,10 +60,10 @@ class _Process(msgspec.Struct, gc=False):
 
 
 class _View(msgspec.Struct, gc=False):
-    """How one member, the observer, sees another.
+    """One member's view of another member's state.
 
-    ``buried`` is the greatest incarnation of the other that the observer held for dead or for having left.
-    ``burial``: index and time of the event that says so.
+    ``dead_incarnation``: the highest incarnation at which the observer considered it dead or departed.
+    ``declared_dead``: the trace index and time of that event.
     """
 
     state: str
@@ -71,15 +71,14 @@ class _View(msgspec.Struct, gc=False):
     time: int
     event: int
     source: str
-    buried: int = -1
-    burial: tuple[int, int] = (-1, 0)
+    dead_incarnation: int = -1
+    declared_dead: tuple[int, int] = (-1, 0)
 
 
-class _Return(msgspec.Struct, gc=False):
-    """The fact that ``member`` came back after it had left, which ``observer`` must remember.
+class _Rejoin(msgspec.Struct, gc=False):
+    """A record that ``observer`` saw ``member`` rejoin after leaving, which it must remember across restarts.
 
-    ``lapse``: index and time of the event that shows that the observer forgot this: it believes an older claim again,
-    by which the member has left.
+    ``lapse``: the trace index and time at which the observer reverted to the outdated state "left", if it did.
     """
 
     observer: str
@@ -132,15 +131,15 @@ class Membership(Stepwise):
         self._nemesis = Disturbances()
         self._lives: dict[str, list[_Process]] = {}
         self._views: dict[str, dict[str, _View]] = {}  # observer -> member -> view
-        self._returns: dict[tuple[str, str], _Return] = {}  # by observer and member
-        self._forgotten: list[_Return] = []
+        self._returns: dict[tuple[str, str], _Rejoin] = {}  # keyed by (observer, member)
+        self._forgotten: list[_Rejoin] = []
         self._claims: dict[tuple[str, str, int], _Claim | None] = {}
         """(member, state, incarnation) -> the first claim that this incarnation of the member is in this state
         (suspect or dead); None if the claim was right, because the member was not running
         """
         self._events = self._last_op = self._last_event = 0
 
-    # --- in -----------------------------------------------------------------------------------------------
+    # --- input: history and trace events ------------------------------------------------------------------
 
     def observe(self, op: Op) -> None:
         self._last_op = max(self._last_op, op.time)
@@ -151,7 +150,7 @@ class Membership(Stepwise):
         node, kind = event.node, event.kind
         if kind == "member" and node not in self._liars:
             self._events += 1
-            self._told(event)
+            self._on_member(event)
         elif kind == "started":
             self._lives.setdefault(node, []).append(_Process(True, event.time, event.index))
             self._views[node] = {}
@@ -165,14 +164,14 @@ class Membership(Stepwise):
         if not lives or lives[-1].up:
             lives.append(_Process(False, event.time, event.index, how))
 
-    def _told(self, event: TraceEvent) -> None:
+    def _on_member(self, event: TraceEvent) -> None:
         data, member = event.data, str(event.data.get("member"))
         state, incarnation = str(data.get("state")), integer(event, "incarnation")
         if member == event.node:
             lives = self._lives.get(member)
             if state == LEFT:
                 self._stopped(member, event, "left")
-            elif lives and lives[-1].how == "left":  # it began outside the cluster, and has joined
+            elif lives and lives[-1].how == "left":  # the member was outside the cluster and has now joined
                 lives.append(_Process(True, event.time, event.index))
             return
         views = self._views.setdefault(event.node, {})
@@ -180,14 +179,14 @@ class Membership(Stepwise):
         view = _View(state, incarnation, event.time, event.index, str(data.get("from", "")))
         self._remembers(event.node, member, before, view)
         if before is not None:
-            view.buried, view.burial = before.buried, before.burial
-        if state in GONE and incarnation > view.buried:
-            view.buried, view.burial = incarnation, (event.index, event.time)
+            view.dead_incarnation, view.declared_dead = before.dead_incarnation, before.declared_dead
+        if state in GONE and incarnation > view.dead_incarnation:
+            view.dead_incarnation, view.declared_dead = incarnation, (event.index, event.time)
         views[member] = view
         process = self._lives[member][-1] if member in self._lives else None
         running = process is not None and process.up and not process.paused
         if state == ALIVE:
-            if incarnation <= view.buried and process is not None and not process.up:
+            if incarnation <= view.dead_incarnation and process is not None and not process.up:
                 self._returned(event.node, member, view, process)
         elif (member, state, incarnation) not in self._claims:
             claim = _Claim(member, state, event.time, event.time, event.index, event.node)
@@ -197,7 +196,7 @@ class Membership(Stepwise):
             self._claims[member, state, incarnation] = claim if running and suspicion is not None else None
 
     def _remembers(self, observer: str, member: str, before: _View | None, view: _View) -> None:
-        """Compare a new view with what the observer knew before."""
+        """Check that the observer's view of ``member`` does not regress to an older incarnation."""
         if before is not None and view.incarnation < before.incarnation:
             self._report(
                 "older-incarnation",
@@ -214,7 +213,7 @@ class Membership(Stepwise):
             self._forgotten.append(self._returns.pop((observer, member)))
             known = None
         if view.state == ALIVE and before is not None and before.state == LEFT:
-            returned = _Return(observer, member, view.incarnation, view.event, view.time)
+            returned = _Rejoin(observer, member, view.incarnation, view.event, view.time)
             self._returns[observer, member] = returned
         elif known is not None:
             ended = next((p.time for p in reversed(self._lives.get(observer, ())) if not p.up), view.time)
@@ -222,7 +221,9 @@ class Membership(Stepwise):
             known.lapse = (view.event, view.time) if is_old and ended >= known.time + STORED else None
 
     def _lapses(self) -> list[Anomaly]:
-        """Report members that forgot at a restart, with a sound disk, that another member had come back."""
+        """Return anomalies for members that, despite an intact disk, forgot on restart that another one had
+        rejoined.
+        """
         found = []
         damaged = {node for f in self._nemesis.faults() if PERHAPS_LIFE in f.takes for node in f.targets}
         last = [known for _, known in sorted(self._returns.items()) if known.forgotten(self._last_event)]
@@ -239,22 +240,22 @@ class Membership(Stepwise):
         return found
 
     def _returned(self, observer: str, member: str, view: _View, process: _Process) -> None:
-        buried_event, buried_at = view.burial
-        told = {observer: "", "": "", member: " by late news of its own"}.get(
+        dead_event, dead_at = view.declared_dead
+        details = {observer: "", "": "", member: " by late news of its own"}.get(
             view.source, f" by word of {view.source}"
         )
         self._report(
             "back-from-the-dead",
             [],
-            sorted({process.event, buried_event, view.event}),
+            sorted({process.event, dead_event, view.event}),
             f"{member} {process.how} at {seconds(process.time)}. While it was down {observer}, which held it dead "
-            f"since {seconds(buried_at)} (incarnation {view.buried}), took it for alive again at "
-            f"{seconds(view.time)}{told}: a claim of incarnation {view.incarnation}, no newer than the death",
+            f"since {seconds(dead_at)} (incarnation {view.dead_incarnation}), took it for alive again at "
+            f"{seconds(view.time)}{details}: a claim of incarnation {view.incarnation}, no newer than the death",
             member=member,
             observer=observer,
         )
 
-    # --- out ----------------------------------------------------------------------------------------------
+    # --- computing the result -----------------------------------------------------------------------------
 
     def result(self) -> Result:
         # events after the last op come from shutting the run down
@@ -310,7 +311,7 @@ class Membership(Stepwise):
         )
 
     def _is_hasty(self, claim: _Claim) -> bool:
-        """Return whether a member that had stood still for a short time declared a running one dead.
+        """Return whether a briefly paused member wrongly declared a healthy member dead.
 
         This is judged only if nothing else explains it. From ``standstill_s`` before the suspicion on, no other fault
         may have hit these two members or the network, and faults may have hit one further member at most. (If several
@@ -340,7 +341,7 @@ class Membership(Stepwise):
         return Anomaly("false-positive", [], [claim.event], text, {"member": claim.member, "by": claim.by})
 
     def _in_the_end(self, processes: dict[str, _Process], end: int) -> list[Anomaly]:
-        """Return what members believe wrongly at the end, if neither they nor the others changed for ``settle_s``."""
+        """Return anomalies for wrong alive/dead views at the end, among members unchanged for ``settle_s``."""
         settled = {name: p for name, p in processes.items() if p.time <= end - self._settle}
         observers = [name for name, p in settled.items() if p.up and name not in self._liars]
         found = []
@@ -358,19 +359,19 @@ class Membership(Stepwise):
     def _mistaken(
         self, member: str, process: _Process, wrong: dict[str, _View | None], who: str, end: int
     ) -> Anomaly:
-        told = []
+        details = []
         for observer, view in wrong.items():
             if view is None:
-                told.append(f"{observer} never heard of that")
+                details.append(f"{observer} never heard of that")
             else:
                 source = f", by word of {view.source}" if view.source not in ("", observer) else ""
                 claim = f"incarnation {view.incarnation}{source}"
-                told.append(f"{observer} holds it {view.state} since {seconds(view.time)} ({claim})")
+                details.append(f"{observer} holds it {view.state} since {seconds(view.time)} ({claim})")
         fact = "runs" if process.up else f"{process.how}, and has not run"
         mistake = f"{who} {'hold it dead' if process.up else 'take it for alive'}"
         text = (
             f"{member} {fact} since {seconds(process.time)}, and in the end ({seconds(end)}) {mistake}: "
-            f"{listing(told, 4)}"
+            f"{listing(details, 4)}"
         )
         events = [v.event for v in wrong.values() if v is not None]
         kind = "live-seen-dead" if process.up else "dead-seen-alive"
@@ -379,9 +380,9 @@ class Membership(Stepwise):
         )
 
     def _false_positives(self, claims: list[_Claim]) -> Anomaly:
-        told = [f"{c.member} by {c.by} at {seconds(c.time)}" for c in claims]
+        details = [f"{c.member} by {c.by} at {seconds(c.time)}" for c in claims]
         text = (
             f"{plural(len(claims), 'time')} a member was declared dead that ran and that no fault had touched: "
-            f"{listing(told, 5)}; allowed: {self._allowed:g}"
+            f"{listing(details, 5)}; allowed: {self._allowed:g}"
         )
         return Anomaly("false-positive", [], [c.event for c in claims[:8]], text, {"times": len(claims)})

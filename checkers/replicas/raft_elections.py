@@ -157,7 +157,9 @@ class ElectionRules(Stepwise):
         )
 
     def _check_election(self, term: int, leader: str, time: int) -> None:
-        """Report voters whom ``leader`` needed for its majority, and who now vote for another candidate."""
+        """Report a double vote if ``leader``'s majority needed nodes that lost their vote in a crash and voted
+        again.
+        """
         suspects = []
         support = 0
         voters = self._voters_of[term]

@@ -80,7 +80,7 @@ class RaftInvariants(ElectionRules):
         super().__init__(options)
         self._one_clock = self.options.get("one_clock", True) is True
         self._ids, self._prevs, self._commits = self._entries.ids, self._entries.prevs, self._entries.commits
-        self._syncs = False  # whether the trace tells what is on disks
+        self._syncs = False  # whether the trace has ``synced`` events, which show what is durable
         self._events = 0
         self._gap = ""
         self._handlers: dict[str, Callable[[Mirror, int, int, dict[str, Any]], None]] = {
@@ -99,7 +99,7 @@ class RaftInvariants(ElectionRules):
             LYING: self._lies,
         }
 
-    # --- in and out ---------------------------------------------------------------------------------------
+    # --- trace input and result ---------------------------------------------------------------------------
 
     def observe_trace(self, event: TraceEvent) -> None:
         kind = event.kind
@@ -192,7 +192,7 @@ class RaftInvariants(ElectionRules):
         self._cut(n, data["after"], index, time)
 
     def _replaced(self, n: Mirror, index: int, time: int, data: dict[str, Any]) -> None:  # noqa: ARG002  all handlers have the same parameters
-        """Replace the log by a leader's snapshot. The next commit says up to which index it is committed."""
+        """Handle a ``snapshot`` event: replace the node's log with the one that the leader's snapshot covers."""
         if n.owed:
             self._settle(n)
         self._recover(n, data["last_index"], data["last_term"], index)
@@ -375,13 +375,13 @@ class RaftInvariants(ElectionRules):
             )
 
     def _lies(self, n: Mirror, index: int, time: int, data: dict[str, Any]) -> None:  # noqa: ARG002  all handlers have the same parameters
-        """Ignore a node that lies from now on. It may still store entries and vote. So it may be one of a majority,
-        which then has one honest node less.
+        """Mark a node as Byzantine. Its trace is no longer trusted, but it may still vote and store entries, so a
+        majority needs one honest node fewer.
         """
         self._electorate.liars.add(n.name)
         self._judge_by(self._voters)
 
-    # --- lives --------------------------------------------------------------------------------------------
+    # --- crashes and restarts -----------------------------------------------------------------------------
 
     def _died(self, n: Mirror, index: int, time: int, data: dict[str, Any]) -> None:  # noqa: ARG002  all handlers have the same parameters
         n.lead_term = 0

@@ -1,4 +1,4 @@
-"""The voters of a Raft cluster whose members come and go, as its trace tells them."""
+"""Reconstructs a Raft cluster's changing set of voters from the trace."""
 
 from __future__ import annotations
 
@@ -17,27 +17,29 @@ class Electorate:
     A log is given by the terms of its entries. The events of nodes in ``liars`` do not count.
     """
 
-    __slots__ = ("_entries", "_first", "_indexes", "_told", "liars")
+    __slots__ = ("_entries", "_first", "_indexes", "_reported", "liars")
 
     def __init__(self, first: Sequence[str]) -> None:
         self._first: Voters = tuple(first)
         self._entries: dict[int, dict[int, Voters]] = {}  # index -> term -> the voters from there on
         self._indexes: list[int] = []
-        self._told: dict[str, Voters] = {}  # node -> the voters whose votes it counts
+        self._reported: dict[str, Voters] = {}  # node -> the voters whose votes it counts
         self.liars: set[str] = set()
 
     def tell(self, node: str, index: int, voters: Voters, terms: Sequence[int]) -> None:
-        """Note that a node uses the configuration at an index of its log. Index 0: the cluster's first one."""
+        """Record that ``node`` uses the configuration at log index ``index``; 0 means the initial configuration."""
         if not index:
             self._first = voters or self._first
         elif index <= len(terms) and self.of(terms, index) != voters:
             if index not in self._entries:
                 insort(self._indexes, index)
             self._entries.setdefault(index, {})[terms[index - 1]] = voters
-        self._told[node] = voters
+        self._reported[node] = voters
 
     def of(self, terms: Sequence[int], upto: int | None = None) -> Voters:
-        """Return the voters according to a log, or according to its entries up to an index."""
+        """Return the voters of the latest configuration in a log (given as its entries' terms), up to index
+        ``upto``.
+        """
         last = len(terms) if upto is None else upto
         for index in reversed(self._indexes):
             if index <= last:
@@ -47,12 +49,12 @@ class Electorate:
         return self._first
 
     def majority(self, voters: Voters) -> int:
-        """Return the least number of honest voters in a majority: its size less all liars, who may be part of it."""
+        """Return how many honest voters a majority contains at least: the quorum size minus the Byzantine voters."""
         return len(voters) // 2 + 1 - len(self.liars.intersection(voters))
 
     def outdated(self, node: str, terms: Sequence[int]) -> str:
         """Describe how the voters whose votes a node counts differ from those in its log; "" if they do not."""
-        told, logged = self._told.get(node), self.of(terms)
-        if not told or set(told) == set(logged):
+        reported, logged = self._reported.get(node), self.of(terms)
+        if not reported or set(reported) == set(logged):
             return ""
-        return f"counts the votes of {listing(told)}, though by its log the voters are {listing(logged)}"
+        return f"counts the votes of {listing(reported)}, though by its log the voters are {listing(logged)}"

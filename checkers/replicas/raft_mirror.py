@@ -1,4 +1,4 @@
-"""The state of each node and the entries of all logs, as the trace has told so far."""
+"""The state and log of each Raft node, reconstructed from the trace."""
 
 from __future__ import annotations
 
@@ -26,8 +26,8 @@ class Entries:
     __slots__ = ("commits", "committed", "first", "ids", "prevs")
 
     def __init__(self) -> None:
-        self.ids: dict[int, str] = {}  # (index, term) -> identity of the entry
-        self.first: dict[str, int] = {}  # identity of a committed entry -> the first index that it has
+        self.ids: dict[int, str] = {}  # (index, term) -> the entry's request id, ``client:msg_id``
+        self.first: dict[str, int] = {}  # request id -> the first index at which it was committed
         self.prevs: dict[int, int] = {}  # (index, term) -> term of the entry before it
         self.committed: list[int] = []
         self.commits: list[tuple[int, int, int, str]] = []
@@ -40,9 +40,7 @@ class Entries:
             self.first.setdefault(self.ids.get(term << INDEX_BITS | index, ""), index)
 
     def repeats(self, first: int, last: int) -> bool:
-        """Return whether none of these committed entries has a new request. An entry may repeat the request of an
-        earlier one, or have none.
-        """
+        """Return whether every committed entry from ``first`` to ``last`` is a no-op or a duplicate request."""
         ids, earlier = self.ids, self.first
         for index in range(first, last + 1):
             identity = ids.get(self.committed[index - 1] << INDEX_BITS | index, "")
@@ -55,18 +53,20 @@ class Entries:
         return f"entry {index} of term {term} ({named(self.ids.get(term << INDEX_BITS | index, ''))})"
 
     def identities(self, *entries: tuple[int, int]) -> list[str]:
-        """Return the identities of those entries (index, term) that clients asked for."""
+        """Return the distinct request ids of the given (index, term) entries, skipping entries without a request."""
         found = [self.ids.get(term << INDEX_BITS | index, "") for index, term in entries]
         return [i for i in dict.fromkeys(found) if i]
 
     def span(self, first: int, last: int) -> tuple[str, list[str]]:
-        """Describe committed entries, and return the identities of the first few that clients asked for."""
+        """Return a description of the committed entries ``first`` to ``last``, and the first few of their request
+        ids.
+        """
         committed, ids = self.committed, self.ids
         own = [i for i in range(first, last + 1) if ids.get(committed[i - 1] << INDEX_BITS | i)]
         shown = own[0] if own else first
         one = self.name(shown, committed[shown - 1])
-        told = one if first == last else f"entries {first} to {last}, among them {one},"
-        return told, [ids[committed[i - 1] << INDEX_BITS | i] for i in own[:ENTRIES_MAX]]
+        text = one if first == last else f"entries {first} to {last}, among them {one},"
+        return text, [ids[committed[i - 1] << INDEX_BITS | i] for i in own[:ENTRIES_MAX]]
 
     def committed_by(self, index: int) -> tuple[int, str]:
         """Return the event that first committed an index, and its node and time, as in ``n0 at 1.2 s``."""
@@ -113,23 +113,23 @@ class Mirror:
     def __init__(self, name: str) -> None:
         self.name = name
         self.terms: list[int] = []  # the terms of entries 1, 2, ... of its log
-        self.synced = 0  # its disk has the log up to here, at least
+        self.synced = 0  # the log is durable at least up to this index
         self.unsynced: deque[tuple[int, int]] = (
             deque()
-        )  # trace index of an append, and the log's end after it
+        )  # (trace index, resulting log length) of each append that is not yet synced
         self.term = 0
         self.commit = 0
         self.lead_term = 0  # the term it leads now, else 0
         self.votes: dict[int, tuple[str, int]] = {}  # term -> for whom it voted, trace index of the vote
-        self.lost_votes: dict[int, tuple[str, int]] = {}  # votes that a restart did not bring back
+        self.lost_votes: dict[int, tuple[str, int]] = {}  # votes that the node lost in a crash
         self.applied: tuple[int, Any] = (
             0,
             None,
         )  # the last index that it reported as applied, and its state there
-        self.stood = (0, (0, 0))  # the last term in which it was a candidate, and the end of its log then
+        self.stood = (0, (0, 0))  # (term, ``last_entry()``) of its latest candidacy
         self.owed = 0  # committed entries up to this index were removed and not yet appended again
         self.owed_at = self.owed_time = self.owed_term = (
-            0  # trace index, time and the node's term of that removal
+            0  # trace index, time and term of the truncation that set ``owed``
         )
 
     def term_at(self, index: int) -> int:

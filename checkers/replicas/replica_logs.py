@@ -1,4 +1,4 @@
-"""The logs of replicas as a trace tells them: which value each node has at each index.
+"""Replica logs reconstructed from the trace: the value that each node has at each index.
 
 Entries that every replica has passed are forgotten. So memory grows with the distance between replicas, not with the
 length of the run. If a node restarts with another log than it had, the entries are unknown, and ``value`` returns
@@ -51,7 +51,7 @@ class Log:
         self.last = 0
 
     def take(self, event: TraceEvent) -> None:
-        """Apply an event of one of the ``KINDS``."""
+        """Update the log from an ``append``, ``truncate``, ``snapshot`` or ``started`` event."""
         if event.kind == "append":
             self._append(event)
         elif event.kind == "truncate":
@@ -75,10 +75,12 @@ class Log:
         self.last = min(self.last, after)
 
     def _start(self, event: TraceEvent) -> None:
-        """Apply a restart, or a snapshot that replaces the log. Both tell only the last entry."""
+        """Handle a restart or an installed snapshot. These events report only the index and term of the last
+        entry.
+        """
         data = event.data
         if "last_index" not in data:
-            return  # this system stores no such log
+            return  # the event does not describe a replicated log
         last = integer(event, "last_index")
         held = self.entries.get(last)
         if held is not None and held[0] == data.get("last_term"):
@@ -88,7 +90,7 @@ class Log:
             self.last = last
 
     def value(self, index: int) -> Any:
-        """Return the identity of the entry at an index, or UNKNOWN."""
+        """Return the request id of the entry at ``index``, or UNKNOWN."""
         held = self.entries.get(index)
         return UNKNOWN if held is None else held[1]
 
@@ -103,7 +105,7 @@ KINDS = frozenset({"append", "truncate", "snapshot", "started"})
 
 
 class Positions:
-    """The position of each replica. All ``listed`` replicas have passed ``floor`` since they started.
+    """The log index that each replica has reached. ``floor`` is a low-water mark that all replicas have passed.
 
     If it is unknown which replicas there are, the floor stays 0.
     """
@@ -117,7 +119,7 @@ class Positions:
         self._steps = 0
 
     def reached(self, node: str, index: int) -> bool:
-        """Note that ``node`` is at ``index``. Return whether the floor has risen."""
+        """Record that ``node`` has reached ``index``. Return whether the low-water mark ``floor`` advanced."""
         self.at[node] = index
         self._steps += 1
         if self._steps % FORGET_EVERY or not self.listed:

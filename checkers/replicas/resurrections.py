@@ -1,8 +1,8 @@
-"""The story of a removed element that came back, from the trace of the members.
+"""Uses the trace to explain how a removed set element reappeared.
 
-A remove undoes the adds that its node had seen. Each member that learns of it must keep a record until no member can
-bring one of these adds any more. If a member drops the record too early (``forgot``, docs/formats.md), it may take
-such an add for a new one (``learned``), or it can no longer tell the remove to others.
+A remove cancels the adds that its node had seen. Every member must keep its tombstone until no member can still
+send one of those adds. A member that drops the tombstone too early (event ``forgot``) may accept such an add as new
+(event ``learned``), or fail to propagate the remove.
 """
 
 from __future__ import annotations
@@ -19,8 +19,8 @@ KIND = "resurrected-element"
 
 
 class _Remove(msgspec.Struct):
-    """A remove. ``undone``: ids of the adds that it undid. ``known`` and ``forgot``: node -> when it learned of the
-    remove, and when it dropped the record.
+    """A remove operation. ``undone``: ids of the adds that it cancelled. ``known`` and ``forgot`` map each node to
+    the event in which it received the remove and dropped its tombstone, respectively.
     """
 
     event: TraceEvent
@@ -30,10 +30,10 @@ class _Remove(msgspec.Struct):
 
 
 class _Element(msgspec.Struct):
-    """An element in the trace. ``returns`` tells how it came back, as pairs of an event and a remove.
+    """The adds and removes of one set element, by id.
 
-    In the event, a member accepted an add that the remove had undone. It did so because it had dropped its record of
-    the remove.
+    ``returns`` has a pair (event, remove) for each time a node accepted an add again after dropping the tombstone
+    of the remove that had cancelled it.
     """
 
     adds: dict[str, TraceEvent] = {}
@@ -41,8 +41,8 @@ class _Element(msgspec.Struct):
     returns: list[tuple[TraceEvent, _Remove]] = []
 
 
-def told(result: Result, trace: Iterable[TraceEvent]) -> Result:
-    """Return the result with an explanation of how removed elements came back, if the trace tells it."""
+def explain_resurrections(result: Result, trace: Iterable[TraceEvent]) -> Result:
+    """Extend each ``resurrected-element`` anomaly with an explanation from the trace, where there is one."""
     names = {_name(a.data.get("key"), a.data["element"]) for a in result.anomalies if a.type == KIND}
     if not names:
         return result
@@ -109,7 +109,7 @@ def _with_story(anomaly: Anomaly, stories: dict[bytes, _Element]) -> Anomaly:
 
 
 def _returned(story: _Element) -> tuple[str, list[TraceEvent]]:
-    """Describe how a member that had forgotten the remove took the element from another one."""
+    """Explain how a node that had dropped the tombstone received the removed element again from a peer."""
     back, remove = story.returns[0]
     taker, source, forgot = back.node, str(back.data.get("from")), remove.forgot[back.node]
     heard = remove.known.get(source)

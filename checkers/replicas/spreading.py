@@ -90,13 +90,13 @@ class Spreading(Stepwise):
             return
         update = self._open.get(name)
         if update is None or update.holders >> place & 1:
-            return  # this member had it before, and lost or forgot it
+            return  # already counted: the member is receiving this update a second time
         update.holders |= 1 << place
         self._lags.append((update.time, max(event.time, update.time), update.event, event.index, place))
         if update.holders & self._everybody == self._everybody > 0:
             del self._open[name]
 
-    # --- out ----------------------------------------------------------------------------------------------
+    # --- computing the result -----------------------------------------------------------------------------
 
     def result(self) -> Result:
         taken, learned = [lag[0] for lag in self._lags], [lag[1] for lag in self._lags]
@@ -139,12 +139,12 @@ class Spreading(Stepwise):
         )
 
     def violated(self) -> bool:
-        """Return False, because the trace may report a fault only after it began."""
+        """Return False: this checker judges only at the end, because faults may be recorded with a delay."""
         return False
 
 
 class _Calm:
-    """The times without a fault."""
+    """An index of the fault-free intervals of a run."""
 
     def __init__(self, nemesis: Disturbances, end: int) -> None:
         self._spans = nemesis.spans(end)
@@ -162,7 +162,7 @@ class _Calm:
 
 
 def _curve(taken: Sequence[int], learned: Sequence[int]) -> list[dict[str, float]]:
-    """Return how long updates took to spread, for equal stretches of the run. Those without updates are left out."""
+    """Return the median and maximum propagation delay per time bucket, omitting buckets without updates."""
     if not taken:
         return []
     begin = min(taken)

@@ -42,10 +42,11 @@ class StateDivergence(Stepwise):
         self._alone = len(names(self.options, "nodes")) == 1
         self._positions = Positions(listed)
         self._logs: dict[str, Log] = {}
-        self._states: dict[int, list[TraceEvent]] = {}  # index -> the first event with each state
+        # Log index -> the first event for each distinct state hash.
+        self._states: dict[int, list[TraceEvent]] = {}
         self._agreed: dict[str, int] = {}  # node -> the last index at which it agreed with another
         self._accused: set[str] = set()
-        self._told: set[str] = set()
+        self._reporters: set[str] = set()
         self._events = self._compared = 0
 
     def observe_trace(self, event: TraceEvent) -> None:
@@ -68,31 +69,31 @@ class StateDivergence(Stepwise):
 
     def _apply(self, node: str, index: int, event: TraceEvent) -> None:
         self._events += 1
-        self._told.add(node)
+        self._reporters.add(node)
         if index > self._positions.floor:
-            camps = self._states.get(index)
-            if camps is None:
+            variants = self._states.get(index)
+            if variants is None:
                 self._states[index] = [event]
             else:
-                self._compare(node, index, camps, event)
+                self._compare(node, index, variants, event)
         if self._positions.reached(node, index):
             self._forget(self._positions.floor)
 
-    def _compare(self, node: str, index: int, camps: list[TraceEvent], event: TraceEvent) -> None:
+    def _compare(self, node: str, index: int, variants: list[TraceEvent], event: TraceEvent) -> None:
         """Compare a node's state with the first one at this index. Report each different state once.
 
-        Nodes may have different states at this index. ``camps`` has the first event that shows each of them.
+        Nodes may have different states at this index. ``variants`` has the first event that shows each of them.
         """
         self._compared += 1
         state = event.data["state"]
-        if camps[0].data["state"] == state:
+        if variants[0].data["state"] == state:
             self._agreed[node] = index
             return
-        known = any(camp.data["state"] == state for camp in camps[1:])
+        known = any(variant.data["state"] == state for variant in variants[1:])
         if not known:
-            camps.append(event)
+            variants.append(event)
             if node not in self._accused:
-                self._diverged(index, camps[0], event)
+                self._diverged(index, variants[0], event)
         self._accused.add(node)
 
     def _forget(self, floor: int) -> None:
@@ -106,13 +107,13 @@ class StateDivergence(Stepwise):
         since = self._agreed.get(node, 0)
         whose = f"that of {other}" if other != node else "its own in an earlier life"
         agreed = f"they agreed last after index {since}" if since else "no earlier index was compared"
-        told, identities = self._between(since + 1, index, node, other)
+        details, identities = self._between(since + 1, index, node, other)
         self._report(
             self.name,
             [],
             [known.index, event.index],
             f"after index {index} the state of {node} is {event.data['state']} (told at {seconds(event.time)}), and "
-            f"{whose} was {known.data['state']} (told at {seconds(known.time)}); {agreed}{told}",
+            f"{whose} was {known.data['state']} (told at {seconds(known.time)}); {agreed}{details}",
             index=index,
             nodes=[other, node],
             entries=identities,
@@ -146,7 +147,7 @@ class StateDivergence(Stepwise):
     def result(self) -> Result:
         coverage = {
             "events": self._events,
-            "nodes": len(self._told),
+            "nodes": len(self._reporters),
             "compared": self._compared,
             "anomalies": dict(sorted(self._counts.items())),
         }

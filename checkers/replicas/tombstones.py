@@ -28,8 +28,10 @@ ENDS = frozenset({"killed", "power_lost", "panic"})
 
 
 class _Member(msgspec.Struct):
-    """A member since it started. ``removes``: id of a remove whose record it keeps -> the trace event by which it got
-    the record. ``newest``: each member -> the number of the latest update of that member that this one has.
+    """A member's tombstones since its last start.
+
+    ``removes``: id of a remove -> trace index at which the member got its tombstone. ``newest``: origin of updates
+    -> the highest sequence number received from it.
     """
 
     removes: dict[str, int] = {}
@@ -39,7 +41,7 @@ class _Member(msgspec.Struct):
 
 
 class Tombstones(Stepwise):
-    """Checks that members drop their records of removes once no member needs them.
+    """Checks that members garbage-collect their tombstones once no member needs them.
 
     Options: ``nodes``: all members. ``settle_s`` (10): how long they have to forget. ``byzantine``: members whose
     events do not count.
@@ -71,9 +73,9 @@ class Tombstones(Stepwise):
         elif kind == "member" and event.data.get("state") == "left" and event.data.get("member") == node:
             self._members.setdefault(node, _Member()).until = event.time
         elif kind in ("update", "learned", "forgot") and node not in self._liars:
-            self._told(self._members.setdefault(node, _Member()), event)
+            self._on_update(self._members.setdefault(node, _Member()), event)
 
-    def _told(self, member: _Member, event: TraceEvent) -> None:
+    def _on_update(self, member: _Member, event: TraceEvent) -> None:
         name = str(event.data.get("id"))
         if event.kind == "forgot":
             member.removes.pop(name, None)
@@ -91,7 +93,7 @@ class Tombstones(Stepwise):
             member.removes[name] = event.index
 
     def violated(self) -> bool:
-        """Return False, because members may still forget their records."""
+        """Return False: members may still drop their tombstones before the run ends."""
         return False
 
     def result(self) -> Result:
@@ -101,14 +103,14 @@ class Tombstones(Stepwise):
         coverage = {"removes": len(self._removes), "members": len(self._members)}
         if not self._last_op and not self._last_event:
             return Result("unknown", self.name, why="there is neither a history nor a trace")
-        why = self._untold(calm, end)
+        why = self._why_unjudged(calm, end)
         if why:
             return Result("valid", self.name, why=f"nobody was judged: {why}", coverage=coverage)
         found = [a for node in sorted(self._members) if (a := self._kept(node, calm, end)) is not None]
         return self._verdict(coverage, "", found)
 
-    def _untold(self, calm: int, end: int) -> str:
-        """Return why members may still need their records, or an empty string."""
+    def _why_unjudged(self, calm: int, end: int) -> str:
+        """Return why tombstone collection cannot be judged in this run, or "" if it can."""
         if not self._removes:
             return "nothing was removed"
         if end - calm < self._settle:
