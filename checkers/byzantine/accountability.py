@@ -64,19 +64,19 @@ class Accountability(Testimony):
         self._events = 0
         self.hearing |= {"heard": self._hear, "decide": self._decide, "conflict": self._accuse}
 
-    # --- observing ----------------------------------------------------------------------------------------
+    # --- input: history and trace events ------------------------------------------------------------------
 
     def _hear(self, event: TraceEvent) -> None:
         self._events += 1
-        said = msgspec.convert(event.data, Statement)
-        if said.height not in self._heard:
-            self._heard[said.height] = {}
+        stmt = msgspec.convert(event.data, Statement)
+        if stmt.height not in self._heard:
+            self._heard[stmt.height] = {}
             if len(self._heard) > HEIGHTS_MAX:
                 self._forget()
-        self._heard[said.height].setdefault(said, {}).setdefault(event.node, event.index)
+        self._heard[stmt.height].setdefault(stmt, {}).setdefault(event.node, event.index)
 
     def _forget(self) -> None:
-        """Drop the statements of the oldest height, unless they are the first proof against some member."""
+        """Drop the oldest height's statements, unless they hold the first proof of some member's misbehaviour."""
         height = next(iter(self._heard))
         heard = self._heard.pop(height)
         guilty = {proof.guilty for proof in convictions(heard)}
@@ -94,10 +94,10 @@ class Accountability(Testimony):
         first, second = msgspec.convert(event.data.get("statements"), tuple[Statement, Statement])
         self._accused.append((event, first, second))
 
-    # --- judging ------------------------------------------------------------------------------------------
+    # --- computing the result -----------------------------------------------------------------------------
 
     def violated(self) -> bool:
-        """Return False, because only the whole history shows which members were told to lie."""
+        """Return False: only the complete history shows which members the harness made Byzantine."""
         return False
 
     def result(self) -> Result:
@@ -114,14 +114,14 @@ class Accountability(Testimony):
         proofs = {
             height: found
             for height, heard in sorted(joined(self._kept.items(), self._heard.items()))
-            if (found := convictions(self._sound(chain, height, heard)))
+            if (found := convictions(self._authentic(chain, height, heard)))
         }
         forks = [height for height, told in sorted(self._decided.items()) if len(told) > 1]
         for proof in joined.from_iterable(proofs.values()):
             if proof.guilty not in told_to_lie:
-                self._break(proof)
+                self._report_offence(proof)
         for height, heard in joined(self._kept.items(), self._heard.items()):
-            self._believe(height, heard, chain.quorum - len(told_to_lie))
+            self._check_valid_rounds(height, heard, chain.quorum - len(told_to_lie))
         for height in forks:
             self._account(chain, height, [proof.guilty for proof in proofs.get(height, ())])
         for event, first, second in self._accused:
@@ -147,28 +147,28 @@ class Accountability(Testimony):
             result.why = "; ".join(f"{who} lied: it {proof}" for who, proof in sorted(guilty.items()))
         return result
 
-    def _sound(self, chain: Chain, height: int, heard: Heard) -> list[Statement]:
+    def _authentic(self, chain: Chain, height: int, heard: Heard) -> list[Statement]:
         """Return the statements that their signers certainly made, and report the others as forged.
 
         Proof is a valid signature, or the statement in the signer's own trace.
         """
         sound = []
-        for said, by in heard.items():
-            if (said.by in by and said.by in chain.keys) or chain.signed(said):
-                sound.append(said)
+        for stmt, by in heard.items():
+            if (stmt.by in by and stmt.by in chain.keys) or chain.signed(stmt):
+                sound.append(stmt)
                 continue
             member, index = next(iter(by.items()))
             self._report(
                 "forged",
                 [],
                 [index],
-                f"{member} took notice of {said} of height {height}, which {said.by} did not sign in this form",
+                f"{member} took notice of {stmt} of height {height}, which {stmt.by} did not sign in this form",
                 node=member,
                 height=height,
             )
         return sound
 
-    def _break(self, proof: Conviction) -> None:
+    def _report_offence(self, proof: Conviction) -> None:
         self._report(
             proof.offence,
             [],
@@ -178,25 +178,25 @@ class Accountability(Testimony):
             height=proof.first.height,
         )
 
-    def _believe(self, height: int, heard: Heard, least: int) -> None:
+    def _check_valid_rounds(self, height: int, heard: Heard, least: int) -> None:
         """Report prevotes that rely on a quorum that never existed.
 
         Such a prevote claims that a quorum prevoted the same value in an earlier round, but fewer than ``least``
         members really did.
         """
-        for said, by in heard.items():
-            if said.kind != "prevote" or said.valid_round < 0 or said.by not in by:
+        for stmt, by in heard.items():
+            if stmt.kind != "prevote" or stmt.valid_round < 0 or stmt.by not in by:
                 continue
-            before = ("prevote", said.valid_round, said.value)
+            before = ("prevote", stmt.valid_round, stmt.value)
             voters = {other.by for other in heard if (other.kind, other.round, other.value) == before}
             if len(voters) < least:
                 self._report(
                     "unproved",
                     [],
-                    [by[said.by]],
-                    f"{said.by} gave {said} of height {height}, and only {listing(sorted(voters)) or 'nobody'} "
-                    f"had prevoted that in round {said.valid_round}: it believed a proposal without the proof",
-                    node=said.by,
+                    [by[stmt.by]],
+                    f"{stmt.by} gave {stmt} of height {height}, and only {listing(sorted(voters)) or 'nobody'} "
+                    f"had prevoted that in round {stmt.valid_round}: it believed a proposal without the proof",
+                    node=stmt.by,
                     height=height,
                 )
 
@@ -216,7 +216,9 @@ class Accountability(Testimony):
         )
 
     def _examine(self, chain: Chain, event: TraceEvent, first: Statement, second: Statement) -> None:
-        """Report an accusation that proves nothing."""
+        """Report ``framed`` if a member's accusation rests on statements that are compatible or not validly
+        signed.
+        """
         if offence(first, second) is None and offence(second, first) is None:
             why = "which honest members may both sign"
         elif not (chain.signed(first) and chain.signed(second)):
@@ -235,11 +237,11 @@ class Accountability(Testimony):
     def _places(self, proof: Conviction) -> list[int]:
         height = proof.first.height
         heard = self._kept.get(height) or self._heard[height]
-        return sorted(min(heard[said].values()) for said in (proof.first, proof.second))
+        return sorted(min(heard[stmt].values()) for stmt in (proof.first, proof.second))
 
     def _conversation(self, height: int, proofs: list[Conviction]) -> dict[str, Any]:
-        """Return all statements that honest members heard at a height, in the order of their first hearing."""
-        proves = {said: proof.offence for proof in proofs for said in (proof.first, proof.second)}
+        """Return the decisions and signed statements that honest members saw at ``height``, for the report."""
+        proves = {stmt: proof.offence for proof in proofs for stmt in (proof.first, proof.second)}
         heard = self._kept.get(height) or self._heard[height]
         return {
             "height": height,
@@ -247,14 +249,14 @@ class Accountability(Testimony):
                 node: value for value, by in self._decided.get(height, {}).items() for node in sorted(by)
             },
             "statements": [
-                {name: getattr(said, name) for name in ("by", "kind", "round", "value", "valid_round")}
-                | {"heard_by": sorted(by), "proves": proves.get(said)}
-                for said, by in sorted(heard.items(), key=lambda item: min(item[1].values()))
+                {name: getattr(stmt, name) for name in ("by", "kind", "round", "value", "valid_round")}
+                | {"heard_by": sorted(by), "proves": proves.get(stmt)}
+                for stmt, by in sorted(heard.items(), key=lambda item: min(item[1].values()))
             ],
         }
 
 
 def _evidence(chain: Chain, proof: Conviction) -> Guilty:
-    """Convert a proof into the form that the file of evidence has."""
-    first, second = (Signed(line(chain.chain, said), said.signature) for said in (proof.first, proof.second))
+    """Convert a proof of misbehaviour to an entry of ``evidence.json``."""
+    first, second = (Signed(line(chain.chain, stmt), stmt.signature) for stmt in (proof.first, proof.second))
     return Guilty(proof.guilty, chain.keys[proof.guilty], proof.offence, (first, second))

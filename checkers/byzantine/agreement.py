@@ -35,7 +35,9 @@ OWN_MAX = 4096
 
 
 class _Decision(msgspec.Struct):
-    """The data of a ``decide`` event. The quorum signed ``id``: the hash of ``batch``, or of it and ``state``."""
+    """The data of a ``decide`` event. ``id`` is the hash that the quorum signed; it covers ``batch`` and any
+    ``state``.
+    """
 
     height: int
     round: int
@@ -78,7 +80,7 @@ class BftAgreement(Testimony):
         self._unverified = ""
         self.hearing |= {"heard": self._hear, "decide": self._decide, "restored": self._restore}
 
-    # --- observing ----------------------------------------------------------------------------------------
+    # --- input: history and trace events ------------------------------------------------------------------
 
     def _started(self, event: TraceEvent) -> None:
         super()._started(event)
@@ -91,10 +93,10 @@ class BftAgreement(Testimony):
                 if len(self._own) > OWN_MAX:
                     del self._own[next(iter(self._own))]
             return
-        said = msgspec.convert(event.data, Statement)
-        if said.value is None or self._orphans.pop((said.height, said.value), None) is not None:
+        proposal = msgspec.convert(event.data, Statement)
+        if proposal.value is None or self._orphans.pop((proposal.height, proposal.value), None) is not None:
             return
-        self._proposed[said.height, said.value] = None
+        self._proposed[proposal.height, proposal.value] = None
         if len(self._proposed) > HEIGHTS_MAX:
             del self._proposed[next(iter(self._proposed))]
 
@@ -123,9 +125,9 @@ class BftAgreement(Testimony):
         if known is None or known.value != decision.id:
             self._trace_back(event, decision)
         if known is not None and known.value != decision.id:
-            self._part(event, decision, known)
+            self._report_fork(event, decision, known)
 
-    def _part(self, event: TraceEvent, decision: _Decision, known: _Known) -> None:
+    def _report_fork(self, event: TraceEvent, decision: _Decision, known: _Known) -> None:
         self._report(
             "fork" if known.node != event.node else "redecided",
             [],
@@ -137,7 +139,7 @@ class BftAgreement(Testimony):
             height=decision.height,
         )
 
-    # --- what a decision rests on -------------------------------------------------------------------------
+    # --- verifying decisions ------------------------------------------------------------------------------
 
     def _certify(self, event: TraceEvent, decision: _Decision) -> None:
         """Report a decision without a quorum of signed precommits."""
@@ -197,7 +199,7 @@ class BftAgreement(Testimony):
                 return f"the request {client}:{msg_id}, {canonical(body).decode()}, which no client signed"
         return ""
 
-    # --- judging ------------------------------------------------------------------------------------------
+    # --- computing the result -----------------------------------------------------------------------------
 
     def result(self) -> Result:
         coverage = {

@@ -30,7 +30,7 @@ neither is something else.
 
 
 class NoEvidenceError(ValueError):
-    """The file is no file of evidence. The message is one line."""
+    """An error for a file that is not an evidence file. The message is one line."""
 
 
 class NotProvedError(ValueError):
@@ -58,7 +58,7 @@ class _File(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def write(guilty: Sequence[Guilty]) -> bytes:
-    """Return the bytes of the file."""
+    """Encode the proofs as the contents of ``evidence.json``."""
     found = _File(1, tuple(guilty), sha256(msgspec.json.encode(guilty)).hexdigest())
     return msgspec.json.format(msgspec.json.encode(found), indent=2) + b"\n"
 

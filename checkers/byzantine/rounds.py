@@ -20,7 +20,7 @@ from checkers.words import seconds
 
 
 class BftProgress(Testimony):
-    """Finds decisions of a signed chain that took too many rounds, though no fault but lying was in force.
+    """Finds BFT decisions that took too many rounds while no faults other than Byzantine ones were active.
 
     Options: ``rounds_max`` (default twice the number of members).
     """
@@ -46,7 +46,7 @@ class BftProgress(Testimony):
             self._entered.setdefault(height, {}).setdefault(at, (event.time, event.index))
 
     def violated(self) -> bool:
-        """Return False: only the whole history shows when the network was calm."""
+        """Return False: only the complete history shows which periods were free of faults."""
         return False
 
     def result(self) -> Result:

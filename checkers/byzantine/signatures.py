@@ -16,7 +16,7 @@ class NoCryptographyError(ValueError):
 
 
 class Chain(msgspec.Struct):
-    """The identity of a cluster, which every member gets at its start."""
+    """The name and public keys of a BFT cluster, which every member receives at startup."""
 
     chain: str
     keys: dict[str, str]
@@ -50,7 +50,7 @@ class Chain(msgspec.Struct):
 
 @lru_cache(maxsize=1 << 14)
 def is_signed(key: str, text: str, signature: str) -> bool:
-    """Return whether the owner of a public key signed this text. A malformed key or signature signs nothing."""
+    """Verify an Ed25519 signature of ``text``. Return False if the key or signature is malformed."""
     try:
         from cryptography.exceptions import InvalidSignature  # noqa: PLC0415 (only signed chains need it)
         from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey  # noqa: PLC0415

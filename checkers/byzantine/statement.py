@@ -47,7 +47,7 @@ class Statement(msgspec.Struct, frozen=True, gc=False):
         return self.kind, self.height, self.round, self.value, self.valid_round
 
     def __str__(self) -> str:
-        """``the prevote for 9f86d081 in round 1``."""
+        """Describe the statement, such as ``the prevote for 9f86d081 in round 1``."""
         rests = f", seen in round {self.valid_round}," if self.valid_round >= 0 else ""
         return f"the {self.kind} for {short(self.value)}{rests} in round {self.round}"
 
@@ -82,7 +82,7 @@ class Conviction(NamedTuple):
         return self.first.by
 
     def __str__(self) -> str:
-        """``signed the prevote for 9f86d081 in round 1 and the prevote for nil in round 1 of height 7 (...)``."""
+        """Describe the two conflicting statements, their height and the offence."""
         return f"signed {self.first} and {self.second} of height {self.first.height} ({self.offence})"
 
 
@@ -110,7 +110,7 @@ def offence(first: Statement, second: Statement) -> Offence | None:
 
 
 def convictions(statements: Iterable[Statement]) -> list[Conviction]:
-    """Return the earliest proof for each signer and height that has any, sorted by height and name."""
+    """Return the earliest pair of conflicting statements per height and signer, sorted in that order."""
     said: defaultdict[tuple[int, str], list[Statement]] = defaultdict(list)
     for statement in statements:
         said[statement.height, statement.by].append(statement)

@@ -1,4 +1,4 @@
-"""The base of checkers that use the traces of a signed chain's honest members alone."""
+"""The base class of BFT checkers, which trust only the traces of honest members."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class Testimony(Stepwise):
     def observe_trace(self, event: TraceEvent) -> None:
         take = self.hearing.get(event.kind)
         if take is None and event.kind != LYING:
-            return  # most checkers ignore most events
+            return  # fast path: no handler for this kind of event
         if not self.witnesses.believes(event.node, event.kind) or event.node in self.liars:
             return
         if take is None or (self.chain is None and "chain" not in event.data):
