@@ -1,4 +1,4 @@
-"""Raft's planted bugs, each one guard of the core removed or weakened.
+"""Deliberately buggy variants of Raft, each with one safety or liveness check removed or weakened.
 
 They test the harness: the right checker must catch each of them, and find nothing in members without a bug. The
 numbers are those in the table of ``splitbrain bugs``.
@@ -76,7 +76,7 @@ class LeaseIgnoresDrift(Raft):
 
 
 class NoPreVote(Raft):
-    def _asks_first(self) -> bool:
+    def _uses_pre_vote(self) -> bool:
         return False
 
 

@@ -1,4 +1,4 @@
-"""Changes of members, as their leader makes them: one voter at a time, each step an entry of the log (thesis 4).
+"""Membership changes on the leader: one voter at a time, with a log entry for each step (Raft thesis, chapter 4).
 
 | step | configuration | next, once it is committed |
 |---|---|---|
@@ -29,7 +29,7 @@ OWN = (TRANSFER, MEMBERS, *FIELDS)
 
 
 class Changes(Elections):
-    """A member that adds, removes and replaces members of the cluster while it is the leader."""
+    """The layer of a Raft node that adds, removes and replaces cluster members while it is the leader."""
 
     def _refuse(self, body: dict[str, Any]) -> dict[str, Any] | None:
         """Return an error reply for an invalid request, else None."""
@@ -48,14 +48,14 @@ class Changes(Elections):
         return kernel.error(kernel.MALFORMED_REQUEST, text)
 
     def _change_members(self, client: str, msg_id: int, body: dict[str, Any], origin: str | None) -> None:
-        """Begin a change, or answer why not."""
+        """Start the membership change that a client requested, or reply with an error."""
         at, members = self.configurations.at(self.log.last_index)
         last = members.change if members.under_way or at > self.commit else None
         if self._is_duplicate(client, msg_id):
             self._answer(client, msg_id, self.sessions.reply(client, msg_id), origin)
         elif last is not None and (last.client, last.msg_id) == (client, msg_id):
             self.pending[client, msg_id] = origin
-        elif (refusal := self._not_now(at, members) or self._senseless(body, members)) is not None:
+        elif (refusal := self._not_now(at, members) or self._invalid_change(body, members)) is not None:
             self._answer(client, msg_id, refusal, origin)
         else:
             self.pending[client, msg_id] = origin
@@ -69,7 +69,7 @@ class Changes(Elections):
             self._propose(Configuration(members.voters, {joins: address}, change))
 
     def _not_now(self, at: int, members: Configuration) -> dict[str, Any] | None:
-        """Return an error if no change can begin at present."""
+        """Return a temporary error if a membership change cannot start right now, else None."""
         if self.edition < 1:
             why = "members of an earlier release are there still"
         elif self.heir:
@@ -82,8 +82,8 @@ class Changes(Elections):
             return None
         return kernel.error(kernel.TEMPORARILY_UNAVAILABLE, why)
 
-    def _senseless(self, body: dict[str, Any], members: Configuration) -> dict[str, Any] | None:
-        """Return an error if a change makes no sense at any time."""
+    def _invalid_change(self, body: dict[str, Any], members: Configuration) -> dict[str, Any] | None:
+        """Return an error if the membership change is invalid, such as removing a non-member; else None."""
         kind, member = body["type"], body["member"]
         joins = "" if kind == REMOVE else member if kind == ADD else body["by"]
         if kind != ADD and member not in members:
@@ -109,7 +109,7 @@ class Changes(Elections):
         self._reconfigure()
 
     def _go_on_with_members(self) -> None:
-        """Take the next step of a change of the members, once its last step is committed.
+        """Advance the membership change in progress once its previous step is committed.
 
         An earlier leader may have begun the change.
         """
@@ -119,7 +119,7 @@ class Changes(Elections):
         change = members.under_way
         if change is None:
             if self.id not in members.voters:
-                self._make_way()
+                self._leave_as_leader()
         elif self.heir:
             return
         elif change.joins not in members.learners:
@@ -148,11 +148,11 @@ class Changes(Elections):
         voters = {name: address for name, address in members.voters.items() if name != change.leaves}
         self._propose(Configuration(voters, {}, replace(change, reply={"type": f"{change.kind}_ok"})))
 
-    def _make_way(self) -> None:
-        """Hand over if this leader has removed itself. It leads until its removal is committed (thesis 4.2.2)."""
+    def _leave_as_leader(self) -> None:
+        """Transfer leadership and step down, now that this leader's own removal is committed (thesis 4.2.2)."""
         if not self.heir:
             self._hand_over()
-        if self.urged:
+        if self.take_over_sent:
             self._follow(self.term, None)
 
 

@@ -1,8 +1,7 @@
-"""Snapshots in place of the log: stored on disk, sent to members that lag behind, and taken from a leader (section 7,
-thesis 5).
+"""Log compaction: saving, sending and installing snapshots (Raft paper section 7, thesis chapter 5).
 
-All three go piece by piece, each after the last one is stored. So the member goes on serving, and the disk or the
-peer sets the pace. A peer that lacks deleted entries gets the present state, not the last stored snapshot.
+Snapshots move in chunks, each after the previous one is durable, so the node keeps serving and the disk or peer
+provides backpressure. A peer that needs compacted entries gets a fresh snapshot, not the one on disk.
 """
 
 from __future__ import annotations
@@ -33,7 +32,7 @@ class Compaction(Membership):
     """A member that takes snapshots of its state, so that it can delete old entries of its log."""
 
     def _compact(self) -> None:
-        """Delete entries that no slow follower needs, and begin a snapshot once enough was written since the last."""
+        """Start a snapshot if one is due, and drop old in-memory log entries that no follower needs."""
         if self.edition < 1:
             return  # some members may run an earlier release, which cannot take snapshots
         arriving = self.incoming is not None and self.incoming.index > self.commit
@@ -61,7 +60,7 @@ class Compaction(Membership):
             elif self.match[peer] >= first and self._answers(peer):
                 yield self.match[peer]
 
-    # --- on the disk ----------------------------------------------------------------------------------------
+    # --- saving and restoring snapshots -------------------------------------------------------------------
 
     def _is_due(self) -> bool:
         """Return whether the log has grown enough, in proportion to the state, to be worth a snapshot (5.1.3)."""
@@ -80,14 +79,18 @@ class Compaction(Membership):
         return Outgoing(index, self.log.term_at(index), self._members_at(index), self.machine, self.sessions)
 
     def _essentials(self) -> tuple[RaftRecord, ...]:
-        """Return the records that a member needs even if all of its snapshots are lost."""
+        """Return the records needed to recover without a snapshot: term, vote, commit point and uncommitted
+        entries.
+        """
         hard, at = HardState(self.term, self.vote, self.edition), self.commit
         rest = self.log.slice(at + 1)
         beginning = Beginning(at, self.log.term_at(at), self._members_at(at))
         return (hard, beginning, *((Entries(at + 1, rest),) if rest else ()))
 
-    def _save_on(self) -> None:
-        """Write the next piece of the snapshot, once the last one is stored."""
+    def _save_next_piece(self) -> None:
+        """Write the next snapshot chunk once the previous one is durable, or finish the snapshot after the last
+        chunk.
+        """
         saving = self.saving
         if saving is None or self.stored < self.saving_token:
             return
@@ -119,7 +122,9 @@ class Compaction(Membership):
         return Beginning(first, log.term_at(first)), Entries(first + 1, log.slice(first + 1, index - first))
 
     def _recover(self, state: Incoming | None) -> None:
-        """Go on from the recovered state. Without one, begin at the log's start and wait for a leader's snapshot."""
+        """Restore the snapshot read from disk. If it is lost and the log is compacted, set ``lacks_state``, so that
+        the node waits for a snapshot from the leader.
+        """
         self.lacks_state = self.log.start > (state.index if state is not None else 0)
         if self.lacks_state:
             self.commit = self.log.start
@@ -134,10 +139,12 @@ class Compaction(Membership):
         self._trace("commit", {"index": state.index, "term": self.term, "entry_term": state.term})
         self._trace("apply", {"index": state.index, "state": self.machine.digest})
 
-    # --- to others ------------------------------------------------------------------------------------------
+    # --- sending snapshots to followers -------------------------------------------------------------------
 
     def _send_snapshot(self, peer: str) -> None:
-        """Send a piece to a peer that lacks deleted entries, and again if no answer comes for long."""
+        """Start sending a snapshot to a lagging peer, or resend the current chunk if its acknowledgement is
+        overdue.
+        """
         outgoing = self.sent.get(peer)
         if not self._answers(peer):
             # an open snapshot keeps copies of all values that change, so close it if the peer is silent
@@ -152,7 +159,7 @@ class Compaction(Membership):
         self._send_piece(peer, outgoing)
 
     def _answers(self, peer: str) -> bool:
-        """Return whether a peer has answered within ``PATIENCE``, which leaves time for slow ones."""
+        """Return whether the peer answered a heartbeat within the last ``PATIENCE`` election timeouts."""
         silence_ns = self.now_ns - self.answered_ns.get(peer, LONG_AGO)
         return silence_ns < PATIENCE * self.config.election_ms_max * MS
 
@@ -176,10 +183,10 @@ class Compaction(Membership):
             self._stop_sending(src)
             self._send_snapshot(src)
 
-    # --- from a leader --------------------------------------------------------------------------------------
+    # --- receiving snapshots from the leader --------------------------------------------------------------
 
     def _take_piece(self, src: str, m: InstallSnapshot) -> None:
-        """Store a piece of the leader's snapshot, and take over the state once all pieces are there."""
+        """Store a chunk of the leader's snapshot, and install the snapshot after the last chunk."""
         piece = m.piece
         if self.lacks_state or not (piece.index <= self.commit or self.log.has(piece.index, piece.term)):
             if piece.index < self.log.start:
@@ -209,7 +216,7 @@ class Compaction(Membership):
         return True
 
     def _install(self) -> None:
-        """Take over the state of a leader's snapshot that is complete. The log keeps only entries that follow it."""
+        """Install a fully received snapshot. Discard the log unless it contains the snapshot's last entry."""
         state, self.incoming = self.incoming, None
         assert state is not None
         if not self.log.has(state.index, state.term):

@@ -44,15 +44,14 @@ class RaftConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     snapshot_piece_bytes: Count = 1_000_000
     """the size of a snapshot's pieces, one in each message"""
     reads: Literal["round", "lease"] = "round"
-    """what a leader's read waits for. ``round``: a round of heartbeats; ``lease``: nothing, while no other leader can
-    have been elected since the last round
-    """
+    """how the leader confirms reads: ``round`` waits for a heartbeat round (ReadIndex), ``lease`` uses a leader
+    lease"""
     drift_ppm: Annotated[int, msgspec.Meta(ge=0, lt=1_000_000)] = 10_000
     """by how much a member's clock may run too fast or too slow. If it is off by more, reads by lease may be stale"""
 
     @property
     def lease_ms(self) -> float:
-        """How long after a round no other leader can be elected (thesis 6.4.1).
+        """The lease duration: how long after a heartbeat round no other leader can be elected (thesis 6.4.1).
 
         This holds even if the leader's clock is the slowest, and the others' are the fastest.
         """
@@ -77,8 +76,7 @@ def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
         # time-outs closer together than a broadcast takes lead to split votes again and again
         "election_ms_max": election_ms + max(2 * broadcast_ms, election_ms * draws.choice((30, 100)) // 100),
         "heartbeat_ms": max(1, election_ms // draws.choice((3, 6))),
-        # A follower that lags gets one message in the time of a broadcast. With fewer entries in each it would never
-        # catch up.
+        # A lagging follower gets one message per round trip, so smaller batches would never let it catch up.
         "append_entries_max": max(broadcast_ms // 4, draws.choice((1, 2, 4, 64))),
         "log_entries_max": draws.choice((20, 100, 100_000)),
         "snapshot_piece_bytes": draws.choice((100 * broadcast_ms, 1_000_000)),
@@ -94,5 +92,5 @@ def lease_s(config: Mapping[str, Any]) -> float:
 
 
 def recovery_s(config: Mapping[str, Any]) -> float:
-    """Compute how long members take to elect another leader: a time-out, and now and then a split vote."""
+    """Estimate the seconds needed to elect a new leader: one election timeout, plus half for split votes."""
     return 1.5 * int(config.get("election_ms_max", RaftConfig().election_ms_max)) / 1000

@@ -1,4 +1,4 @@
-"""Configurations (who belongs to a cluster; entries of the log), and the changes between them (thesis 4)."""
+"""Cluster membership configurations, as stored in the Raft log (Raft thesis, chapter 4)."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ class Configuration(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     @property
     def under_way(self) -> Change | None:
-        """The change that made this configuration, if it has another step to go; else None."""
+        """The membership change that produced this configuration, if it is unfinished; else None."""
         return self.change if self.change is not None and self.change.reply is None else None
 
 

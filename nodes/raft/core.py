@@ -49,7 +49,7 @@ def _is_request(event: kernel.Event) -> bool:
 
 
 class Raft(Changes):
-    """One member, or a spare."""
+    """A complete Raft node: a cluster member, or a spare that waits to be added."""
 
     def __init__(self, node_id: str, node_ids: tuple[str, ...], config: RaftConfig) -> None:
         super().__init__(node_id, node_ids, config)
@@ -73,7 +73,7 @@ class Raft(Changes):
         return self.handle_all((event,), now)
 
     def handle_all(self, events: Iterable[kernel.Event], now: Now) -> list[Effect]:
-        """Handle the events of a turn: requests that come together share writes and messages (thesis 10.2.2)."""
+        """Handle a batch of events, so that their requests share disk writes and messages (thesis 10.2.2)."""
         out: list[Effect] = []
         self._out = out
         self.now_ns = now.monotonic_ns
@@ -94,7 +94,7 @@ class Raft(Changes):
         return out
 
     def retire(self, now: Now) -> list[Effect]:
-        """Hand over the lead, if this member leads."""
+        """Start a leadership transfer if this node is the leader."""
         return self.handle(kernel.Request("", 0, {"type": TRANSFER}), now) if self.role is LEADER else []
 
     @property
@@ -135,9 +135,8 @@ class Raft(Changes):
         self._adopt(*self._configuration())
         self._recover(found.state)
         if self.config.reads == "lease" and self.term:
-            # Do not vote yet: pretend that a leader was just heard. This member may have answered a leader's
-            # heartbeat just before the crash. That leader then reads by lease, because this member will not vote for
-            # another one.
+            # Withhold votes for one election timeout, as if a leader had just been heard. A leader's lease may rely
+            # on a heartbeat that this node acknowledged just before it crashed.
             self.heard_ns = self.now_ns
         self._reset_election_timer()
 
@@ -147,24 +146,24 @@ class Raft(Changes):
             if self.role is LEADER:
                 self._tick()
         elif self.role is not LEADER:
-            self._stand()
+            self._on_election_timeout()
 
     def _on_stored(self, token: int) -> None:
         self.stored = token
-        self._save_on()
+        self._save_next_piece()
         if self.role is LEADER:
             self._count_stored(token)
-            self._urge_heir()
+            self._send_take_over()
         elif self.role is CANDIDATE:
             self._count_votes()
 
-    # --- a leader's word, and the answers (5.3, 7) ----------------------------------------------------------
+    # --- replication messages and their replies (5.3, 7) --------------------------------------------------
 
     def _on_append(self, src: str, m: Append) -> None:
         if m.term < self.term:
             self._out.append(Send(src, Appended(self.term, ok=False, index=0)))
             return
-        self._obey(src, m.term)
+        self._accept_leader(src, m.term)
         self._take_entries(src, m)
 
     def _on_appended(self, src: str, m: Appended) -> None:
@@ -173,26 +172,26 @@ class Raft(Changes):
         if self.role is not LEADER or m.term < self.term or src not in self.peers:
             return
         self._acknowledged(src, m)
-        self._urge_heir()
+        self._send_take_over()
 
     def _on_install_snapshot(self, src: str, m: InstallSnapshot) -> None:
         if m.term < self.term:
             self._out.append(Send(src, Appended(self.term, ok=False, index=0)))
             return
-        self._obey(src, m.term)
+        self._accept_leader(src, m.term)
         self._take_piece(src, m)
 
     def _on_heartbeat(self, src: str, m: Heartbeat) -> None:
         if m.term < self.term:
             self._out.append(Send(src, HeartbeatReply(self.term, 0)))
             return
-        self._obey(src, m.term)
+        self._accept_leader(src, m.term)
         if m.addresses:
             self.introduced = m.addresses
         if m.commit > self.commit:
             self._commit_to(m.commit)
         if m.edition > self.edition:
-            self._speak(m.edition)
+            self._upgrade_protocol(m.edition)
         self._ask_again()
         self._ask_for_state()
         self._out.append(Send(src, HeartbeatReply(m.term, m.round, EDITION), self._durable(self.term_token)))
@@ -207,7 +206,7 @@ class Raft(Changes):
                 self._finish_reads()
             if m.edition > self.edition:
                 self.editions[src] = m.edition
-                self._speak(min(self.editions.get(peer, 0) for peer in self.peers))
+                self._upgrade_protocol(min(self.editions.get(peer, 0) for peer in self.peers))
 
     # --- requests (section 8) -------------------------------------------------------------------------------
 
@@ -239,7 +238,7 @@ class Raft(Changes):
         elif self.heir:
             refusal = kernel.error(kernel.TEMPORARILY_UNAVAILABLE, f"{self.id} hands over to {self.heir}")
             self._answer(client, msg_id, refusal, origin)
-        elif (client, msg_id) not in self.pending and not self._may_wait():
+        elif (client, msg_id) not in self.pending and not self._has_capacity():
             refusal = kernel.error(
                 kernel.TEMPORARILY_UNAVAILABLE, f"too much waits for a majority to store what {self.id} has"
             )

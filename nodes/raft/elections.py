@@ -1,4 +1,4 @@
-"""Elections (section 5.2, thesis 9.6), handing over (thesis 3.10), and the leader's heartbeat."""
+"""Leader election (Raft paper 5.2), pre-vote (thesis 9.6), leadership transfer (thesis 3.10) and heartbeats."""
 
 from __future__ import annotations
 
@@ -12,23 +12,23 @@ from nodes.raft.replication import Replication
 
 
 class Elections(Replication):
-    """A member that follows, campaigns or leads."""
+    """The layer of a Raft node that switches between follower, candidate and leader."""
 
-    def _stand(self) -> None:
-        """Campaign, or first ask the others whether they would vote for this member."""
+    def _on_election_timeout(self) -> None:
+        """Handle an election timeout: start a pre-vote, or a real election if pre-vote is disabled."""
         if self.lacks_state or not self._may_stand():
             self._forget_leader()
             return
-        if not self._asks_first():
+        if not self._uses_pre_vote():
             self._campaign()
             return
         self._forget_leader()
-        self.backers = {self.id}
+        self.pre_votes = {self.id}
         self._reset_election_timer()
         request = RequestPreVote(self.term + 1, self.log.last_index, self.log.last_term)
         for peer in self.peers:
             self._out.append(Send(peer, request))
-        self._count_backers()
+        self._count_pre_votes()
 
     def _on_request_pre_vote(self, src: str, m: RequestPreVote) -> None:
         granted = (
@@ -45,12 +45,12 @@ class Elections(Replication):
             self._follow(max(m.term, self.term), None)
         elif m.term > self.term:
             self._follow(m.term, None)
-        elif m.granted and m.asked == self.term + 1 and self.backers is not None:
-            self.backers.add(src)
-            self._count_backers()
+        elif m.granted and m.asked == self.term + 1 and self.pre_votes is not None:
+            self.pre_votes.add(src)
+            self._count_pre_votes()
 
-    def _count_backers(self) -> None:
-        if self.backers is not None and self._is_majority(self.backers):
+    def _count_pre_votes(self) -> None:
+        if self.pre_votes is not None and self._is_majority(self.pre_votes):
             self._campaign()
 
     def _campaign(self, *, asked: bool = False) -> None:
@@ -59,7 +59,7 @@ class Elections(Replication):
         self.term += 1
         self.vote = self.id
         self.role = CANDIDATE
-        self.backers = None
+        self.pre_votes = None
         self.votes = {self.id}
         self._save_hard_state()
         self._trace("role", {"role": CANDIDATE, "term": self.term})
@@ -78,8 +78,8 @@ class Elections(Replication):
     def _on_request_vote(self, src: str, m: RequestVote) -> None:
         removal = self._removal_of(src)
         if removal:
-            # Members learn of their removal from the answers to their pre-votes. Old releases had no pre-votes. A
-            # member that has been down since then sends none, so tell it now.
+            # A removed node normally learns of its removal from a pre-vote reply. A node that still uses the
+            # protocol version without pre-vote never asks for one, so send it the reply unprompted.
             self._out.append(Send(src, PreVote(self.term, m.term, granted=False, removed=removal)))
         if self._hears_a_leader() and not m.asked:
             return
@@ -106,7 +106,7 @@ class Elections(Replication):
             self._count_votes()
 
     def _follow(self, term: int, leader: str | None) -> None:
-        """Become a follower in ``term``, which is not before this member's own. ``leader``: None if not known."""
+        """Become a follower in ``term``, which must be at least the current term. ``leader`` is None if unknown."""
         assert term >= self.term
         if self.role is LEADER:
             self._out.append(kernel.CancelTimer("heartbeat"))
@@ -116,7 +116,7 @@ class Elections(Replication):
         changed = self.role is not FOLLOWER or term > self.term
         self.role = FOLLOWER
         self.leader = leader
-        self.backers = None
+        self.pre_votes = None
         if term > self.term:
             self.term = term
             self.vote = None
@@ -129,13 +129,13 @@ class Elections(Replication):
         self._fail_clients()
         self.leader = None
 
-    def _obey(self, leader: str, term: int) -> None:
-        """Follow the leader of the own term, or of a later one."""
+    def _accept_leader(self, leader: str, term: int) -> None:
+        """Accept ``leader`` as the leader of ``term`` (the current or a later one), and reset the election timer."""
         if term > self.term or self.role is not FOLLOWER or self.leader != leader:
             assert self.role is not LEADER or term > self.term, "two leaders in one term"
             self._follow(term, leader)
         else:
-            self.backers = None
+            self.pre_votes = None
             self._reset_election_timer()
         self.heard_ns = self.now_ns
         self.removed = False
@@ -148,14 +148,14 @@ class Elections(Replication):
         last = self.log.last_index
         self.next = dict.fromkeys(self.peers, last + 1)
         self.match = {**dict.fromkeys(self.peers, 0), self.id: self.match[self.id]}
-        # -1 differs from every index in ``match``, so the first tick takes no peer for stuck and resends nothing
+        # -1 equals no match index, so the first tick does not consider any peer stalled and resends nothing.
         self.match_at_tick = dict.fromkeys(self.peers, -1)
         self._stop_sending(*self.sent)
         self.answered_ns = {}
         self._forget_writes()
         self.term_start = last + 1
         self.ahead_ns = max(self.log.last_time, self.sessions.now) * MS - self.now_ns
-        self.heir, self.urged = "", False
+        self.heir, self.take_over_sent = "", False
         self.editions = {}
         self.catch_up = None
         self.rounds.reset(self.quorum - self.own_vote, self.now_ns)
@@ -165,14 +165,14 @@ class Elections(Replication):
         self._tick()
 
     def _tick(self) -> None:
-        """Send the leader's heartbeat, and entries again to peers that made no progress since the last tick."""
+        """Send heartbeats, and resend entries to stalled followers. Step down if no majority responds any more."""
         if self._lost_majority():
             self._follow(self.term, None)
             return
         if not self.peers:
-            self._speak(EDITION)
-        if self.now_ns > self.heir_until_ns:
-            self.heir = ""  # the heir has not taken over, so this leader goes on
+            self._upgrade_protocol(EDITION)
+        if self.now_ns > self.transfer_until_ns:
+            self.heir = ""  # abort any leadership transfer that has timed out
         for peer in self.peers:
             match = self.match[peer]
             if match == self.match_at_tick[peer] and match < self.last_at_tick:
@@ -187,21 +187,21 @@ class Elections(Replication):
     def _reset_election_timer(self) -> None:
         self._out.append(self._election_timer)
 
-    # --- handing over (thesis 3.10) -------------------------------------------------------------------------
+    # --- leadership transfer (thesis 3.10) ----------------------------------------------------------------
 
     def _hand_over(self) -> dict[str, Any]:
-        """Choose the member with the longest log as the next leader, and refuse writes until it has the whole log."""
+        """Start transferring leadership to the most up-to-date voter, and return the reply for the client."""
         others = [voter for voter in self.members.voters if voter != self.id]
         if self.edition < 1 or not others:
             return kernel.error(kernel.TEMPORARILY_UNAVAILABLE, "no other member can be asked to lead")
         self.heir = max(others, key=lambda voter: self.match[voter])
-        self.heir_until_ns = self.now_ns + self.config.election_ms_max * MS
-        self._urge_heir()
+        self.transfer_until_ns = self.now_ns + self.config.election_ms_max * MS
+        self._send_take_over()
         return {"type": "transfer_leadership_ok", "to": self.heir}
 
-    def _urge_heir(self) -> None:
+    def _send_take_over(self) -> None:
         if self.heir and self.match.get(self.heir) == self.commit == self.log.last_index:
-            self.urged = True
+            self.take_over_sent = True
             self._out.append(Send(self.heir, TakeOver(self.term)))
 
     def _on_take_over(self, src: str, m: TakeOver) -> None:

@@ -98,7 +98,7 @@ class Recovered(msgspec.Struct):
     state: Incoming | None = None
     log: Log = msgspec.field(default_factory=Log)
     members: tuple[int, Configuration | None] = (0, None)
-    """(index, configuration that applied there, or None for the founders). Later configurations are in ``log``"""
+    """(index, configuration at that index, or None for the initial one); later configurations are in ``log``"""
 
 
 def recover(records: Iterable[RaftRecord], machine: Callable[[], Machine], session_ms: int) -> Recovered:

@@ -1,8 +1,6 @@
-"""The state of a Raft member, and the rules on which its safety rests. Section numbers are the extended paper's
-(2014).
+"""The state of a Raft node and its safety checks. Section numbers refer to the extended Raft paper (2014).
 
-The small methods under "guards" are one rule each: nodes/raft/bugs.py weakens them one at a time to measure what a
-harness can detect.
+Each check is a small method, so that nodes/raft/bugs.py can override one at a time to test the harness.
 """
 
 from __future__ import annotations
@@ -29,7 +27,7 @@ FOLLOWER, CANDIDATE, LEADER = "follower", "candidate", "leader"
 
 
 class Member:
-    """The state of a member. ``node_ids``: the founders of the cluster.
+    """The state of a Raft node. ``node_ids``: the cluster's initial members.
 
     Any other node is a spare: it belongs to no cluster until a leader sends it the log.
     """
@@ -44,13 +42,13 @@ class Member:
         self.founders = Configuration(dict.fromkeys(node_ids, "") if node_id in node_ids else {})
         self.configurations = Configurations(0, self.founders)
         self._go_by(self.founders)
-        # persistent
+        # Persistent state.
         self.term = 0
         self.vote: str | None = None
         self.edition = 0
         """the version of the Raft messages in use: all members have reported that they support it (``EDITION``)"""
         self.log = Log()
-        # volatile
+        # Volatile state.
         self.role = FOLLOWER
         self.leader: str | None = None
         self.commit = 0
@@ -63,7 +61,7 @@ class Member:
         self.heard_ns = LONG_AGO
         """when this member last heard from a leader"""
         self.book: Mapping[str, str] = {}
-        """name of a node -> its address, as this member's host was told at the start"""
+        """node name -> address, as configured at startup"""
         self.introduced: dict[str, str] = {}
         """name of a member -> its address, as a leader reported; needed only until this member has the log"""
         self.removed = False
@@ -74,16 +72,17 @@ class Member:
         """the snapshot that this member is writing to its disk; None if there is none"""
         self.saving_token = 0
         self.saved_index = self.saved_at = self.saved_bytes = 0
-        """of the last snapshot on disk: index of its last entry, bytes of all entries up to that, its own bytes"""
+        """the last saved snapshot: its last index, the cumulative log size at that index, and its own size in
+        bytes"""
         self.incoming: Incoming | None = None
         """the snapshot that a leader is sending, as far as it has arrived; None if there is none"""
         self.lacks_state = False
         """whether all snapshots on this disk were damaged: a leader must send one before this member may lead"""
-        # candidate
-        self.backers: set[str] | None = None
-        """members that have promised this one their vote, in answer to its pre-votes; None while it does not ask"""
+        # Candidate state.
+        self.pre_votes: set[str] | None = None
+        """nodes that granted this one a pre-vote; None if no pre-vote is in progress"""
         self.votes: set[str] = set()
-        # leader
+        # Leader state.
         self.next: dict[str, int] = {}
         self.match: dict[str, int] = {node_id: 0}
         self.match_at_tick: dict[str, int] = {}
@@ -100,9 +99,9 @@ class Member:
         """how far the cluster's time is ahead of this leader's clock (thesis 6.3)"""
         self.pending: dict[tuple[str, int], str | None] = {}
         self.heir = ""
-        """the member to which this leader is handing over; "" if it is not"""
-        self.heir_until_ns = 0
-        self.urged = False
+        """the target of the leadership transfer in progress; empty if there is none"""
+        self.transfer_until_ns = 0
+        self.take_over_sent = False
         """whether this leader has asked a member to take over in this term. The others may then vote for that member
         at any time, so this leader has no lease any more
         """
@@ -127,7 +126,7 @@ class Member:
         return self.machine.counts
 
     def _go_by(self, members: Configuration) -> None:
-        """Use this configuration as the cluster's."""
+        """Switch to this membership configuration, and recompute peers and quorum size."""
         self.members = members
         self.peers = tuple(n for n in (*members.voters, *members.learners) if n != self.id)
         self.quorum = len(members.voters) // 2 + 1
@@ -139,7 +138,7 @@ class Member:
         """Return whether ``names`` include a majority of the voters."""
         return sum(name in self.members.voters for name in names) >= self.quorum
 
-    def _speak(self, edition: int) -> None:
+    def _upgrade_protocol(self, edition: int) -> None:
         """Use this version of the Raft messages from now on: every member has reported that it supports it."""
         if edition > self.edition:
             self.edition = min(edition, EDITION)
@@ -152,26 +151,28 @@ class Member:
             if peer in self.sent:
                 self.sent.pop(peer).close()
 
-    # --- guards ---------------------------------------------------------------------------------------------
+    # --- protocol rules, which bugs.py overrides to plant bugs --------------------------------------------
 
     def _durable(self, token: int) -> int | None:
-        """Return ``token`` if an effect must wait until it is stored, else None."""
+        """Return the write token that a message must wait for, or None if write ``token`` is already durable."""
         return token if token > self.stored else None
 
     def _own_match(self) -> int:
-        """Return the index of the last entry that the leader has stored: its copies of later ones do not count."""
+        """Return the leader's own match index: the last entry that is durable on its disk."""
         return self.match[self.id]
 
     def _save_hard_state(self) -> None:
         """Persist term and vote, to survive a crash (Figure 2: updated on stable storage before responding)."""
         self.term_token = self._persist((HardState(self.term, self.vote, self.edition),))
 
-    def _asks_first(self) -> bool:
-        """Return whether to send pre-votes first, so that no hopeless campaign disturbs a leader (thesis 9.6)."""
+    def _uses_pre_vote(self) -> bool:
+        """Return whether pre-vote is enabled (thesis 9.6)."""
         return self.edition >= 1
 
     def _hears_a_leader(self) -> bool:
-        """Return whether a leader was heard within the shortest time-out: then no vote may depose it."""
+        """Return whether to ignore candidates, because this node leads or heard a leader within the election
+        timeout.
+        """
         recently = self.now_ns - self.heard_ns < self.config.election_ms_min * MS
         return self.edition >= 1 and (recently or self.role is LEADER)
 
@@ -184,11 +185,11 @@ class Member:
         return (last_term, last_index) >= (self.log.last_term, self.log.last_index)
 
     def _may_commit(self, index: int) -> bool:
-        """Return whether copies on a majority commit this entry: only if it is of the leader's own term (5.4.2)."""
+        """Return whether the entry may be committed by counting replicas, which requires the current term (5.4.2)."""
         return self.log.term_at(index) == self.term
 
     def _configured_at(self) -> int:
-        """Return the index up to which configurations in the log apply: the last one.
+        """Return the log index at which to look up the active configuration: the end of the log.
 
         A configuration applies as soon as it is in the log, even if it is not committed (thesis 4.1).
         """
@@ -230,7 +231,9 @@ class Member:
         return len(entries)
 
     def _read_round(self) -> int:
-        """Return the round that confirms a read: only one that began after the read came (thesis 6.4, step 3)."""
+        """Return the heartbeat round that must confirm pending reads: the one started after they arrived (thesis
+        6.4).
+        """
         return self.rounds.number
 
     def _read_quorum(self) -> int:
@@ -238,18 +241,18 @@ class Member:
         return self.quorum
 
     def _may_read(self) -> bool:
-        """Return whether a new leader knows what is committed: once it has committed in its own term (thesis 6.4)."""
+        """Return whether the leader may serve reads, which requires a commit in its own term (thesis 6.4)."""
         return self.commit >= self.term_start
 
     def _lease_ns(self) -> float:
-        """Return how long after a round with a majority no other leader can have been elected (thesis 6.4.1)."""
+        """Return the leader lease duration, counted from the start of a confirmed heartbeat round (thesis 6.4.1)."""
         return self.config.lease_ms * MS
 
     def _holds_lease(self) -> bool:
         return (
             self.config.reads == "lease"
             and self.edition >= 1
-            and not self.urged
+            and not self.take_over_sent
             and self.rounds.confirmed > self.lease_after
             and self.now_ns - self.rounds.contact_ns < self._lease_ns()
         )
@@ -262,38 +265,42 @@ class Member:
         return min(commit, matched)
 
     def _forget_writes(self) -> None:
-        """Forget which entries this member wrote when it led before: the log may have others in their place now."""
+        """Reset the leader's own match index: entries from its earlier terms may have been overwritten since."""
         self.match[self.id] = 0
         self.unstored.clear()
 
     def _snapshot_index(self) -> int:
-        """Return the index of a snapshot: that of the last entry that was applied to it."""
+        """Return the last log index that a snapshot taken now includes."""
         return self.commit
 
     def _cluster_ms(self) -> int:
-        """Return the cluster's time, never before that of the last entry, so clocks need not agree (thesis 6.3)."""
+        """Return the timestamp for a new entry. It continues from the last entry's timestamp at the rate of the
+        leader's clock, so node clocks need not agree (thesis 6.3).
+        """
         return max(self.log.last_time, (self.now_ns + self.ahead_ns) // MS)
 
     def _time_of(self, entry: Entry) -> int:
-        """Return the time at which an entry is applied: the one in the log, so that all members have the same."""
+        """Return the state machine's time for applying ``entry``. It comes from the log, so all nodes agree on it."""
         return max(self.sessions.now, entry.time)
 
     def _may_send(self, peer: str) -> bool:
-        """Return whether a follower has acknowledged enough to get more."""
+        """Return whether the unacknowledged bytes sent to ``peer`` are below ``inflight_bytes_max``."""
         log, last = self.log, self.next[peer] - 1
         if last < log.start:
             return True  # the follower gets a snapshot, for which this limit does not count
         return log.bytes_between(max(self.match[peer], log.start), last) < self.config.inflight_bytes_max
 
-    def _may_wait(self) -> bool:
-        """Return whether this leader takes another request: not if too many bytes are uncommitted already."""
+    def _has_capacity(self) -> bool:
+        """Return whether the leader can accept another write: its uncommitted bytes are below
+        ``waiting_bytes_max``.
+        """
         return self.log.bytes_between(self.commit, self.log.last_index) < self.config.waiting_bytes_max
 
     def _is_duplicate(self, client: str, msg_id: int) -> bool:
-        """Return whether a session has seen this serial number: the command is not executed again (section 8)."""
+        """Return whether this client request was already seen, and so must not be executed again (section 8)."""
         return self.sessions.has_seen(client, msg_id)
 
-    # --- out ------------------------------------------------------------------------------------------------
+    # --- emitting effects ---------------------------------------------------------------------------------
 
     def _persist(self, records: tuple[Any, ...], *, compacts: Compaction = "") -> int:
         self.token += 1

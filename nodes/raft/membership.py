@@ -1,4 +1,4 @@
-"""The members according to the log's configurations, and the effects of a new one (thesis 4)."""
+"""Tracks cluster membership from the configuration entries in the log (Raft thesis, chapter 4)."""
 
 from __future__ import annotations
 
@@ -13,10 +13,12 @@ from nodes.raft.service import Service
 
 
 class Membership(Service):
-    """A member that follows the changes of the cluster."""
+    """The layer of a Raft node that applies the membership configurations in its log."""
 
     def _read_members(self, index: int, members: Configuration | None) -> None:
-        """Read the configurations in the log after ``index``, where ``members`` applied (None: the founders)."""
+        """Rebuild the list of configurations from ``members`` at ``index`` (None: the initial one) and later
+        entries.
+        """
         if members is None:
             index, members = 0, self.founders
         self.configurations = Configurations(index, members)
@@ -33,7 +35,7 @@ class Membership(Service):
         return found
 
     def _reconfigure(self) -> None:
-        """Use the configuration that applies now."""
+        """Switch to the latest configuration in the log if it has changed."""
         index, members = self._configuration()
         if members != self.members:
             self._adopt(index, members)
@@ -44,13 +46,13 @@ class Membership(Service):
     def _adopt(self, index: int, members: Configuration) -> None:
         before = self.peers
         self._go_by(members)
-        told = {"index": index, "voters": sorted(members.voters), "learners": sorted(members.learners)}
-        self._trace("members", told)
+        data = {"index": index, "voters": sorted(members.voters), "learners": sorted(members.learners)}
+        self._trace("members", data)
         if self.role is LEADER:
-            self._lead_these(before)
+            self._update_followers(before)
 
-    def _lead_these(self, before: tuple[str, ...]) -> None:
-        """As the leader, send the log to new members from the next tick on, and count only present voters' answers.
+    def _update_followers(self, before: tuple[str, ...]) -> None:
+        """Update the leader's replication and heartbeat state after a membership change.
 
         ``before``: the other members of the previous configuration.
         """
@@ -60,7 +62,7 @@ class Membership(Service):
                 self.match[peer] = self.match_at_tick[peer] = 0
         self._stop_sending(*(peer for peer in before if peer not in self.peers))
         self.rounds.change(self.members.voters, self.quorum - self.own_vote)
-        # earlier rounds were answered by a majority of the previous members
+        # Invalidate the lease: it was granted by a majority of the old configuration.
         self.lease_after = self.rounds.number
         self._finish_reads()  # if this member is alone now, its reads need not wait for answers
 
@@ -82,7 +84,7 @@ class Membership(Service):
         members = self.members
         return members.voters.get(name) or members.learners.get(name) or self.introduced.get(name, "")
 
-    # --- who was removed (thesis 4.2.3) ---------------------------------------------------------------------
+    # --- removed members (thesis 4.2.3) -------------------------------------------------------------------
 
     def _removal_of(self, name: str) -> int:
         """Return the index of the last committed configuration if the node ``name`` is not in it; else 0."""

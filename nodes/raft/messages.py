@@ -1,4 +1,4 @@
-"""Raft's messages between members (Figure 2 of the paper; thesis 6.4 for reads), waiting reads, and records."""
+"""Raft's network messages (Figure 2 of the paper) and write-ahead log records."""
 
 from __future__ import annotations
 
@@ -102,7 +102,7 @@ class Snapshot(Record, frozen=True, tag="snapshot", gc=False):
     term: int
     state: bytes
     members: Configuration | None = None
-    """the cluster's members at the snapshot's last entry, only in the first piece; None: the founders"""
+    """the configuration at the snapshot's last entry, set only in the first chunk; None means the initial one"""
     number: int = 0
 
 
@@ -115,7 +115,7 @@ class InstallSnapshot(Message, frozen=True, tag="install_snapshot", gc=False):
 
 
 class SnapshotArrived(Message, frozen=True, tag="install_snapshot_ok", gc=False):
-    """Says that the snapshot at ``index`` is stored up to piece ``number``. 0, 0: the sender has no state."""
+    """An acknowledgement of snapshot ``index`` up to chunk ``number``. If both are 0, it requests a snapshot."""
 
     term: int
     index: int
@@ -192,7 +192,7 @@ class HardState(Record, frozen=True, tag="hard", gc=False):
 
 
 class Entries(Record, frozen=True, tag="entries", gc=False):
-    """Entries from ``first`` on. They replace all that the log had from there."""
+    """A log record with the entries from index ``first`` on. They overwrite any existing entries from that index."""
 
     first: int
     entries: tuple[Entry, ...]

@@ -29,10 +29,11 @@ class Replication(Compaction):
             self.unsaved = self.log.last_index
 
     def _keep_time(self) -> None:
-        """Add an empty entry once a change of the state is due, such as the end of a lease.
+        """Append a no-op entry to advance the state machine's clock while a deadline, such as a lease expiry, is
+        pending.
 
-        The state machine's time advances only with entries. Until the change is due, add an entry every ``STAMP_MS``,
-        too. If this leader fails, the next one's time goes on from the last entry, so only little time is lost.
+        That clock advances only with log entries. One is appended at the deadline, and one every ``STAMP_MS``
+        before it, so that a new leader resumes from a recent timestamp.
         """
         due, last, now = self.machine.due, self.log.last_time, self._cluster_ms()
         if due is not None and last < due and (now >= due or now - last >= STAMP_MS) and not self.heir:
@@ -51,7 +52,9 @@ class Replication(Compaction):
                     self._replicate(peer)
 
     def _replicate(self, peer: str) -> None:
-        """Send ``peer`` the entries it lacks, and assume that they arrive: a rejection or a tick corrects that."""
+        """Send ``peer`` its next entries and advance its next index optimistically; a rejection or stall resets
+        it.
+        """
         first = self.next[peer]
         if first <= self.log.start:
             self._send_snapshot(peer)
@@ -89,7 +92,9 @@ class Replication(Compaction):
         self._out.append(Send(src, Appended(m.term, ok=True, index=matched), self._durable(self.token)))
 
     def _match_below(self, prev: int) -> int:
-        """Return where a leader should go on if ``prev`` is missing: a whole conflicting term is skipped (5.3)."""
+        """Return the index from which the leader should retry after a mismatch at ``prev``, skipping the whole
+        conflicting term (5.3).
+        """
         if prev > self.log.last_index:
             return self.log.last_index
         conflict = self.log.term_at(prev)

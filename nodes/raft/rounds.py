@@ -7,7 +7,9 @@ from collections.abc import Container
 
 
 class Rounds:
-    """The numbered rounds of one leader. ``contact_ns``: the beginning of the last round that a majority answered."""
+    """A leader's numbered heartbeat rounds. ``contact_ns``: the start of the last round acknowledged by a
+    majority.
+    """
 
     __slots__ = ("_answered", "_began", "_others", "confirmed", "contact_ns", "number")
 
@@ -16,7 +18,7 @@ class Rounds:
         self.reset(0, 0)
 
     def reset(self, others: int, now_ns: int) -> None:
-        """Forget all answers: a new leader begins, which needs the answers of ``others`` peers for a majority."""
+        """Reset for a new leader, which needs acknowledgements from ``others`` peers for a majority."""
         self._others = others
         self._answered: dict[str, int] = {}
         self._began: deque[tuple[int, int]] = deque()

@@ -25,9 +25,8 @@ class Service(Member):
             self._out.append(Send(origin, Forwarded(client, msg_id, reply)))
 
     def _fail_clients(self) -> None:
-        """Answer all waiting clients with errors, because their leader leads no more.
-
-        Their reads are certainly not executed any more; the outcome of their writes is unknown.
+        """Fail all pending client requests after a leader change: reads definitely, writes with an unknown
+        outcome.
         """
         unknown = kernel.error(kernel.TIMEOUT, f"{self.leader} leads no more; the outcome is unknown")
         for (client, msg_id), origin in self.pending.items():
@@ -48,7 +47,7 @@ class Service(Member):
         self._out.append(Send(self.leader, Forward(client, msg_id, body)))
 
     def _ask_again(self) -> None:
-        """Forward requests again that the leader has not answered: the message was lost, or its answer."""
+        """Resend forwarded requests that the leader has not answered within an election timeout."""
         patience_ns = self.config.election_ms_max * MS
         while self.forwarded:
             (client, msg_id), (body, asked_ns) = next(iter(self.forwarded.items()))
@@ -63,7 +62,7 @@ class Service(Member):
     # --- reads (thesis 6.4) ---------------------------------------------------------------------------------
 
     def _start_round(self) -> None:
-        """Ask the peers whether this member still leads, for all waiting reads."""
+        """Start a heartbeat round that confirms leadership for all queued reads."""
         self.reads, self.next_reads = self.next_reads, []
         self._begin_round()
         self.read_round = self._read_round()
@@ -97,8 +96,8 @@ class Service(Member):
     def _list_members(self) -> dict[str, Any]:
         members = self.configurations.at(self.commit)[1]
         states = {**dict.fromkeys(members.voters, "voter"), **dict.fromkeys(members.learners, "learner")}
-        told = {name: {"state": states[name]} for name in sorted(states)}
+        data = {name: {"state": states[name]} for name in sorted(states)}
         for name, address in {**members.voters, **members.learners}.items():
             if address:
-                told[name]["address"] = address
-        return {"type": "members_ok", "members": told}
+                data[name]["address"] = address
+        return {"type": "members_ok", "members": data}

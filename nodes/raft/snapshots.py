@@ -1,7 +1,7 @@
-"""Snapshots: the state of the state machine and of the clients' sessions after an entry (section 7, thesis 5).
+"""Chunked snapshots of the state machine and client sessions (Raft paper section 7, thesis chapter 5).
 
-A snapshot consists of pieces, ``Snapshot`` records with numbers from 1 on: first the figures, then the tables. The
-same pieces go to the disk and to members that lack deleted entries.
+Chunks are ``Snapshot`` records numbered from 1. The first holds the scalar fields, the rest hold the tables. The
+same format is written to disk and sent to lagging followers.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ class Outgoing:
 
     @property
     def done(self) -> bool:
-        """Whether this was the last piece."""
+        """Whether the last chunk has been produced."""
         return self.piece is not None and self._image.done
 
     def take(self, size: int) -> Snapshot:
@@ -61,7 +61,7 @@ class Outgoing:
 
 
 class Incoming:
-    """A state that is built from pieces, from the disk or from a leader.
+    """A snapshot being reassembled from chunks, read from disk or received from the leader.
 
     ``machine`` must be new: it gets the content. ``number`` is the number of the last piece that was added.
     """

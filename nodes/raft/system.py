@@ -30,7 +30,7 @@ SYSTEM = System(
         "catch-up",
         "rest",
     ),
-    # the request ``members`` returns who belongs to the cluster, not who is alive, which that checker needs
+    # The "membership" checker expects failure detection, but Raft only reports the configured members.
     unpromised=("membership",),
     bugs=BUGS,
     tuned=config.tuned,
