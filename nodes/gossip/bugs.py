@@ -1,4 +1,4 @@
-"""Gossip's planted bugs, each one guard of a member removed or weakened.
+"""Deliberately buggy variants of the gossip node, each with one check removed or weakened.
 
 They test the harness: the right checker must catch each of them, and find nothing in members without a bug. The
 numbers are those in the table of ``splitbrain bugs``.
@@ -26,7 +26,7 @@ class ForgetsIncarnations(Membership):
 
 
 class SilentAccusers(Membership):
-    def told_to(self, member: str, claims: list[Claim]) -> list[Claim]:
+    def claims_for(self, member: str, claims: list[Claim]) -> list[Claim]:
         return [claim for claim in claims if claim.member != member]
 
 
@@ -48,7 +48,9 @@ class CollectsEarly(Log):
 
 
 class CollectsEarlyReplica(Replica):
-    """Drops tombstones too early. It also ignores reports of replaced updates, as these would repair the damage."""
+    """A buggy replica that drops tombstones too early, and ignores the anti-entropy messages that would repair
+    that.
+    """
 
     def _new_log(self) -> Log:
         return CollectsEarly()
@@ -95,7 +97,7 @@ class TrustsAnswers(Gossip):
 
 
 class AddsAgain(Gossip):
-    """A member that counts a message twice if the network doubled it within a gossip round."""
+    """A buggy member that counts again when the network duplicates a message with counter updates."""
 
     def __init__(self, node_id: str, node_ids: tuple[str, ...], config: GossipConfig) -> None:
         super().__init__(node_id, node_ids, config)
@@ -108,8 +110,7 @@ class AddsAgain(Gossip):
         heard, at_ns = self._last.get(src, (None, 0))
         self._last[src] = message, now_ns
         doubled = heard == message and now_ns - at_ns < self.config.gossip_interval_ms * MS // 2
-        # Do this only once for each sender. The extra update is sent in a message, which could be doubled, too: then
-        # members would go on to add updates without end.
+        # At most once per sender: the extra update could itself be duplicated, causing an endless loop.
         if doubled and src not in self._added:
             self._added.add(src)
             for update in message.updates:

@@ -1,4 +1,4 @@
-"""The time by which a member orders writes: its own clock's, unless that is far from most others'.
+"""Timestamps for writes: the local wall clock, corrected if it is far from the median of the cluster's clocks.
 
 Each answer to a probe has the other member's clock reading. That was taken between the moment when the probe left and
 the moment when the answer came. So the difference between the two clocks is known, up to the time that the probe
@@ -49,7 +49,7 @@ class Clocks:
             del self._heard[next(iter(self._heard))]
 
     def off_ns(self, now: Now) -> int:
-        """Compute how far this member's clock is ahead of most others'; 0 if it is at most ``clock_off_max_ms``.
+        """Return the local clock's offset from the median of all known clocks; 0 if within ``clock_off_max_ms``.
 
         If there are only two clocks, the one that is ahead counts as wrong. Following the slower clock is safe: a
         write always gets a later time than the writes that it replaces.

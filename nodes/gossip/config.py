@@ -33,7 +33,7 @@ class GossipConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     lifeguard: bool = True
     gossip_interval_ms: Millis = 200
     gossip_nodes: Count = 3
-    """to how many members each member sends its news in each gossip round"""
+    """the fan-out: how many members are sent a message in each gossip round"""
     retransmit_mult: Count = 4
     """how often each member sends an update, for each digit of the cluster's size: with 10 to 99 members, 8 times"""
     push_pull_interval_ms: Millis = 30_000
@@ -47,7 +47,8 @@ class GossipConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     CockroachDB's default
     """
     message_bytes_max: Bytes = 1 << 14
-    """the most bytes of news in one message: more than memberlist's 1400, as links are no UDP datagrams"""
+    """the most bytes of gossip in one message; above memberlist's 1400, because messages need not fit a UDP
+    datagram"""
     overlay: Overlay = "mesh"
     """which members are neighbours (overlay.py)"""
     aligned: bool = False
@@ -67,7 +68,7 @@ class GossipConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
-    """Choose random settings that suit a link delay of ``trip_ms`` and a sync time of ``sync_ms``.
+    """Choose random settings that suit a link delay of ``trip_ms`` and an fsync time of ``sync_ms``.
 
     A probe waits long enough for its answer.
     """
@@ -84,13 +85,13 @@ def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
 
 
 def recovery_s(config: Mapping[str, Any]) -> float:
-    """Compute how long members take to declare a dead one dead: a probe, then the suspect's time to refute."""
+    """Estimate the seconds needed to detect a failed member: one probe interval plus the suspicion timeout."""
     settings = msgspec.convert(dict(config), GossipConfig)
     return settings.probe_interval_ms * (1 + settings.suspicion_mult) / 1000
 
 
 def standstill_s(n: int, config: Mapping[str, Any]) -> float:
-    """Compute how long a member may be paused, even twice in a row, and still declare no running member dead.
+    """Return the longest pause, in seconds, that cannot make a member declare a healthy peer dead.
 
     A member that wakes up may suspect others, because their answers did not come while it was paused. They refute
     that once they hear of it. But if the member is paused again at once, it reads the refutation only after the

@@ -1,4 +1,4 @@
-"""A member of the gossip protocol: takes events, returns effects, and leaves all decisions to its parts.
+"""The gossip node: a state machine that dispatches events to its components and returns their effects.
 
 | timer | what for |
 |---|---|
@@ -40,7 +40,7 @@ from nodes.gossip.messages import (
 from nodes.gossip.outbox import MS, Outbox
 from nodes.gossip.replica import Replica
 from nodes.gossip.requests import Requests, refuse
-from nodes.gossip.suspicion import told
+from nodes.gossip.suspicion import trace_data
 from nodes.kernel import Effect, Message, Now
 
 GOSSIP, PUSH_PULL, RECONNECT = "gossip", "push_pull", "reconnect"
@@ -75,7 +75,7 @@ NEED_DATA = frozenset({"read", "remove", "write"})
 
 
 class Gossip:
-    """One member. ``node_ids`` has all names that can be reached, this one included."""
+    """A gossip node. ``node_ids`` lists all nodes, including this one."""
 
     membership_type = Membership
     replica_type = Replica
@@ -106,7 +106,7 @@ class Gossip:
         section 3.1)
         """
         self.status: dict[str, Any] = {}
-        """the figures that ``_tell_status`` reported last"""
+        """the last ``status`` event written to the trace"""
         self._now = Now(0, 0)
 
     def handle(self, event: kernel.Event, now: Now) -> list[Effect]:
@@ -129,7 +129,7 @@ class Gossip:
             self._tick(GOSSIP, self.config.gossip_interval_ms * MS, first=True)
         return self.out.take()
 
-    # --- life ---------------------------------------------------------------------------------------------
+    # --- startup and timers -------------------------------------------------------------------------------
 
     def _on_start(self, event: kernel.Start) -> None:
         assert event.choices is not None, "gossip needs random choices"
@@ -140,7 +140,7 @@ class Gossip:
         self.out.recorded = len(event.recovered)
         self.restarted = self.given_up = bool(event.recovered)
         if not self.restarted:
-            self._be_born()
+            self._start_empty()
         self.out.trace(
             "started", {"origin": self.replica.origin, "updates": sum(self.replica.log.have.values())}
         )
@@ -148,44 +148,44 @@ class Gossip:
         if config.tags and not self.restarted:
             self.membership.renew(0)
         else:
-            self.out.trace("member", told(self.members.claim(self.id)))
+            self.out.trace("member", trace_data(self.members.claim(self.id)))
         self._tick(PROBE, config.probe_interval_ms * MS, first=True)
         self._tick(RECONNECT, config.reconnect_interval_ms * MS, first=True)
-        self._tell_status()
+        self._trace_status()
         self._push_pull()
 
     def _given_up(self) -> None:
-        """Join again with all data, after the others had removed this member.
+        """Rejoin with a full state exchange after other members declared this one dead or removed.
 
-        The others may have dropped tombstones (updates without a value) that this member never got. So it asks them
-        which updates were replaced.
+        They may have collected tombstones that this member never received, so it also asks which updates are
+        obsolete.
         """
         self.joined, self.given_up = False, True
         self._tick(PUSH_PULL, self.config.probe_interval_ms * MS, first=True)
 
-    def _be_born(self) -> None:
-        """Begin without data, under a new origin.
+    def _start_empty(self) -> None:
+        """Initialize an empty replica with a fresh origin id, the name under which it numbers its updates.
 
-        A member that lost its disk does not know the numbers of its earlier updates, and must not use them again.
+        A fresh id keeps a member that lost its disk from reusing sequence numbers.
         """
         born = Born(f"{self.id}/{self.choices.below(1 << 32):08x}", young=len(self.members.names) > 1)
         self.out.persist((born,))
         self.replica.begin(born.origin, young=born.young)
 
     def _tick(self, timer: str, interval_ns: int, *, first: bool = False) -> None:
-        """Set a regular timer again. ``first``: for a random time within the interval.
+        """Schedule a periodic timer; if ``first``, at a random point within the interval.
 
-        With ``aligned`` in the configuration, the timers of all members end at the same moments.
+        With ``config.aligned``, all members' timers fire at multiples of the interval instead.
         """
         if self.config.aligned:
             self.out.timer(timer, interval_ns - self._now.monotonic_ns % interval_ns)
         else:
             self.out.timer(timer, 0 if first else interval_ns, interval_ns)
 
-    # --- news ---------------------------------------------------------------------------------------------
+    # --- gossip dissemination -----------------------------------------------------------------------------
 
     def _news(self, to: str) -> tuple[tuple[Claim, ...], tuple[Update, ...]]:
-        """Return the claims and updates that a message to that member takes along."""
+        """Return the membership claims and data updates to piggyback on a message to ``to``."""
         claims: list[Claim] = []
         updates: list[Update] = []
         membership, replica = self.membership, self.replica
@@ -193,7 +193,7 @@ class Gossip:
             sends = self.config.retransmit_mult * digits(self.members.size)
             claims, room = membership.news.take(self.config.message_bytes_max, sends)
             updates = replica.take_news(room, sends, alone=not claims)
-        return tuple(membership.told_to(to, claims)), tuple(updates)
+        return tuple(membership.claims_for(to, claims)), tuple(updates)
 
     def _hear(self, src: str, message: Ping | Ack | News) -> None:
         if message.claims:
@@ -220,7 +220,8 @@ class Gossip:
             return
         self.replica.collect(self.members.others())
         if self.patience:
-            # this member is slow: its probe detects no failure now, and only compares its data with another's
+            # Lifeguard backoff: this member is slow, so it skips failure detection and pings only to compare
+            # checksums.
             self.patience -= 1
             for member in self.members.some(1, self.choices):
                 self._ping(member, 0)
@@ -228,10 +229,10 @@ class Gossip:
             self.detector.begin_period(self._now.monotonic_ns)
             self.patience = self.detector.patience() - 1
         self._tick(PROBE, self.config.probe_interval_ms * MS)
-        self._tell_status()
+        self._trace_status()
 
-    def _tell_status(self) -> None:
-        """Report which members are missing and how far this one is behind, if that has changed (docs/formats.md)."""
+    def _trace_status(self) -> None:
+        """Write a ``status`` trace event (unreachable members, replication lag, clock offset) if it has changed."""
         missing = sorted(c.member for c in self.members.differing() if c.state in ("suspect", "dead"))
         status = {
             "incarnation": self.membership.incarnation,
@@ -263,7 +264,7 @@ class Gossip:
         self.out.send(src, Ack(message.seq, *self._news(src), self._now.wall_ns, held, same))
         self.replica.probed(src, message.held, message.standing)
         if message.seen not in (-1, self.members.checksum) and not self.membership.news:
-            self._exchange(src, answer=True)  # the two members know different claims: one has missed some
+            self._exchange(src, answer=True)  # membership checksums differ, so exchange the full views
 
     def _on_ack(self, src: str, message: Ack) -> None:
         self._hear(src, message)
@@ -288,7 +289,7 @@ class Gossip:
     def _expire(self) -> None:
         self.membership.expire(self._now.monotonic_ns)
 
-    # --- everything, with one member ----------------------------------------------------------------------
+    # --- full state exchange (push-pull) ------------------------------------------------------------------
 
     def _push_pull(self) -> None:
         """Exchange the full state with one member: at first to join, and later to make sure that nothing was missed.
@@ -325,7 +326,7 @@ class Gossip:
             self.out.compact([*self.replica.records(), *self.membership.records()])
 
     def _exchange(self, member: str, *, answer: bool) -> None:
-        claims = self.membership.told_to(member, self.members.differing())
+        claims = self.membership.claims_for(member, self.members.differing())
         asks = answer
         for part in [*parts(claims, self.config.message_bytes_max)] or [()]:
             self.out.send(member, PushPull(part, asks))
@@ -370,7 +371,7 @@ class Gossip:
         return reply
 
     def _time(self) -> int:
-        """Return the time by which writes are ordered. One planted bug (bugs.py) uses the wall clock instead."""
+        """Return the timestamp for a new write, corrected for clock skew. A planted bug (bugs.py) overrides this."""
         return self.clocks.read(self._now)
 
     def _wait(self, _: dict[str, Any]) -> dict[str, Any]:
@@ -391,7 +392,7 @@ class Gossip:
         return {"type": "members_ok", "members": seen}
 
     def _leave(self, _: dict[str, Any]) -> dict[str, Any]:
-        """Tell all members, hand over updates that they lack, and refuse requests until the next start."""
+        """Leave the cluster gracefully: announce it, hand off local updates, and reject requests until restarted."""
         self.membership.announce("left")
         self.membership.left = True
         self.joined = False

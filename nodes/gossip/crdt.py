@@ -32,7 +32,7 @@ _canonical = msgspec.json.Encoder(order="sorted").encode
 
 
 class Form(msgspec.Struct, frozen=True):
-    """What a kind of update does: to which CRDT type and slot it belongs, and whether it leaves a value there."""
+    """The description of an update kind: its CRDT type, the slot that it modifies, and whether it stores a value."""
 
     crdt: str
     slot: Callable[[str, Any], Any]
@@ -55,7 +55,7 @@ FORMS: dict[str, Form] = {
 
 
 def place_of(update: Update) -> tuple[str, Key, Any]:
-    """Return the type, key and slot of an update."""
+    """Return the location that an update modifies: (CRDT type, key, slot within the key)."""
     form = FORMS[update.f]
     return form.crdt, update.key, form.slot(update.origin, update.value)
 
@@ -84,7 +84,7 @@ READS: dict[str, Callable[[Cell], Any]] = {
 
 
 class Data:
-    """The data of all keys. ``apply`` must get each update once, and the updates of one origin in order."""
+    """The CRDT state of all keys. ``apply`` must get each update once, and each writer's updates in order."""
 
     __slots__ = ("_cells", "_doomed")
 
@@ -94,9 +94,9 @@ class Data:
         """names of updates that an applied update has replaced, but that have not arrived here yet"""
 
     def apply(self, update: Update, has: Callable[[Dot], bool]) -> list[Update]:
-        """Apply an update. Returns the updates that lose their value by it, or have lost it already, as tombstones.
+        """Apply an update, and return the updates that become tombstones, which may include ``update`` itself.
 
-        ``has`` tells whether an update has arrived.
+        ``has`` reports whether the update with a given id has been received.
         """
         form = FORMS[update.f]
         cell = self._cells.setdefault((form.crdt, update.key), {})
@@ -115,7 +115,9 @@ class Data:
         return replaced
 
     def settle(self, has: Callable[[Dot], bool]) -> None:
-        """Stop waiting for replaced updates that will never arrive, as later updates of their origins are here."""
+        """Stop tracking updates that were overwritten before they arrived, once the version vector (``has``) covers
+        them.
+        """
         self._doomed = {dot for dot in self._doomed if not has(dot)}
 
     def drop(self, update: Update) -> None:
@@ -128,7 +130,7 @@ class Data:
             del cell[name]
 
     def seen(self, f: str, key: Key, origin: str, value: Any) -> Iterable[Update]:
-        """Return the updates that are in the slot to which an update with these fields belongs."""
+        """Return the live updates that a new update with these fields would overwrite."""
         form = FORMS[f]
         return self._cells.get((form.crdt, key), {}).get(form.slot(origin, value), {}).values()
 
@@ -141,7 +143,7 @@ class Data:
         return [key for kind, key in self._cells if kind == crdt]
 
     def last(self, crdt: str, key: Key) -> Update | None:
-        """Return the latest update that has a value in the key; None if there is none."""
+        """Return the key's live update with the highest timestamp, or None."""
         found = _all(self._cells.get((crdt, key), {}))
         return found[-1] if found else None
 

@@ -1,4 +1,4 @@
-"""Finds members that do not answer: it probes one in each period, directly, then through others (SWIM, section 3.1).
+"""The SWIM failure detector: probes one member per period, first directly, then through others (section 3.1).
 
 Each round visits every member once, in an order that is computed and not stored: places ``offset``, ``offset +
 step``, and so on, modulo the number of members. The step has no common factor with that number, and each round draws
@@ -50,7 +50,7 @@ class Relay(msgspec.Struct):
 
 
 class Detector:
-    """The failure detector. ``ping(member, seq)`` sends a probe, with news."""
+    """The SWIM failure detector. It sends its probes through the callback ``ping(member, seq)``."""
 
     __slots__ = (
         "_choices",
@@ -87,13 +87,13 @@ class Detector:
         self._visited = len(membership.members.near)
 
     def patience(self) -> int:
-        """Return the factor by which a member that finds itself slow waits longer (Lifeguard, section 3.1)."""
+        """Return the timeout multiplier, which grows while this member itself seems slow (Lifeguard, section 3.1)."""
         return 1 + self._membership.health
 
-    # --- periods ------------------------------------------------------------------------------------------
+    # --- sending probes -----------------------------------------------------------------------------------
 
     def begin_period(self, now_ns: int) -> None:
-        """Judge the probe of the last period and begin the next one."""
+        """Start a protocol period: suspect the previous target if it did not answer, and probe the next one."""
         if self._probe is not None:
             self._judge(self._probe, now_ns)
         target = self._next()
@@ -106,11 +106,11 @@ class Detector:
 
     def _judge(self, probe: Probe, now_ns: int) -> None:
         if probe.answered:
-            self._membership.feel(-1)
+            self._membership.adjust_health(-1)
         else:
-            # A nack says that a helper got no answer from the target either. The more helpers sent none, the more
-            # likely it is that this member itself is slow.
-            self._membership.feel(probe.helpers - probe.nacks if probe.helpers else 1)
+            # Members asked to probe indirectly send a nack if the target is silent. Missing nacks suggest that this
+            # member itself is slow, so they worsen its local health score.
+            self._membership.adjust_health(probe.helpers - probe.nacks if probe.helpers else 1)
             self._membership.accuse(probe.target, now_ns)
 
     def _next(self) -> str | None:
@@ -140,7 +140,7 @@ class Detector:
         for helper in helpers:
             self._out.send(helper, PingRequest(probe.seq, probe.target))
 
-    # --- answers ------------------------------------------------------------------------------------------
+    # --- acks and nacks -----------------------------------------------------------------------------------
 
     def answered(self, seq: int) -> tuple[str, int] | None:
         """Note the answer to a probe. If another member requested it, return that member, and the number that it gave
@@ -156,11 +156,11 @@ class Detector:
         return None
 
     def not_answered(self, seq: int) -> None:
-        """Note that a helper got no answer either."""
+        """Record a nack: a member asked to probe the target indirectly got no answer either."""
         if self._probe is not None and self._probe.seq == seq:
             self._probe.nacks += 1
 
-    # --- for others ---------------------------------------------------------------------------------------
+    # --- indirect probes on behalf of other members -------------------------------------------------------
 
     def relay(self, asker: str, seq: int, target: str, now_ns: int) -> None:
         """Probe ``target`` for another member."""

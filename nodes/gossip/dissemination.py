@@ -1,8 +1,6 @@
-"""The queue of news to pass on. Each is sent a number of times that depends on the cluster's size, and then
-forgotten.
+"""The broadcast queue. Each item is retransmitted a number of times that depends on the cluster size.
 
-A message takes as many news as fit: first those that were sent the fewest times, and of these the newest first (SWIM,
-section 4.1; memberlist's queue).
+A message takes as many items as fit, the least often sent first and among those the newest (SWIM, section 4.1).
 """
 
 from __future__ import annotations
@@ -43,13 +41,13 @@ class _Item(NamedTuple, Generic[T]):
 
 
 class Queue(Generic[T]):
-    """The news that a member still has to send. A new item replaces the older one on the same subject."""
+    """A queue of items to gossip. A new item replaces a queued one with the same key."""
 
     __slots__ = ("_sent",)
 
     def __init__(self) -> None:
         self._sent: list[dict[Hashable, _Item[T]]] = []
-        """at index i: the news that were sent i times so far, by subject, oldest first"""
+        """at index i: the items sent i times so far, by key, oldest first"""
 
     def __bool__(self) -> bool:
         return bool(self._sent)
@@ -68,7 +66,7 @@ class Queue(Generic[T]):
         self._sent.clear()
 
     def take(self, room: int, sends_max: int, *, alone: bool = True) -> tuple[list[T], int]:
-        """Return the news for a message with ``room`` bytes, and how many of these bytes are left.
+        """Select items for a message of ``room`` bytes. Return them and the number of bytes left.
 
         ``alone``: whether the message has no other content. Then its first item is sent even if it exceeds ``room``.
         """
@@ -80,7 +78,7 @@ class Queue(Generic[T]):
                     break
                 room -= item.size
                 chosen.append((sent, about, item))
-        for sent, about, item in reversed(chosen):  # in reverse, as each queue has its newest item last
+        for sent, about, item in reversed(chosen):  # reversed, to keep the newest item last when requeuing
             del self._sent[sent][about]
             if sent + 1 < sends_max:
                 if sent + 1 == len(self._sent):

@@ -1,4 +1,4 @@
-"""A way to lie that is specific to gossip: the liar tells its victims that a living member is dead."""
+"""Byzantine behaviour specific to gossip: telling some members that a live member is dead."""
 
 from __future__ import annotations
 
@@ -11,18 +11,18 @@ from nodes.liar import WAYS, Liar, Way, Word
 
 
 def _equivocate(liar: Liar, word: Word) -> list[Effect]:
-    """Lie about values as in all protocols, and also claim that a living member is dead."""
-    said = WAYS["equivocate"].say(liar, word)
-    lie = said[0]
+    """Apply the generic ``equivocate`` behaviour, and add a false claim that a live member is dead."""
+    effects = WAYS["equivocate"].say(liar, word)
+    lie = effects[0]
     if not (
         isinstance(lie, Send) and liar.deceives(lie) and isinstance(lie.message, Ping | Ack | News | PushPull)
     ):
-        return said
+        return effects
     assert isinstance(liar.core, Gossip)
     members = liar.core.members
     slandered = [name for name in members.others() if name not in liar.plan.victims]
     if not slandered:
-        return said
+        return effects
     name = slandered[liar.choices.below(len(slandered))]
     claim = Claim(name, "dead", members.of(name)[0], liar.name)
     return [replace(lie, message=replace(lie.message, claims=(*lie.message.claims, claim)))]

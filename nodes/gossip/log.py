@@ -39,7 +39,7 @@ _encode = msgspec.msgpack.Encoder().encode
 
 
 class Checksum:
-    """A number for a version vector, equal for equal vectors.
+    """An incrementally maintained checksum of a version vector.
 
     It is computed on demand, as a vector changes with every update, and members compare theirs only now and then.
     """
@@ -63,13 +63,13 @@ class Checksum:
 
 
 def merge(have: Have, dots: Iterable[Dot]) -> None:
-    """Keep the greatest number of each origin."""
+    """Merge (origin, sequence number) pairs into the version vector ``have``, in place."""
     for origin, seq in dots:
         have[origin] = max(seq, have.get(origin, 0))
 
 
 def joined(updates: Iterable[Update]) -> Iterator[list[Update]]:
-    """Group updates, in the order of their origins, into lists that must stay together."""
+    """Split ordered updates into groups that must be delivered atomically (see ``Update.joined``)."""
     together: list[Update] = []
     for update in updates:
         together.append(update)
@@ -79,7 +79,7 @@ def joined(updates: Iterable[Update]) -> Iterator[list[Update]]:
 
 
 class Log:
-    """The log of one member. ``have`` is its version vector; ``standing`` a checksum of updates with a value."""
+    """A member's update log. ``have`` is its version vector, ``standing`` a checksum of its live updates."""
 
     __slots__ = (
         "_checksum",
@@ -110,17 +110,17 @@ class Log:
         self._turn = ("", 1)
         """(origin, number) of the first update that the next call of ``replaced_next`` looks at"""
 
-    # --- guards -------------------------------------------------------------------------------------------
+    # --- protocol rules, which bugs.py overrides to plant bugs --------------------------------------------
 
     def _is_next(self, update: Update, have: int) -> bool:
-        """Return whether an update is the next of its origin. ``have``: the number of the origin's last one here."""
+        """Return whether the update's predecessor has arrived. ``have``: the last sequence number from its writer."""
         return update.after <= have
 
     def _everywhere(self, have: Have, others: list[Have]) -> Have:
         """Return the version vector of the updates that every member has."""
         return {origin: min([seq, *(o.get(origin, 0) for o in others)]) for origin, seq in have.items()}
 
-    # --- in -----------------------------------------------------------------------------------------------
+    # --- adding updates -----------------------------------------------------------------------------------
 
     def has(self, dot: Dot) -> bool:
         return self.have.get(dot[0], 0) >= dot[1]
@@ -131,7 +131,7 @@ class Log:
             yield from self._add_next(origin)
 
     def _wait(self, update: Update) -> str:
-        """Let an update wait until ``_add_next`` adds it to the log. Returns the update's origin."""
+        """Buffer an update until ``_add_next`` can append it in order. Return its origin."""
         early = self._early.setdefault(update.origin, {})
         if not self.has(update.dot) and (
             len(early) < EARLY_MAX or update.after <= self.have.get(update.origin, 0)
@@ -159,7 +159,7 @@ class Log:
 
     def _add(self, update: Update) -> Update:
         origin, have = update.origin, self.have.get(update.origin, 0)
-        if update.after < have:  # the sender has dropped earlier updates that are still here
+        if update.after < have:  # the sender compacted away predecessors that this log still has
             update = msgspec.structs.replace(update, after=have)
         self.have[origin] = self._checksum.changed[origin] = update.seq
         kept = self._kept.setdefault(origin, {})
@@ -170,7 +170,7 @@ class Log:
         return update
 
     def _count(self, origin: str, seq: int, sign: int) -> None:
-        """Add an update to ``standing``, the checksum of those that have a value, or remove it.
+        """Add an update to the checksum of live updates (``sign`` 1), or remove it (``sign`` -1).
 
         It is a sum of cubes: cheap, and unlike a plain sum it tells the updates 1 and 4 from the updates 2 and 3.
         """
@@ -180,7 +180,7 @@ class Log:
         number += seq
         self.standing = (self.standing + sign * number * number * number) % PRIME
 
-    # --- out ----------------------------------------------------------------------------------------------
+    # --- queries ------------------------------------------------------------------------------------------
 
     @property
     def size(self) -> int:
@@ -189,7 +189,7 @@ class Log:
 
     @property
     def checksum(self) -> int:
-        """A number that is equal for logs with equal version vectors."""
+        """The checksum of the version vector."""
         return self._checksum.take()
 
     def missing(self, have: Have) -> Iterator[Update]:
@@ -209,12 +209,12 @@ class Log:
         return any(seq > self.have.get(origin, 0) for origin, seq in have.items())
 
     def replaced(self) -> Iterator[Span]:
-        """Yield the names of all updates that this log has received and that have no value any more."""
+        """Yield the id ranges of all received updates that are no longer live (overwritten or removed)."""
         for origin, last in self.have.items():
             yield from self._gaps((origin, 1, last))
 
     def replaced_next(self) -> list[Span]:
-        """Return a small part of what ``replaced`` yields, the next one at each call, and so on in a circle."""
+        """Return the next page of the id ranges that ``replaced`` yields, wrapping around at the end."""
         origin, first = self._turn
         if first > self.have.get(origin, 0):
             origins = list(self.have)
@@ -225,17 +225,17 @@ class Log:
         return list(self._gaps((origin, first, last)))
 
     def _gaps(self, span: Span) -> Iterator[Span]:
-        """Yield the parts of a span whose updates have no value: the gaps between the updates that have one."""
+        """Yield the subranges of ``span`` that contain no live update."""
         origin, first, last = span
-        for update in self.stand(span):
+        for update in self.live_updates(span):
             if first < update.seq:
                 yield origin, first, update.seq - 1
             first = update.seq + 1
         if first <= last:
             yield origin, first, last
 
-    def stand(self, span: Span) -> list[Update]:
-        """List the updates of a span that *stand*, that is, have a value here, in order."""
+    def live_updates(self, span: Span) -> list[Update]:
+        """Return the live (non-tombstone) updates in the id range ``span``, in order."""
         origin, first, last = span
         kept, last = self._kept.get(origin, {}), min(last, self.have.get(origin, 0))
         near = range(first, last + 1) if last - first < len(kept) else kept
@@ -248,24 +248,23 @@ class Log:
     # --- tombstones ---------------------------------------------------------------------------------------
 
     @property
-    def buries(self) -> bool:
-        """Whether the log has tombstones: updates that have no value any more."""
+    def has_tombstones(self) -> bool:
+        """Whether the log contains tombstones."""
         return bool(self._tombstones)
 
     @property
     def collectable(self) -> bool:
-        """Whether ``collect`` could drop any tombstone. An origin's last update stays, even if it is a tombstone."""
+        """Whether any tombstone is a candidate for ``collect``, which always keeps each writer's last update."""
         return any(seq < self.have[origin] for origin, seq in self._tombstones)
 
-    def bury(self, update: Update) -> None:
-        """Note that an update has no value any more, and so is a tombstone."""
+    def add_tombstone(self, update: Update) -> None:
+        """Turn an update into a tombstone."""
         self._tombstones[update.dot] = None
         self._count(update.origin, update.seq, -1)
 
     def mark_gone(self, dot: Dot) -> Update:
-        """Mark a tombstone as ``gone``, so that members that get it know that it has no value.
-
-        This is needed if this log does not have the replacing update, or will drop it: such members may never get it.
+        """Flag a tombstone as ``gone``, so that receivers treat it as deleted even if they never get the update
+        that overwrote it. Return the flagged update.
         """
         kept = self._kept[dot[0]]
         update = kept[dot[1]]
@@ -291,7 +290,7 @@ class Log:
                 and all(frontier.get(o, 0) >= s for o, s in self._kept[origin][seq].over)
             ):
                 dropped.append(self._drop(dot))
-        self._speak_for(dropped)
+        self._mark_replaced_by(dropped)
         return dropped, frontier
 
     def _drop(self, dot: Dot) -> Update:
@@ -301,8 +300,8 @@ class Log:
         self._forget(gone, following, joined=gone.joined)
         return gone
 
-    def _speak_for(self, dropped: list[Update]) -> None:
-        """Mark tombstones as ``gone`` if the update that replaced them is among the ``dropped`` ones."""
+    def _mark_replaced_by(self, dropped: list[Update]) -> None:
+        """Flag tombstones as ``gone`` if the update that overwrote them was just garbage-collected (``dropped``)."""
         over: dict[Any, Have] = {}
         for update in dropped:
             merge(over.setdefault(place_of(update), {}), update.over)
@@ -332,7 +331,7 @@ class Log:
         else:
             self._partners[origin, seq] = partner
 
-    # --- what nobody has to hear of -----------------------------------------------------------------------
+    # --- dropping overwritten updates ---------------------------------------------------------------------
 
     def supersede(self, update: Update) -> Update | None:
         """Drop the update that ``update`` replaced, if both have the same origin, and return it.
@@ -358,7 +357,7 @@ class Log:
         return old
 
     def _back_to_replaced(self, update: Update) -> list[int]:
-        """List the numbers from ``update`` back to the update that it replaced, without the latter.
+        """List the writer's sequence numbers from ``update`` back to, but excluding, the update that it overwrote.
 
         The list is empty if it replaced none, or if more than ``JOINED_MAX`` updates lie between the two.
         """
@@ -376,7 +375,7 @@ class Log:
         return []
 
     def _fits(self, origin: str, between: list[int], old: Update) -> bool:
-        """Return whether all updates that would be joined fit into one message."""
+        """Return whether the updates that must be sent atomically once ``old`` is dropped fit into one message."""
         kept, joined, before = self._kept[origin], list(between), old.after
         while (origin, before) in self._partners:
             joined.append(before)
@@ -386,7 +385,7 @@ class Log:
         )
 
     def whole(self, updates: Iterable[Update]) -> list[Update]:
-        """Return these updates, and all that are joined to them, sorted by origin and number.
+        """Return these updates plus all that must be sent atomically with them, sorted by id.
 
         They are read from the log again, because their fields ``after``, ``over`` and ``joined`` may have changed.
         """

@@ -1,4 +1,4 @@
-"""The beliefs of one member about all others.
+"""One member's view of the cluster membership.
 
 All members start from the same list, so a table has only the members whose state has changed since: ten thousand
 members in one process share one list. Of two claims about a member the one with the greater pair (incarnation, state)
@@ -37,12 +37,12 @@ class Members:
         """the members that the cluster starts with"""
         self._differing: dict[str, Claim] = {}
         self.checksum = 0
-        """checksum of all beliefs: it is equal for members that believe the same"""
+        """checksum of the membership view; equal on members with the same view"""
         self.near = neighbours(config.overlay, names, me)
         self.size = len(self._start)
         """how many members the cluster has: all that are not believed to have left"""
 
-    # --- what is believed ---------------------------------------------------------------------------------
+    # --- reading the membership view ----------------------------------------------------------------------
 
     def of(self, member: str) -> tuple[int, State]:
         """Return a member's incarnation and state."""
@@ -52,7 +52,7 @@ class Members:
         return 0, "alive" if member in self._start else "left"
 
     def claim(self, member: str) -> Claim:
-        """Return a member's incarnation and state as a claim, which can be passed on."""
+        """Return a member's known state and incarnation as a ``Claim`` that can be gossiped."""
         found = self._differing.get(member)
         if found is None:
             incarnation, state = self.of(member)
@@ -75,10 +75,10 @@ class Members:
         """How many neighbours ``me`` has."""
         return len(self.near) - (len(self.near) == len(self.names))
 
-    # --- what is heard ------------------------------------------------------------------------------------
+    # --- updating the membership view ---------------------------------------------------------------------
 
     def is_news(self, claim: Claim) -> bool:
-        """Return whether a claim changes the belief. Claims about unknown names are ignored."""
+        """Return whether a claim overrides the known state of its member. Claims about unknown members never do."""
         incarnation, state = self.of(claim.member)
         return claim.member in self._places and (claim.incarnation, RANK[claim.state]) > (
             incarnation,
@@ -93,13 +93,13 @@ class Members:
         self.size += (was == "left") - (claim.state == "left")
         self._differing[claim.member] = claim
 
-    # --- whom to speak with -------------------------------------------------------------------------------
+    # --- peer selection -----------------------------------------------------------------------------------
 
     def may_reach(self, member: str, states: Sequence[State]) -> bool:
         return member != self.me and self.of(member)[1] in states
 
     def some(self, count: int, choices: Choices, but: Sequence[str] = ()) -> list[str]:
-        """Draw up to ``count`` different neighbours that are not believed gone, and are not in ``but``."""
+        """Pick up to ``count`` distinct random neighbours that are alive or suspect, excluding those in ``but``."""
         near, found = self.near, []  # type: tuple[str, ...], list[str]
         for _ in range(TRIES * count):
             if len(found) == count:
@@ -117,7 +117,7 @@ class Members:
         return found
 
     def one_gone(self, choices: Choices) -> str | None:
-        """Draw a neighbour that is believed dead or has left: it may be running again, and nobody may know that."""
+        """Pick a random dead or departed neighbour to try to reconnect to; None if there is none."""
         gone = [
             name
             for name, claim in self._differing.items()

@@ -1,6 +1,6 @@
-"""Claims about members: believed, passed on, refuted (SWIM, section 4.2).
+"""SWIM membership: accepts, gossips and refutes claims that a member is alive, suspect or dead (section 4.2).
 
-The small methods under "guards" are the rules of membership, one rule each: bugs.py weakens them one at a time.
+Each rule is a small method, so that bugs.py can override one at a time.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from nodes.gossip.dissemination import Queue
 from nodes.gossip.members import GONE, Members
 from nodes.gossip.messages import Claim, State
 from nodes.gossip.outbox import MS, Outbox
-from nodes.gossip.suspicion import Suspicion, accusers_wanted, told
+from nodes.gossip.suspicion import Suspicion, accusers_wanted, trace_data
 
 SUSPICION = "suspicion"
 """name of the timer for the suspicion that ends next"""
@@ -59,14 +59,14 @@ class Membership:
         self.health = 0
         """with Lifeguard, how slow this member finds itself: 0 if it is healthy (section 3.1)"""
 
-    # --- guards -------------------------------------------------------------------------------------------
+    # --- protocol rules, which bugs.py overrides to plant bugs --------------------------------------------
 
     def _remembered(self, claim: Claim) -> Claim:
-        """Return the claim to remember: unchanged, as an older claim could win if the incarnation were lost."""
+        """Return the claim to store, unchanged. A planted bug (bugs.py) overrides this to lose the incarnation."""
         return claim
 
     def _refuting(self, incarnation: int) -> int:
-        """Return the incarnation for a refutation: only a greater one than the accusation's wins against that."""
+        """Return the incarnation number needed to refute a claim made at ``incarnation``."""
         return incarnation + 1
 
     def _recorded(self, claim: Claim) -> Claim:
@@ -76,16 +76,20 @@ class Membership:
         """
         return claim if claim.state == "left" else replace(claim, state="alive")
 
-    def told_to(self, member: str, claims: list[Claim]) -> list[Claim]:
-        """Return the claims to send to ``member``: also that it is suspect or gone, if so, for it to refute."""
+    def claims_for(self, member: str, claims: list[Claim]) -> list[Claim]:
+        """Return ``claims`` plus any claim that the recipient ``member`` is suspect or gone, so that it can refute
+        it.
+        """
         state = self.members.of(member)[1]
         if state == "alive" or (state == "suspect" and not self._config.lifeguard):
             return claims
         held = self.members.claim(member)
         return claims if held in claims else [held, *claims]
 
-    def feel(self, change: int) -> None:
-        """Change the local health: worse with each sign that this member is slow, better with answers in time."""
+    def adjust_health(self, change: int) -> None:
+        """Add ``change`` to Lifeguard's local health score. A higher score means that this member itself seems
+        slow.
+        """
         if self._config.lifeguard:
             self.health = min(max(0, self.health + change), self._config.awareness_max_multiplier - 1)
 
@@ -93,7 +97,7 @@ class Membership:
         """Recover, from stored claims, which members had left before this start and which had come back."""
         for claim in claims:
             self.members.believe(claim)
-            self._out.trace("member", told(claim))
+            self._out.trace("member", trace_data(claim))
 
     def records(self) -> list[Claim]:
         """Return the records that are needed after a restart."""
@@ -101,7 +105,7 @@ class Membership:
             self._recorded(claim) for claim in self.members.differing() if claim.member != self.members.me
         ]
 
-    # --- what is heard ------------------------------------------------------------------------------------
+    # --- handling claims about members --------------------------------------------------------------------
 
     def hear(self, claims: Iterable[Claim], now_ns: int) -> None:
         for claim in claims:
@@ -113,7 +117,9 @@ class Membership:
                 self._confirm(claim, now_ns)
 
     def hear_all(self, claims: Iterable[Claim], now_ns: int) -> None:
-        """Take all beliefs of another member. Whom it believes dead becomes a suspect only, as it may be cut off."""
+        """Merge a peer's full membership view. Downgrade "dead" to "suspect" for members that are not known dead
+        here, since the peer may just have been partitioned from them.
+        """
         self.hear(
             [
                 replace(claim, state="suspect")
@@ -144,7 +150,7 @@ class Membership:
             self._out.wake(SUSPICION, self._due[0][0] - now_ns)
 
     def reap(self, now_ns: int) -> None:
-        """Count members that have been dead for long as removed."""
+        """Mark members as "left" once they have been dead for ``reap_after_s``."""
         for member, since_ns in list(self._dead.items()):
             if now_ns - since_ns >= self._config.reap_after_s * 1000 * MS:
                 self._believe(replace(self.members.claim(member), state="left", by=self.members.me), now_ns)
@@ -152,7 +158,7 @@ class Membership:
     def _believe(self, claim: Claim, now_ns: int) -> None:
         returns = self.members.of(claim.member)[1] == "left"
         self.members.believe(self._remembered(claim))
-        self._out.trace("member", told(claim))
+        self._out.trace("member", trace_data(claim))
         self.news.put(claim.member, claim)
         if returns or claim.state == "left":
             self._out.persist((self._recorded(claim),))
@@ -167,7 +173,7 @@ class Membership:
             self._out.cancel(SUSPICION)
 
     def _confirm(self, claim: Claim, now_ns: int) -> None:
-        """Add the accuser ``claim.by`` to a suspicion. The claim is passed on, so that it counts at all members."""
+        """Count an independent confirmation of a suspicion, which shortens its timeout, and gossip it."""
         suspicion = self._suspicions.get(claim.member)
         wanted = accusers_wanted(self.members.size, self._config)
         if (
@@ -187,7 +193,7 @@ class Membership:
         if self._due[0] is due:
             self._out.wake(SUSPICION, due[0] - now_ns)
 
-    # --- what is said of this member ----------------------------------------------------------------------
+    # --- claims about this member -------------------------------------------------------------------------
 
     def _hear_of_itself(self, claim: Claim) -> None:
         if self.left:
@@ -197,7 +203,7 @@ class Membership:
                 self.news.put(self.members.me, self.members.claim(self.members.me))
             return
         if claim.state != "alive" or claim.incarnation > self.incarnation:
-            self.feel(claim.state in ("suspect", "dead"))
+            self.adjust_health(claim.state in ("suspect", "dead"))
             self.renew(claim.incarnation)
         if claim.state in GONE:
             self._given_up()
@@ -208,9 +214,9 @@ class Membership:
         self.announce("alive")
 
     def announce(self, state: State) -> None:
-        """Tell all members the state of this one."""
+        """Gossip this member's own state."""
         me = self.members.me
         claim = Claim(me, state, self.incarnation, me, tuple(sorted(self._config.tags.items())))
         self.members.believe(claim)
-        self._out.trace("member", told(claim))
+        self._out.trace("member", trace_data(claim))
         self.news.put(me, claim)

@@ -21,7 +21,7 @@ from nodes.kernel import Message, Record
 
 State: TypeAlias = Literal["alive", "suspect", "dead", "left"]
 Dot: TypeAlias = tuple[str, int]
-"""the name of an update: (origin, number among the origin's updates)"""
+"""the id of an update: (origin, sequence number)"""
 Have: TypeAlias = dict[str, int]
 """a version vector: origin -> number of its newest update that a member has; the member has all earlier ones, too"""
 Span: TypeAlias = tuple[str, int, int]
@@ -29,7 +29,7 @@ Span: TypeAlias = tuple[str, int, int]
 
 
 class Claim(Record, frozen=True, tag="claim", gc=False):
-    """The claim of member ``by`` about a member."""
+    """An assertion by member ``by`` that ``member`` is in ``state`` at ``incarnation``."""
 
     member: str
     state: State
@@ -68,15 +68,15 @@ class Update(Record, frozen=True, tag="update", omit_defaults=True, gc=False):
 
     @property
     def gone(self) -> bool:
-        """Whether this update was replaced by one that may have been dropped (see ``over``)."""
+        """Whether this update is flagged as overwritten, which it signals by listing its own id in ``over``."""
         return self.dot in self.over
 
 
 class Born(Record, frozen=True, tag="born", gc=False):
-    """A new identity: the name under which a member makes its updates. All earlier records are void.
+    """A log record that starts a replica under a new writer id, ``origin``, and invalidates all earlier records.
 
-    ``young``: whether the member still waits for the others' data. A later record, a claim ``alive`` about the member
-    itself, says that it has got them.
+    ``young``: whether the member still awaits its initial sync. A later ``alive`` claim about itself ends that
+    wait.
     """
 
     origin: str
@@ -89,7 +89,7 @@ def text(dot: Dot) -> str:
 
 
 def mark(words: str) -> int:
-    """Hash a text that states a fact. Members that know the same facts get the same exclusive or of all hashes."""
+    """Return a 48-bit hash of a string, for use in order-independent checksums."""
     return int.from_bytes(blake2b(words.encode(), digest_size=6).digest(), "big")
 
 
@@ -116,7 +116,7 @@ class Ping(Message, frozen=True, tag="ping", omit_defaults=True, gc=False):
 
 
 class Ack(Message, frozen=True, tag="ack", omit_defaults=True, gc=False):
-    """The answer to a probe. ``wall_ns``: the sender's wall clock; 0 if a helper passes on another member's answer.
+    """The reply to a ``Ping``. ``wall_ns``: the sender's wall clock, or 0 if it relays an indirect probe's reply.
 
     ``held`` and ``same`` are as in a ping, and sent only while there are tombstones to drop.
     """
@@ -137,20 +137,20 @@ class PingRequest(Message, frozen=True, tag="ping_request", gc=False):
 
 
 class Nack(Message, frozen=True, tag="nack", gc=False):
-    """A helper's report that the ``target`` of a ``PingRequest`` did not answer it (Lifeguard, section 3.1)."""
+    """The reply to a ``PingRequest`` whose target did not answer (Lifeguard, section 3.1)."""
 
     seq: int
 
 
 class News(Message, frozen=True, tag="news", omit_defaults=True, gc=False):
-    """The message of a gossip round to one member."""
+    """A gossip message with membership claims and data updates."""
 
     claims: tuple[Claim, ...] = ()
     updates: tuple[Update, ...] = ()
 
 
 class PushPull(Message, frozen=True, tag="push_pull", gc=False):
-    """The sender's beliefs about members, or a part of them. ``answer``: whether the receiver should send its own."""
+    """The sender's membership view, or part of it. ``answer``: whether the receiver should reply with its own."""
 
     claims: tuple[Claim, ...]
     answer: bool

@@ -1,4 +1,4 @@
-"""Collects the effects of a member's parts, and knows what its disk has stored."""
+"""Collects a gossip node's outgoing effects (messages, writes, timers), and tracks which writes are durable."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class Outbox:
         return effects
 
     def _durable(self) -> int | None:
-        """Return the token that messages and replies with data must wait for; None if all is stored."""
+        """Return the token of the latest write if it is not durable yet, else None."""
         return self.token if self.token > self.stored else None
 
     def send(self, to: str, message: kernel.Message) -> None:
@@ -59,7 +59,7 @@ class Outbox:
         self._effects.append(SetTimer(name, ns_min, ns_min if ns_max is None else ns_max))
 
     def wake(self, name: str, ns: int) -> None:
-        """Set a timer for something that is due in ``ns`` by the clock, never too early."""
+        """Set a timer for ``ns`` from now, plus 1 ms so that it never fires before the deadline."""
         self.timer(name, max(0, ns) + MS)
 
     def cancel(self, name: str) -> None:

@@ -32,7 +32,7 @@ def _hierarchy(i: int, n: int) -> set[int]:
 
 
 def _random(i: int, n: int) -> set[int]:
-    """Make a ring with chords whose lengths depend only on ``n``: its diameter is that of random graphs."""
+    """Return node ``i``'s neighbours on a ring with pseudo-random chords, which depend only on ``n``."""
     found = _ring(i, n)
     for chord in range(CHORDS):
         draw = int.from_bytes(blake2b(f"{n}/{chord}".encode(), digest_size=8).digest(), "big")
@@ -56,7 +56,7 @@ def places(names: tuple[str, ...]) -> dict[str, int]:
 
 
 def neighbours(overlay: str, names: tuple[str, ...], me: str) -> tuple[str, ...]:
-    """Return the neighbours of ``me``. In a mesh that is the whole list, itself included, which costs no memory."""
+    """Return the neighbours of ``me``. For a mesh, return ``names`` itself, including ``me``, to avoid a copy."""
     if overlay == "mesh":
         return names
     place = places(names)[me]

@@ -33,7 +33,7 @@ MISSING_MAX = 500
 
 
 class Replica:
-    """The data of one member. ``origin`` is the name under which it makes updates (core.py chooses it)."""
+    """One member's copy of the data. ``origin`` is the writer id that its own updates carry."""
 
     __slots__ = (
         "_agreed",
@@ -65,7 +65,7 @@ class Replica:
         self.begin(me)
 
     def begin(self, origin: str, *, young: bool = False) -> None:
-        """Begin without data, under a new identity."""
+        """Reset to an empty replica with the writer id ``origin``. ``young``: whether to wait for an initial sync."""
         self._youth = Youth(self._neighbours, lasts=young)
         self.origin = origin
         self.log = self._new_log()
@@ -101,7 +101,7 @@ class Replica:
             elif isinstance(record, Claim) and record.member == self._me:
                 self._youth.end()
             elif isinstance(record, Update) and record.gone and self.log.has(record.dot):
-                for update in self.log.stand((record.origin, record.seq, record.seq)):
+                for update in self.log.live_updates((record.origin, record.seq, record.seq)):
                     self._replace(update)
             elif isinstance(record, Update):
                 for update in self.log.take([record]):
@@ -110,31 +110,32 @@ class Replica:
         self._all_stored()
 
     def records(self) -> Iterator[GossipRecord]:
-        """Yield what a new start needs of all that was recorded."""
+        """Yield the records needed to rebuild this replica after a restart."""
         yield Born(self.origin, self.young)
         yield from self.log.missing({})
 
-    # --- guards -------------------------------------------------------------------------------------------
+    # --- protocol rules, which bugs.py overrides to plant bugs --------------------------------------------
 
     def _new_log(self) -> Log:
         return Log()
 
     def _stamp(self, time_ns: int, seen: Sequence[Update]) -> int:
-        """Return the stamp of a new update: ``time_ns``, or more if an update that it replaces (``seen``) has more.
+        """Return a new update's timestamp: ``time_ns``, raised above those of the updates that it overwrites
+        (``seen``).
 
-        The stamps of other updates do not matter, so a stamp from the far future affects only its key.
+        Other updates are ignored, so a timestamp in the far future affects only its own key.
         """
         return max([time_ns, *(update.stamp + 1 for update in seen)])
 
     def _replaced(self, spans: Iterable[Span]) -> list[Update]:
-        """Return the updates in ``spans`` that have a value here, though another member says they were replaced."""
-        return [update for span in spans for update in self.log.stand(span)]
+        """Return the locally live updates in ``spans``, the id ranges that a peer reports as overwritten."""
+        return [update for span in spans for update in self.log.live_updates(span)]
 
     # --- updates ------------------------------------------------------------------------------------------
 
     def update(self, f: str, key: Key, value: Any, time_ns: int) -> Update | None:
-        """Make an update of this member; None for the removal of an absent element."""
-        told: dict[str, Any] = {"f": f, "value": value}
+        """Create, apply and persist a local update. Return None if it would remove an absent element."""
+        event: dict[str, Any] = {"f": f, "value": value}
         seen = list(self.data.seen(f, key, self.origin, value))
         if f == "remove" and not seen:
             return None
@@ -152,14 +153,16 @@ class Replica:
             self._apply(update)
         self._unsent.append((self._out.persist((update,)), update))
         if key is not None:
-            told["key"] = key
+            event["key"] = key
         if f == "remove":
-            told["removes"] = [text(update.dot) for update in seen]
-        self._out.trace("update", {"id": text(update.dot), **told})
+            event["removes"] = [text(update.dot) for update in seen]
+        self._out.trace("update", {"id": text(update.dot), **event})
         return update
 
     def learn(self, updates: Iterable[Update], src: str, *, bulk: bool = False) -> None:
-        """Take updates that ``src`` sent, and pass them on to others unless they came in ``bulk``."""
+        """Apply and persist updates from ``src``, and queue them for gossip unless they are part of a bulk
+        transfer.
+        """
         fresh: list[Update] = []
         for update in self.log.take(updates):
             self._apply(update)
@@ -171,10 +174,10 @@ class Replica:
         if fresh:
             self._out.persist(fresh)
             self._settle()
-            self._grow_up()
+            self._finish_initial_sync()
 
-    def _grow_up(self) -> None:
-        """Let a member that began without data serve all requests, once it has all the data of another member.
+    def _finish_initial_sync(self) -> None:
+        """Finish the initial sync once a peer's data has arrived, so that this member serves all requests.
 
         Before that, the member could not know what a client's request would remove or overwrite.
         """
@@ -186,12 +189,12 @@ class Replica:
         self._unstored[update.origin] = update.seq
         self._same.clear()
         for dead in self.data.apply(update, self.log.has):
-            self.log.bury(dead)
+            self.log.add_tombstone(dead)
 
     def stored(self, token: int) -> None:
-        """Send this member's updates to others once they are stored.
+        """Queue local updates for gossip once they are durable, that is, up to write ``token``.
 
-        After a crash the number of an update that was not stored is used again, for another update.
+        Sending them earlier is unsafe: after a crash, their sequence numbers would be reused for other updates.
         """
         while self._unsent and self._unsent[0][0] <= token:
             update = self._unsent.popleft()[1]
@@ -236,10 +239,10 @@ class Replica:
 
     def _replace(self, update: Update) -> Update:
         self.data.drop(update)
-        self.log.bury(update)
+        self.log.add_tombstone(update)
         return self.log.mark_gone(update.dot)
 
-    # --- differences --------------------------------------------------------------------------------------
+    # --- anti-entropy -------------------------------------------------------------------------------------
 
     @property
     def held(self) -> int:
@@ -248,11 +251,13 @@ class Replica:
 
     @property
     def standing(self) -> int:
-        """The checksum of the updates that have a value, for probes; -1 while some are not stored."""
+        """The checksum of the live updates, sent in probes; -1 while some updates are not durable."""
         return -1 if self._unstored else self.log.standing
 
     def probed(self, src: str, held: int, standing: int) -> None:
-        """Compare the checksums in a probe of ``src`` with the own ones, and begin to repair differences."""
+        """Compare the checksums in a probe from ``src`` with the local ones, and start anti-entropy if they
+        differ.
+        """
         if held != self.log.checksum:
             self._agreed = 0
             self.compare(src, answer=True)
@@ -265,21 +270,23 @@ class Replica:
             self.compare(src, answer=False, ask_replaced=True)
 
     def agrees(self, src: str, held: int, same: tuple[str, ...]) -> None:
-        """If the checksum ``held`` equals this member's, note that ``src`` and ``same`` have the same updates."""
+        """Record that ``src`` and the members in ``same`` are in sync with this one, if the checksum ``held``
+        matches.
+        """
         if held == self.log.checksum:
             self._same.update((src, *same))
 
     def same_elsewhere(self) -> tuple[str, ...]:
-        """Return members with the same updates as this one, if there are tombstones to drop; otherwise none."""
+        """Return the members known to be in sync with this one, if tombstone collection needs that; else ()."""
         if self._unstored or not self.log.collectable:
             return ()
         return next(parts(sorted({*self._same, self._me}), self._room))
 
     def compare(self, to: str, *, answer: bool, ask_replaced: bool = False) -> None:
         others: tuple[tuple[str, Have], ...] = ()
-        if self.log.buries:
+        if self.log.has_tombstones:
             others = next(parts(((m, dict(have)) for m, have in self._others.items()), self._room), ())
-        for member, _ in others:  # rotate, so that each member's vector gets its turn
+        for member, _ in others:  # rotate, since not all version vectors may fit into one message
             self._others[member] = self._others.pop(member)
         replaced = tuple(self.log.replaced_next())
         have = dict(self.log.have)
@@ -289,8 +296,8 @@ class Replica:
         """Send ``src`` the updates that it lacks and, if it has updates that this member lacks, ask for these."""
         merge(self._heard_of, message.have.items())
         self._youth.hear(src, message)
-        self._grow_up()
-        if self.log.buries:
+        self._finish_initial_sync()
+        if self.log.has_tombstones:
             self._others[src] = dict(message.have)  # do not merge: ``src`` may have lost updates
             self._same.discard(src)
             for member, have in message.others:
@@ -319,7 +326,7 @@ class Replica:
     def collect(self, members: Iterable[str]) -> None:
         """Drop the tombstones that all of ``members`` have."""
         self.data.settle(self.log.has)
-        if not self.log.buries:
+        if not self.log.has_tombstones:
             self._others = {}
             return
         have = [self.log.have if m in self._same else self._others.get(m, {}) for m in members]

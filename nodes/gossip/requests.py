@@ -74,7 +74,7 @@ def _malformed(kind: str, body: Body) -> str | None:
 
 
 class Requests:
-    """The requests about data."""
+    """The handler of client requests that read or update data."""
 
     __slots__ = ("_answers", "_replica")
 
@@ -115,8 +115,8 @@ class Requests:
     def _read(self, body: Body, _: int) -> Body:
         """Read a key.
 
-        Without a key, return the counter if anything was ever added to it, otherwise the set; and the messages in any
-        case.
+        A read without key and type serves Maelstrom's workloads: it returns the broadcast messages, and the unnamed
+        counter if that was ever updated, else the unnamed set.
         """
         data, key, crdt = self._replica.data, body.get("key"), body.get("crdt")
         if key is None and crdt is None:

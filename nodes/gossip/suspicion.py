@@ -1,4 +1,4 @@
-"""How long a suspect has to refute.
+"""The suspicion timeout: how long a suspected member has to prove that it is alive.
 
 SWIM: a multiple of the probe interval that grows with the logarithm of the cluster (section 4.2). Lifeguard begins
 with a longer time, which every accuser shortens: a member that is alone with a suspicion may be slow itself (arXiv
@@ -19,7 +19,7 @@ from nodes.gossip.outbox import MS
 
 @lru_cache(maxsize=64)
 def log10_hundredths(n: int) -> int:
-    """Return the hundredths of log10(n), rounded down: in integers, so the same on every machine."""
+    """Return floor(100 * log10(n)), using integer arithmetic so that all machines agree."""
     return len(str(n**100)) - 1
 
 
@@ -44,7 +44,7 @@ class Suspicion(msgspec.Struct):
 
 
 def accusers_wanted(size: int, config: GossipConfig) -> int:
-    """Return how many accusers, beside the first, shorten a suspicion to its shortest time.
+    """Return how many independent confirmations reduce the suspicion timeout to its minimum.
 
     0: accusers do not change how long it lasts. That is so without Lifeguard, and in clusters with too few members.
     """
@@ -52,7 +52,7 @@ def accusers_wanted(size: int, config: GossipConfig) -> int:
     return wanted if config.lifeguard and 0 < wanted <= size - 2 else 0
 
 
-def told(claim: Claim) -> dict[str, Any]:
+def trace_data(claim: Claim) -> dict[str, Any]:
     """Return the data of a claim's trace event (docs/formats.md)."""
     return {
         "member": claim.member,

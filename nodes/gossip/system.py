@@ -19,12 +19,12 @@ from nodes.gossip.requests import FIELDS
 
 
 def all_but_one(n: int) -> int:
-    """Return n - 1: a single member still answers."""
+    """Return how many of ``n`` members may fail: all but one, since any member can serve requests alone."""
     return n - 1
 
 
 def parting(node_ids: tuple[str, ...], config: Mapping[str, Any]) -> tuple[str, ...]:
-    """Return the members that connect the others in the configured overlay (``overlay.cuts``)."""
+    """Return the members whose failure would disconnect the configured overlay network."""
     return cuts(msgspec.convert(dict(config), GossipConfig).overlay, node_ids)
 
 
@@ -33,7 +33,7 @@ SYSTEM = System(
     build=builder("gossip", Gossip, GossipConfig, BUGS),
     messages=GossipMessage,
     records=GossipRecord,
-    # ``mv-register`` is no request, but its workload lists it among the requests that it needs
+    # ``mv-register`` is not a request type, but a capability that the workload of that name requires.
     requests=frozenset({*FIELDS, "mv-register"}),
     # members answer from their own data: reads may be stale
     unpromised=("linearizability",),

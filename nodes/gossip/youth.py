@@ -1,4 +1,4 @@
-"""How long a member that begins without data waits until it has the data of the others.
+"""The initial sync: decides how long a member that starts empty waits for its peers' data.
 
 A member is *young* while it waits. It may have lost its disk: then clients have seen data here that it does not have
 yet, and cannot remove or overwrite. In a new cluster no member has any data, so nobody needs to wait. A member
@@ -15,7 +15,7 @@ ASKED_MAX = 8
 
 
 class Youth:
-    """Tells a new member when to stop waiting for others' data. ``neighbours``: how many members could send it."""
+    """The state of a new member's initial sync. ``neighbours``: how many peers could send it data."""
 
     __slots__ = ("_aim", "_needed", "_young", "lasts")
 

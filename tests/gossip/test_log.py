@@ -35,13 +35,13 @@ def test_a_tombstone_goes_when_everybody_has_it_and_had_it_when_last_asked():
     log = Log()
     first, gone, last = update(1), update(2, f="remove"), update(3)
     taken(log, first, gone, last)
-    log.bury(gone)
+    log.add_tombstone(gone)
     behind, there = {"n0": 1}, {"n0": 3}
     assert log.collect([there, behind], {"n0": 9}) == ([], {"n0": 1})
     dropped, frontier = log.collect([there, there], {"n0": 1})
     assert (dropped, frontier) == ([], {"n0": 3})
     assert [u.dot for u in log.collect([there, there], frontier)[0]] == [gone.dot]
-    assert not log.buries
+    assert not log.has_tombstones
 
 
 def test_a_member_without_anything_passes_over_what_was_collected():
@@ -49,7 +49,7 @@ def test_a_member_without_anything_passes_over_what_was_collected():
     updates = [update(seq) for seq in range(1, 7)]
     taken(log, *updates)
     for dead in updates[1:4]:
-        log.bury(dead)
+        log.add_tombstone(dead)
     log.collect([log.have], log.have)
     fresh = Log()
     sent = list(log.missing(fresh.have))
@@ -63,8 +63,8 @@ def test_the_last_update_of_an_origin_stays_and_says_that_it_was_replaced_once_n
     only, remove, more = update(1), update(1, "n1", f="remove"), update(2, "n1")
     remove = msgspec.structs.replace(remove, over=(only.dot,))
     taken(log, only, remove, more)
-    log.bury(only)
-    log.bury(remove)
+    log.add_tombstone(only)
+    log.add_tombstone(remove)
     assert [u.gone for u in log.missing({})] == [False, False, False]
     assert [u.dot for u in log.collect([log.have], log.have)[0]] == [remove.dot]
     assert [(u.dot, u.gone) for u in log.missing({})] == [(only.dot, True), (more.dot, False)]
@@ -74,7 +74,7 @@ def test_a_replacement_stays_until_every_member_has_what_it_replaced():
     log = Log()
     remove = msgspec.structs.replace(update(1, "n1", f="remove"), over=(("n0", 1),))
     taken(log, update(1), remove, update(2, "n1"))
-    log.bury(remove)
+    log.add_tombstone(remove)
     behind = {"n1": 2}
     assert log.collect([behind], log.have)[0] == []
     assert log.collect([log.have], log.have)[0] == [remove]

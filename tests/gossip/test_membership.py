@@ -232,7 +232,7 @@ def test_who_was_away_drops_what_was_removed_meanwhile_though_nobody_remembers_i
         few.timer("gossip")
         few.timer("probe", 1000)
         few.timer("reconnect", 1000)
-    assert not few.members["n0"].core.replica.log.buries, "the removal is forgotten"
+    assert not few.members["n0"].core.replica.log.has_tombstones, "the removal is forgotten"
     few.ask("n2", type="add", element="d")
     few.cut = set()
     few.timer("reconnect", 1000)
@@ -267,7 +267,7 @@ def test_a_crash_after_it_said_that_it_is_back_does_not_save_a_member_what_was_r
         few.timer("gossip")
         few.timer("probe", 1000)
         few.timer("reconnect", 1000)
-    assert not few.members["n0"].core.replica.log.buries, "the removal is forgotten"
+    assert not few.members["n0"].core.replica.log.has_tombstones, "the removal is forgotten"
     few.members["n2"].receive("n0", News((Claim("n2", "dead", 1, "n0"),)))
     for node in ("n0", "n1"):
         few.members[node].receive("n2", News((Claim("n2", "alive", 2, "n2"),)))
@@ -422,6 +422,6 @@ def test_a_removal_is_forgotten_some_probes_after_all_have_it():
     for _ in range(7):
         few.timer("gossip")
         few.timer("probe", 1000)
-    assert not any(one.core.replica.log.buries for one in few.members.values())
+    assert not any(one.core.replica.log.has_tombstones for one in few.members.values())
     effects = [e for one in few.members.values() for e in one.timer("probe", 1000)]
     assert not any(m.same for m in messages(effects, Ping))
