@@ -1,4 +1,4 @@
-"""Keeps statements and proposals of rounds and heights that this member has not reached."""
+"""Buffers votes and proposals for rounds and heights that this member has not reached yet."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ def statement_of(m: Statement | Proposal) -> Statement:
 
 
 class Backlog:
-    """The latest statement of each kind from each member: a flooding member cannot fill the memory."""
+    """A buffer of future votes and proposals. It keeps only the latest per sender and kind, to bound memory."""
 
     __slots__ = ("_kept",)
 

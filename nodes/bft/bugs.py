@@ -1,4 +1,4 @@
-"""Planted bugs of Tendermint's members, each one guard removed or weakened.
+"""Deliberately buggy variants of Tendermint, each with one check removed or weakened.
 
 Most do harm only if a member lies. The numbers are those in the table of ``splitbrain bugs``.
 """
@@ -31,7 +31,7 @@ class UnlocksOnStaleProof(Tendermint):
 
 
 class HidesItsLock(Tendermint):
-    def _tells_locks(self) -> bool:
+    def _shares_locks(self) -> bool:
         return False
 
 

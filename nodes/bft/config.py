@@ -47,14 +47,14 @@ def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
         "status_ms": step_ms * draws.choice((4, 10)),
         "batch_max": draws.choice((4, 16, 64)),
     }
-    # Refuse a request before its client gives up. The shortest patience of clients that harness/vary.py chooses is
-    # half of the recovery time.
+    # Reject a request before its client times out. The shortest client timeout that harness/vary.py chooses is half
+    # the recovery time.
     patient_ms = max(1, int(500 * recovery_s(settings)))
     return {**settings, "wait_ms": patient_ms, "snapshot_heights": settings["batch_max"] // 4}
 
 
 def serves(config: Mapping[str, Any], broadcast_ms: int) -> float:
-    """Compute how many requests a second are decided: a batch in each height, which takes about four broadcasts."""
+    """Estimate the requests decided per second, assuming one full batch per four broadcasts."""
     batch = int(config.get("batch_max", BftConfig().batch_max))
     return 1000 * batch / (4 * max(1, broadcast_ms))
 

@@ -101,7 +101,7 @@ class Tendermint(Rules):
         return True
 
     def _on_start(self, recovered: tuple[Any, ...]) -> None:
-        """Recover from the log. The member stays bound by its statements and its lock in the undecided height."""
+        """Recover from the write-ahead log, including this member's votes and lock at the undecided height."""
         self.ledger, own, locks = recover(recovered, self.config.snapshot_heights)
         self.pool = Pool(self.ledger.sessions)
         self._reset()
@@ -117,12 +117,12 @@ class Tendermint(Rules):
             self._hold(proof)
         self.locked_round = self._valid_round()
         for said in votes:
-            self._tell(said)
-        self._tell_peers(self._status())
+            self._broadcast(said)
+        self._send_to_peers(self._status())
         self._tick()
 
     def _on_request(self, event: kernel.Request) -> None:
-        """Take a client's request, whose signature ``Member`` (member.py) has verified."""
+        """Queue a client request, or answer it at once. ``Member`` has already verified its signature."""
         body = dict(event.body)
         signature = body.pop("signature", "")
         answer = self.ledger.machine.refuse(body)
@@ -165,7 +165,7 @@ class Tendermint(Rules):
         return said.height == self.height
 
     def _on_certificate(self, src: str, m: Certificate) -> bool:
-        """Take a certificate, whose signatures and batch ``Member`` (member.py) has verified."""
+        """Handle a quorum certificate of prevotes or precommits. ``Member`` has already verified its signatures."""
         if m.height > self.height:
             self._ask(src)
         if (
@@ -184,7 +184,7 @@ class Tendermint(Rules):
             self._hold(m)
         return True
 
-    # --- what others missed, and what we did ------------------------------------------------------------------
+    # --- catch-up of lagging members ----------------------------------------------------------------------
 
     def _on_status(self, src: str, m: Status) -> bool:
         """Send a member what it may have missed.
@@ -203,7 +203,7 @@ class Tendermint(Rules):
         for round_ in sorted({m.round, self.round}):
             for kind in (PREVOTE, PRECOMMIT):
                 self._out += [Send(src, s) for s in self.tally.said(round_, kind) if s.by == self.id]
-        if self.valid is not None and self.valid.round > m.valid_round and self._tells_locks():
+        if self.valid is not None and self.valid.round > m.valid_round and self._shares_locks():
             self._out.append(Send(src, self.valid))
         return False
 
@@ -250,34 +250,34 @@ class Tendermint(Rules):
         return True
 
     def _restore(self, state: Checkpoint) -> None:
-        """Replace the state by a snapshot that a quorum certified. This member lacks the decisions just before it."""
+        """Install a certified snapshot fetched from peers, skipping the decisions that it covers."""
         self.ledger.load(state)
-        # The log keeps its last two summaries, and recovers from the older one if the newer one is damaged. From a
-        # summary of before this snapshot it could not go on, as the decisions between the two are missing. So write
-        # the snapshot twice, to replace both summaries.
+        # The write-ahead log keeps two checkpoints, and falls back to the older if the newer is damaged. A
+        # checkpoint from before this snapshot is useless, because the decisions in between are missing. So
+        # overwrite both.
         self._persist((state,), compacts="whole")
         self._persist((state,), compacts="whole")
         self._trace("restored", {"height": state.height, "certified": state.proof.height})
         self._go_on(self.pool.move(self.ledger.sessions))
 
     def _tick(self) -> None:
-        """Send this member's status if it made no progress since the last tick. Pass on requests that wait long."""
+        """Broadcast this member's status if it has stalled since the last tick, and forward long-pending requests."""
         busy = self._is_busy()
         self.asked = False
         self.decisions_sent.clear()
         at = (self.height, self.round, self.step)
         if at == self.at_tick:
-            self._tell_peers(self._status())
+            self._send_to_peers(self._status())
         self.at_tick = at
         self._out += self.sync.tick()
         late = self.pool.late(self.config.batch_max)
         if late:
-            self._tell_peers(Requests(late))
+            self._send_to_peers(Requests(late))
         self._set_tick(resting=not busy)
 
     def _is_busy(self) -> bool:
         """Return whether there is something to decide or to catch up with."""
-        return self._is_awake() or self.asked or self.sync.fetches
+        return self._has_work() or self.asked or self.sync.fetches
 
     def _set_tick(self, *, resting: bool = False) -> None:
         self.resting = resting
@@ -306,7 +306,7 @@ class Tendermint(Rules):
         self._go_on(self.pool.settle(executed))
 
     def _go_on(self, replies: list[Reply]) -> None:
-        """Begin the next height, and answer the clients whose requests were executed."""
+        """Send ``replies`` to clients and start the next height."""
         self._out += replies
         self._trace("apply", {"index": self.ledger.height, "state": self.ledger.machine.digest})
         self.asked = False

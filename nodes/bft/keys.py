@@ -37,7 +37,7 @@ class Public(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def derived_key(chain: str, owner: str) -> str:
-    """Derive the private key of a member, or of the clients, in a chain whose keys are no secret."""
+    """Derive a private key from the chain and owner names. Anybody can compute it, so it is only fit for tests."""
     return sha256(f"splitbrain-bft/1 {chain} key {owner}".encode()).hexdigest()
 
 
@@ -86,7 +86,7 @@ def make(folders: Mapping[str, Path], chain: str) -> None:
 
 
 def exchange(shared: Path, folder: Path, member: str, members: Sequence[str], chain: str) -> bool:
-    """Make a member's keys together with the others; the private key never leaves its folder.
+    """Generate a member's key pair and exchange public keys with the other members through a shared directory.
 
     The public keys are collected in ``shared``. Returns True when all members' keys are there and ``folder`` is
     complete; until then call this again.

@@ -54,7 +54,7 @@ class Snapshot(msgspec.Struct, frozen=True, gc=False):
 
 
 class Ledger:
-    """The decisions of a chain: the latest, up to ``height``. ``interval``: heights between two snapshots."""
+    """The recent decisions up to ``height``, and the resulting state. ``interval``: heights between snapshots."""
 
     __slots__ = ("certified", "decisions", "height", "interval", "machine", "pending", "sessions")
 
@@ -103,7 +103,7 @@ class Ledger:
         return proof is not None and (proof.height, proof.state) == (self.height + 1, state)
 
     def uncertified(self) -> str:
-        """Return the digest that the next decision should certify; empty if no snapshot waits for that."""
+        """Return the digest of the snapshot that awaits certification by a quorum, or "" if there is none."""
         return self.pending.digest if self.pending is not None else ""
 
     def add(self, decided: Certificate) -> list[tuple[Command, dict[str, Any]]]:
@@ -142,7 +142,7 @@ class Ledger:
         return Snapshot(self.height, chunks, digest_of(self.height, [*map(chunk_digest, chunks)]))
 
     def load(self, checkpoint: Checkpoint) -> None:
-        """Replace the state by another one, whose digest was verified."""
+        """Replace the state with a checkpoint whose digest the caller has verified."""
         state, sessions = _decode("".join(checkpoint.chunks))
         self.machine = KeyValue()
         self.machine.load(state)

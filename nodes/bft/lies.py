@@ -32,7 +32,9 @@ PERSISTS = 4
 
 
 def other(batch: Batch) -> Batch:
-    """Return another valid value: the batch without its last request. A liar cannot add any, as clients sign them."""
+    """Return a conflicting but valid batch by dropping the last request. Adding one would need a client's
+    signature.
+    """
     return batch[:-1]
 
 
@@ -46,18 +48,16 @@ def _stalls(height: int, round_: int) -> bool:
 
 
 def _claimed(said: Statement) -> int:
-    """Return the valid round that a false proposal claims: the earlier round in which a quorum prevoted its value.
-
-    In odd heights the liar claims the round before, though no quorum proves it. In even heights it claims none.
+    """Return the ``valid_round`` for a Byzantine proposal: at odd heights the previous round, without a prevote
+    quorum to justify it; at even heights none.
     """
     return said.round - 1 if said.height % 2 else NO_ROUND
 
 
-def _otherwise(liar: Liar, said: Statement, to: str) -> Statement:
-    """Replace the value in a vote by the one that ``_learn`` chose for this round, whatever the honest core voted
-    for.
+def _false_vote(liar: Liar, said: Statement, to: str) -> Statement:
+    """Return the falsified vote to send to ``to``: for the value that ``_learn`` chose for this round.
 
-    A liar that delays the decision sends this vote to some members, and a vote for nil to the others.
+    In rounds that the Byzantine member tries to stall, about half of the recipients get a nil vote instead.
     """
     value, valid_round = liar.memory.get((said.height, said.round), (said.value, NO_ROUND))
     if (
@@ -82,7 +82,7 @@ def _equivocate(liar: Liar, word: Word) -> list[Effect]:
 
 
 def _offer(liar: Liar, word: Send) -> list[Effect]:
-    """Send a snapshot unasked with each vote: a member that fell behind uses the first snapshot that it gets."""
+    """Send an unsolicited snapshot offer, so that a lagging member fetches its chunks from the Byzantine one."""
     core = liar.core
     assert isinstance(core, Tendermint)
     offer = core.ledger.offer()
@@ -101,9 +101,9 @@ def _mislead(liar: Liar, word: Send) -> list[Effect]:
             said = replace(statement, value=value, valid_round=_claimed(statement), signature="")
             return [replace(word, message=Proposal(said, other(batch)))]
         case Statement(by=liar.name):
-            return [replace(word, message=_otherwise(liar, message, word.to))]
+            return [replace(word, message=_false_vote(liar, message, word.to))]
         case Certificate():
-            return []  # send none to victims: a certificate would prove the true value
+            return []  # withhold certificates from deceived members, since they would reveal the real value
     return [word]
 
 
@@ -126,7 +126,7 @@ def _stall(liar: Liar, word: Send) -> list[Effect]:
             said = replace(statement, value=old.value, valid_round=old.round, signature="")
             return [replace(word, message=old), replace(word, message=Proposal(said, old.batch, old.state))]
         case Statement(by=liar.name):
-            return [replace(word, message=_otherwise(liar, word.message, word.to))]
+            return [replace(word, message=_false_vote(liar, word.message, word.to))]
         case Certificate(kind="prevote"):
             return []
     return [word]
@@ -149,7 +149,7 @@ def _learn(liar: Liar, event: Event, now: Now) -> list[Effect]:
 
 
 def _forget(liar: Liar, event: Event, now: Now) -> list[Effect]:
-    """Forget the lock at each event."""
+    """Discard the Tendermint lock before handling each event (an amnesia attack)."""
     core = liar.core
     assert isinstance(core, Tendermint)
     if core.locked_round != NO_ROUND:

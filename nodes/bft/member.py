@@ -44,8 +44,8 @@ UNWRITABLE = (TypeError, ValueError, OverflowError, RecursionError)
 
 
 class Member:
-    """A member that signs: it verifies messages for ``core`` and signs the core's own. To make the member lie, the
-    harness replaces ``core`` by a ``Liar`` that wraps it.
+    """A wrapper around ``core`` that verifies incoming signatures and signs outgoing messages. To make the member
+    Byzantine, the harness wraps ``core`` in a ``Liar``.
     """
 
     protocol = Tendermint
@@ -67,7 +67,7 @@ class Member:
         """this member's messages to itself: (token of the write that must be stored before, message)"""
         self._stored = 0
         self._refused: dict[str, int] = {}
-        self._refused_told = 0
+        self._refused_reported = 0
         self._signed: tuple[Any, Any] = (None, None)
         """(the message that was signed last, the same message with its signature)"""
 
@@ -92,7 +92,7 @@ class Member:
         taken = [event for event in events if self._takes(event, out)]
         while taken or (self._own and self._own[0][0] <= self._stored):
             if taken:
-                self._perform(self._think(taken, now), out)
+                self._perform(self._run_core(taken, now), out)
             taken = []
             while self._own and self._own[0][0] <= self._stored:
                 message = self._own.popleft()[1]
@@ -100,13 +100,13 @@ class Member:
                 out += self._heard.hear(message.statement if type(message) is Proposal else message)
         return out
 
-    def _think(self, events: Sequence[Event], now: Now) -> list[Effect]:
+    def _run_core(self, events: Sequence[Event], now: Now) -> list[Effect]:
         together = getattr(self.core, "handle_all", None)
         if together is not None:
             return together(events, now)  # type: ignore[no-any-return]
         return [effect for event in events for effect in self.core.handle(event, now)]
 
-    # --- in: verify -----------------------------------------------------------------------------------------
+    # --- verifying incoming messages ----------------------------------------------------------------------
 
     def _takes(self, event: Event, out: list[Effect]) -> bool:
         """Verify the signatures in an event. Returns whether the core should get the event."""
@@ -123,7 +123,7 @@ class Member:
                     out += self._heard.hear(said)
             case Request():
                 body = {name: value for name, value in event.body.items() if name != "signature"}
-                if not self._is_clients(event.client, event.msg_id, body, event.body.get("signature")):
+                if not self._signed_by_client(event.client, event.msg_id, body, event.body.get("signature")):
                     text = f"not signed by a client of {self._public.chain}"
                     out.append(
                         Reply(event.client, event.msg_id, kernel.error(kernel.MALFORMED_REQUEST, text))
@@ -131,13 +131,13 @@ class Member:
                     return False
             case Stored():
                 self._stored = event.token
-                return False  # the core need not know: it receives its own messages once they are stored
+                return False  # handled here: it only releases the core's queued messages to itself
             case Timer():
                 self._tell_refused(out)
         return True
 
     def _verified(self, message: Any) -> Sequence[Statement] | None:
-        """Return the statements in a message; None if one has a wrong signature, or the batch a wrong id."""
+        """Verify a message and return its signed statements; None if a signature or the batch's hash is invalid."""
         said: Sequence[Statement] = ()
         batch: Batch = ()
         match message:
@@ -159,13 +159,14 @@ class Member:
                 batch = message.batch
                 if any(command.refused for command in batch):
                     return None  # requests are marked as refused only in proposals and certificates
-        signed = all(map(self._is_members, said)) and all(
-            self._is_clients(c.client, c.msg_id, c.body, c.signature.removeprefix(REFUSAL)) for c in batch
+        signed = all(map(self._signed_by_member, said)) and all(
+            self._signed_by_client(c.client, c.msg_id, c.body, c.signature.removeprefix(REFUSAL))
+            for c in batch
         )
         return said if signed else None
 
-    def _is_members(self, said: Statement) -> bool:
-        """Return whether the fields of the statement are possible, and the member that it names has signed it."""
+    def _signed_by_member(self, said: Statement) -> bool:
+        """Return whether the statement's fields are in range, and its claimed sender has signed it."""
         key = self._public.members.get(said.by)
         return (
             key is not None
@@ -175,7 +176,7 @@ class Member:
             and self._is_signature(key, said.signature, signed_bytes(self._public.chain, said))
         )
 
-    def _is_clients(self, client: str, msg_id: int, body: dict[str, Any], signature: object) -> bool:
+    def _signed_by_client(self, client: str, msg_id: int, body: dict[str, Any], signature: object) -> bool:
         try:
             message = command_bytes(self._public.chain, client, msg_id, body)
         except UNWRITABLE:
@@ -187,11 +188,11 @@ class Member:
 
     def _tell_refused(self, out: list[Effect]) -> None:
         count = sum(self._refused.values())
-        if count > self._refused_told:
-            self._refused_told = count
+        if count > self._refused_reported:
+            self._refused_reported = count
             out.append(Trace("refused", {"from": dict(sorted(self._refused.items()))}))
 
-    # --- out: sign ------------------------------------------------------------------------------------------
+    # --- signing outgoing messages ------------------------------------------------------------------------
 
     def _perform(self, effects: Sequence[Effect], out: list[Effect]) -> None:
         for effect in effects:

@@ -59,7 +59,7 @@ class Command(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     @property
     def refused(self) -> bool:
-        """Whether a batch refuses the request."""
+        """Whether the proposer marked this request as rejected because of overload."""
         return self.signature.startswith(REFUSAL)
 
     def refuse(self) -> Command:
@@ -90,10 +90,10 @@ def identities(batch: Batch) -> list[str] | str:
 
 
 class Statement(Message, frozen=True, tag="statement", gc=False):
-    """A statement of member ``by`` in a round. ``value`` is the id of a batch; None: nil.
+    """A signed proposal, prevote or precommit of member ``by``. ``value`` is a batch's hash, or None for nil.
 
-    A proposal, and the prevotes that answer it, name the ``valid_round`` that they rest on: the round in which a
-    quorum had prevoted the value before. Precommits and votes for nil rest on none.
+    In proposals and their prevotes, ``valid_round`` is the earlier round in which a quorum prevoted the value, if
+    any. Precommits and nil votes have ``NO_ROUND``.
     """
 
     by: str
@@ -132,7 +132,7 @@ class Certificate(Message, frozen=True, tag="certificate", gc=False, omit_defaul
 
 
 class Status(Message, frozen=True, tag="status", gc=False):
-    """The height and round of a member; others answer with what it lacks. Not signed: a false one does no harm."""
+    """A member's height and round, to which peers reply with what it missed. Unsigned, as forging it is harmless."""
 
     height: int
     round: int
@@ -180,7 +180,7 @@ class Spoke(Record, frozen=True, tag="spoke", gc=False):
 
 
 class Locked(Record, frozen=True, tag="locked", gc=False):
-    """The quorum of prevotes for which this member precommits."""
+    """A log record of the prevote quorum on which this member locked before precommitting."""
 
     certificate: Certificate
 

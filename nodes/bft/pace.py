@@ -4,7 +4,9 @@ from __future__ import annotations
 
 
 class Pace:
-    """The mean time between two full batches. A longer time, as after a standstill, is capped at twice the mean."""
+    """A moving average of the time between full batches. Samples are capped at twice the average, to dampen
+    stalls.
+    """
 
     __slots__ = ("_at_ns", "_mean_ns", "_was_full")
 

@@ -1,4 +1,4 @@
-"""The requests that wait to be decided, in the order of arrival, and the clients that wait for an answer here."""
+"""The mempool: undecided requests in arrival order, and the clients that await a reply from this member."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def fits(batch: Batch) -> bool:
 
 
 class Pool:
-    """The waiting requests. ``sessions`` tell which were executed already, and need not wait any more."""
+    """The mempool of undecided requests. ``sessions`` is used to filter out those already executed."""
 
     __slots__ = ("_owed", "_sessions", "_ticks", "_waiting")
 
@@ -90,9 +90,9 @@ class Pool:
         return self.settle()
 
     def next(self, size: int, waiting_max: int = POOL_MAX) -> Batch:
-        """Return the oldest ``size`` requests; those of one client in the order of their numbers.
+        """Return the next batch: the oldest ``size`` requests, keeping each client's in ``msg_id`` order.
 
-        If more than ``waiting_max`` wait, the batch also marks those behind them as refused.
+        To shed load, a full batch also includes the requests queued beyond ``waiting_max``, marked as rejected.
         """
         last: dict[str, int] = {}
         chosen: list[Command] = []

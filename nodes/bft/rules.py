@@ -54,7 +54,7 @@ PROPOSE = "propose"
 
 
 class Rules:
-    """A member in the height after the last decision of its ``ledger``. Subclasses implement what a decision does.
+    """The consensus state and rules for the current height. Subclasses implement ``_decide``.
 
     Each method in ``RULES`` returns whether its rule applied.
     """
@@ -98,18 +98,22 @@ class Rules:
     def _decide(self, decided: Certificate) -> None:
         raise NotImplementedError
 
-    # --- guards -------------------------------------------------------------------------------------------
+    # --- protocol rules, which bugs.py overrides to plant bugs --------------------------------------------
 
     def _quorum(self) -> int:
         """Return the size of a quorum: 2f+1 if n = 3f+1. Any two quorums then share an honest member."""
         return 2 * len(self.members) // 3 + 1
 
     def _may_prevote(self, valid_round: int) -> bool:
-        """Return whether the lock permits a prevote: the proposal's quorum is at least as late (lines 23 and 29)."""
+        """Return whether the lock allows prevoting a proposal with this ``valid_round`` (the paper's lines 23 and
+        29).
+        """
         return self.locked_round <= valid_round
 
     def _is_proved(self, valid_round: int, value: str | None) -> bool:
-        """Return whether a proposal's valid round counts (line 28): this member must have the quorum of prevotes."""
+        """Return whether a proposal's ``valid_round``, if any, is backed by a known prevote quorum (the paper's
+        line 28).
+        """
         return valid_round == NO_ROUND or (
             valid_round in self.proofs and self.proofs[valid_round].value == value
         )
@@ -118,14 +122,14 @@ class Rules:
         """Return whether the sender of ``new`` has already cast its only vote of this kind in the round."""
         return any(s.by == new.by for s in self.tally.said(new.round, new.kind))
 
-    def _tells_locks(self) -> bool:
+    def _shares_locks(self) -> bool:
         """Return whether to send others the quorum of prevotes on which this member is locked.
 
         Members without that quorum reject a proposal that names it (line 28), so nothing might ever be decided.
         """
         return True
 
-    # --- rules: each says whether it applied ----------------------------------------------------------------
+    # --- consensus rules: each returns whether it fired ---------------------------------------------------
 
     def _decides(self) -> bool:
         """Decide a value that a quorum precommitted in any round of the height (the paper's lines 49 to 54)."""
@@ -136,7 +140,7 @@ class Rules:
         return False
 
     def _skips(self) -> bool:
-        """Skip to a later round once ``liars_max + 1`` members, so an honest one, have reached it (lines 55, 56)."""
+        """Skip to a later round once f+1 members, hence an honest one, have reached it (the paper's lines 55, 56)."""
         later = self.backlog.round_of(self.height, self.liars_max + 1)
         if later is None:
             return False
@@ -148,17 +152,17 @@ class Rules:
         if (
             self.step != PROPOSE
             or self.proposed >= self.round
-            or not self._is_awake()
+            or not self._has_work()
             or self.id != self._proposer(self.height, self.round)
         ):
             return False
         self.proposed = self.round
         if self.valid is not None:
             batch, state = self.valid.batch, self.valid.state
-            if self._tells_locks():
-                self._tell_peers(self.valid)
+            if self._shares_locks():
+                self._send_to_peers(self.valid)
         else:
-            # Later rounds name no snapshot, so that members who disagree about its digest can still decide.
+            # Only round 0 proposes a snapshot digest, so that disagreement about it cannot block consensus.
             batch, state = (
                 self.pool.next(self.config.batch_max, self._waiting_max()),
                 "" if self.round else self.ledger.uncertified(),
@@ -167,7 +171,7 @@ class Rules:
         said = Statement(self.id, PROPOSAL, self.height, self.round, value, self._valid_round())
         token = self._persist((Spoke(said),))
         self._trace("propose", {"value": identities(batch)})
-        self._tell(Proposal(said, batch, state), token)
+        self._broadcast(Proposal(said, batch, state), token)
         return True
 
     def _prevotes(self) -> bool:
@@ -217,7 +221,7 @@ class Rules:
         """Set the time-out of the present step, once in a round (the paper's lines 21, 34 and 47)."""
         quorum, vote_ms = self.tally.quorum, self.config.vote_ms
         return (
-            (self.step == PROPOSE and self._is_awake() and self._time(PROPOSE, self.config.propose_ms))
+            (self.step == PROPOSE and self._has_work() and self._time(PROPOSE, self.config.propose_ms))
             or (
                 self.step == PREVOTE
                 and len(self.tally.said(self.round, PREVOTE)) >= quorum
@@ -229,14 +233,14 @@ class Rules:
     def _time_out(self, name: str) -> None:
         if self.timed.get(name) != self.round:
             return
-        if name == PROPOSE and self.step == PROPOSE:  # lines 57 to 60
+        if name == PROPOSE and self.step == PROPOSE:  # OnTimeoutPropose, the paper's lines 57 to 60
             self._vote(PREVOTE, None)
-        elif name == PREVOTE and self.step == PREVOTE:  # lines 61 to 64
+        elif name == PREVOTE and self.step == PREVOTE:  # OnTimeoutPrevote, lines 61 to 64
             self._vote(PRECOMMIT, None)
-        elif name == PRECOMMIT:  # lines 65 to 67
+        elif name == PRECOMMIT:  # OnTimeoutPrecommit, lines 65 to 67
             self._start_round(self.round + 1)
 
-    # --- acts -----------------------------------------------------------------------------------------------
+    # --- state transitions --------------------------------------------------------------------------------
 
     def _start_round(self, round_: int) -> None:
         """Start a round (the paper's lines 11 to 13).
@@ -256,8 +260,8 @@ class Rules:
                 self._take_in(m)
 
     def _take_in(self, m: Statement | Proposal) -> bool:
-        """Take a statement of this height, in a round that was reached. Returns whether a rule may apply now."""
-        asleep = not self._is_awake()
+        """Record a vote or proposal for the current or an earlier round. Return whether to re-evaluate ``RULES``."""
+        asleep = not self._has_work()
         if isinstance(m, Proposal):
             said = m.statement
             self.speakers.add(said.by)
@@ -266,14 +270,14 @@ class Rules:
                 self._learn(said.value, m.batch, m.state)
             return True
         self.speakers.add(m.by)
-        return (not self._is_repeated(m) and self.tally.add(m)) or (asleep and self._is_awake())
+        return (not self._is_repeated(m) and self.tally.add(m)) or (asleep and self._has_work())
 
     def _vote(
         self, kind: Kind, value: str | None, valid_round: int = NO_ROUND, records: tuple[Any, ...] = ()
     ) -> None:
         self.step = kind
         said = Statement(self.id, kind, self.height, self.round, value, valid_round)
-        self._tell(said, self._persist((*records, Spoke(said))))
+        self._broadcast(said, self._persist((*records, Spoke(said))))
 
     def _learn(self, value: str | None, batch: Batch, state: str) -> bool:
         """Remember the value with the id ``value`` if it is valid at this height. Returns whether it is valid."""
@@ -294,10 +298,9 @@ class Rules:
         """Return the proposer (line 14): members take turns, and each height begins with another one."""
         return self.members[(height + round_) % len(self.members)]
 
-    def _is_awake(self) -> bool:
-        """Return whether there is something to decide.
-
-        That is so if a request waits here, or if more than ``liars_max`` members, so an honest one, sent a statement.
+    def _has_work(self) -> bool:
+        """Return whether there is something to decide: a request is pending, or f+1 members are active at this
+        height.
         """
         return len(self.speakers) > self.liars_max or len(self.pool) > 0
 
@@ -324,11 +327,11 @@ class Rules:
         self._out.append(SetTimer(name, delay_ns, delay_ns))
         return True
 
-    def _tell(self, message: Statement | Proposal, after: int | None = None) -> None:
+    def _broadcast(self, message: Statement | Proposal, after: int | None = None) -> None:
         """Send a message to all members, this one included: its own statements count like those of others."""
         self._out += [Send(member, message, after) for member in self.members]
 
-    def _tell_peers(self, message: Any) -> None:
+    def _send_to_peers(self, message: Any) -> None:
         self._out += [Send(member, message) for member in self.members if member != self.id]
 
     def _persist(self, records: tuple[Any, ...], *, sync: bool = True, compacts: Compaction = "") -> int:

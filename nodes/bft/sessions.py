@@ -44,7 +44,7 @@ class Session(msgspec.Struct, array_like=True, gc=False):
 
 
 class Sessions(dict[str, Session]):
-    """client -> its session."""
+    """A map from client name to session."""
 
     def has_seen(self, client: str, msg_id: int) -> bool:
         """Return whether this request, or a later one of the client, was executed."""

@@ -27,7 +27,7 @@ def answers(n: int) -> int:
 
 
 def sign(config: dict[str, Any], client: str, msg_id: int, body: dict[str, Any]) -> dict[str, Any]:
-    """Add the clients' signature to a request, by the key in the folder ``config["signing_keys"]`` if that is set.
+    """Return ``body`` with a client signature, using the key in the directory ``config["signing_keys"]`` if set.
 
     Otherwise the key is derived from the chain's name. Raises ValueError with a one-line message.
     """

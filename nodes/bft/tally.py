@@ -1,4 +1,4 @@
-"""Counts the statements of one height, and finds quorums of equal ones."""
+"""Counts the votes of one height and detects quorums."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from nodes.bft.messages import Batch, Certificate, Kind, Statement
 
 
 class Tally:
-    """The members' statements in one height. The caller adds at most one for each member, round and kind."""
+    """The votes of one height. The caller adds at most one per member, round and kind."""
 
     __slots__ = ("_said", "agreed", "quorum")
 
@@ -17,14 +17,12 @@ class Tally:
         self._said: dict[tuple[int, Kind], list[Statement]] = {}
 
     def said(self, round_: int, kind: Kind) -> list[Statement]:
-        """Return one statement of each member, in the order of arrival."""
+        """Return the votes of this round and kind, in arrival order."""
         return self._said.get((round_, kind), [])
 
     def add(self, new: Statement) -> bool:
-        """Add a statement. Returns whether it completes a quorum.
-
-        Such a quorum consists of members that made the same statement, or of members that made any statement of this
-        kind in this round. The latter starts a time-out.
+        """Add a vote. Return whether it completes a quorum, either for one value or for any values (which starts a
+        timeout).
         """
         place = (new.round, new.kind)
         said = self._said.setdefault(place, [])

@@ -1,4 +1,4 @@
-"""Remembers the statements of other members, each once, and finds those that contradict one another."""
+"""Records signed votes and proposals, and detects conflicting ones as evidence of Byzantine behaviour."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ STATEMENTS = 64
 """for each member and height, the number of latest statements that are remembered"""
 
 
-def told(said: Statement) -> dict[str, object]:
+def trace_data(said: Statement) -> dict[str, object]:
     """Convert a statement for traces and evidence."""
     return {
         "by": said.by,
@@ -50,7 +50,7 @@ def decision(decided: Certificate, proposer: str) -> dict[str, object]:
 
 
 class Testimony:
-    """The statements of other members, up to a limit. ``hear`` adds one, and returns trace events if it is new."""
+    """A bounded store of signed votes and proposals. ``hear`` adds one, and returns trace events if it is new."""
 
     __slots__ = ("_heard",)
 
@@ -69,9 +69,11 @@ class Testimony:
         lie = next((other for other in heard if self._contradict(other, said)), None)
         heard.append(said)
         del heard[:-STATEMENTS]
-        events = [Trace("heard", told(said))]
+        events = [Trace("heard", trace_data(said))]
         if lie is not None:
-            events.append(Trace("conflict", {"by": said.by, "statements": [told(lie), told(said)]}))
+            events.append(
+                Trace("conflict", {"by": said.by, "statements": [trace_data(lie), trace_data(said)]})
+            )
         return events
 
     @staticmethod
