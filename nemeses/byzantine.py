@@ -1,11 +1,10 @@
-"""Members that lie: they send other messages than the protocol demands (Lamport, Shostak, Pease 1982).
+"""Byzantine faults: members deviate from the protocol (Lamport, Shostak, Pease 1982).
 
-The shapes are ways of lying, which nodes/liar.py implements. Several liars follow one plan: they have the same
-victims, half of the other members. Evidence: how many lies each has told, by its own count.
+nodes/liar.py implements the behaviours. Byzantine members ("liars") collude: all deceive the same half of the other
+members. Each counts its lies, as evidence that the fault had an effect.
 
-A lie told in one round of a protocol can still do harm in later rounds. If the liars changed during a run, more
-members would have lied than the system tolerates. So a run has the same liars from beginning to end: as many members
-as the system tolerates, or one if it tolerates none.
+A lie can still do harm in later rounds, so changing the liars during a run would exceed what the system tolerates.
+A run therefore has fixed liars: as many as the system tolerates, or one if it tolerates none.
 """
 
 from __future__ import annotations
@@ -58,10 +57,10 @@ async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator
         yield effect
         await linger(fault, port, since)
         after = await port.observe()
-        told = {node: after[node].lies - liars.states[node].lies for node in liars.nodes}
+        counts = {node: after[node].lies - liars.states[node].lies for node in liars.nodes}
         effect.evidence = {
-            "nodes": {node: {"lies": lies} for node, lies in told.items()},
-            "bit": any(lies > 0 for lies in told.values()),
+            "nodes": {node: {"lies": lies} for node, lies in counts.items()},
+            "bit": any(lies > 0 for lies in counts.values()),
         }
     finally:
         await each(port, liars.nodes, lambda node: port.lie(node, Lie()))
@@ -69,14 +68,14 @@ async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator
 
 
 def _gave_up(state: NodeState) -> bool:
-    """Return whether the member ended by itself, and not by a signal, because it could not handle the answers to its
-    lies.
+    """Return whether the node exited with an error status, as a Byzantine node may on replies that it cannot
+    handle.
     """
     return not state.up and (state.exit_status or 0) > 0
 
 
 def _by_all(family: str, shape: Shape, slot: Slot) -> list[Fault]:
-    """Plan one fault with all liars of the run."""
+    """Plan one fault that targets all of the run's Byzantine members."""
     return [
         Fault(
             start_ms=slot.start_ms,
@@ -89,7 +88,7 @@ def _by_all(family: str, shape: Shape, slot: Slot) -> list[Fault]:
     ]
 
 
-# shape -> what a report says that the members did, with the victims in place of {}
+# Byzantine behaviour -> its description in reports; {} stands for the deceived members.
 _LIES = {
     "equivocate": "told {} something else than the others",
     "withhold": "kept messages from {}",

@@ -1,4 +1,4 @@
-"""Clocks: the wall clock jumps, or both clocks run at a wrong rate. Evidence: readings taken on the node."""
+"""Clock faults: the wall clock jumps, or wall and monotonic clocks drift. Readings on the node confirm the effect."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ RATE_PPM_MAX = 900_000
 
 
 def _rate(stream: Draws) -> int:
-    """Draw a rate error. Two in three are the greatest possible, because systems tolerate small ones."""
+    """Pick a random drift rate in ppm: the maximum two times in three, because systems tolerate small drift."""
     if stream.below(3):
         return stream.choice((-RATE_PPM_MAX, RATE_PPM_MAX))
     return magnitude(stream, 1_000, RATE_PPM_MAX)
@@ -69,7 +69,7 @@ async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator
 
 
 def evidence(before: NodeState, after: NodeState) -> dict[str, Any]:
-    """Return one node's entry in the evidence (docs/formats.md)."""
+    """Return a node's clock offset and drift before and during the fault, as evidence of its effect."""
     return {
         "offset_ns": after.clock_offset_ns,
         "rate_ppm": after.clock_rate_ppm,
@@ -79,7 +79,7 @@ def evidence(before: NodeState, after: NodeState) -> dict[str, Any]:
 
 
 def _moved(node: dict[str, int], **asked: int) -> bool:
-    """Return whether a reading changed by at least a thousandth of what was ``asked``: smaller changes are drift."""
+    """Return whether the clock's offset or rate changed by at least 0.1 % of the requested amount; less is noise."""
     changes = {reading: abs(node[reading] - node[f"{reading}_before"]) for reading in asked}
     return any(change and change * 1000 >= abs(asked[reading]) > 0 for reading, change in changes.items())
 

@@ -20,11 +20,11 @@ from nemeses.words import of_nodes
 
 Strike = Callable[[FaultPort, str], Awaitable[None]]
 NEEDS = (LIFE, PERHAPS_LIFE)
-"""the abilities that a node must have when it is killed, so that its death can be observed (``Family.needs``)"""
+"""a kill has an observable effect only on a node that no other fault has brought down (``Family.needs``)"""
 
 
 def crashing(strike: Strike) -> Callable[[Fault, FaultPort, Draws], AbstractAsyncContextManager[Effect]]:
-    """Build ``Family.applied`` for a family whose faults take nodes down: ``strike(port, node)`` kills one."""
+    """Return a fault context manager that crashes each target with ``strike(port, node)`` and restarts it on exit."""
 
     @asynccontextmanager
     async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator[Effect]:
@@ -46,7 +46,7 @@ def crashing(strike: Strike) -> Callable[[Fault, FaultPort, Draws], AbstractAsyn
 
 
 def evidence(before: NodeState, after: NodeState) -> dict[str, Any]:
-    """Return one node's entry in the evidence (docs/formats.md)."""
+    """Return a node's process state before and during a crash fault, as evidence of its effect."""
     return {
         "was_up": before.up,
         "incarnation_before": before.incarnation,
@@ -66,7 +66,7 @@ def died(node: dict[str, Any]) -> bool:
 
 
 def observed(evidence: dict[str, Any]) -> str:
-    """Describe the evidence of deaths."""
+    """Describe for the report whether and how each targeted node died."""
     parts = []
     for name, node in of_nodes(evidence):
         if not died(node):
@@ -86,16 +86,16 @@ def _ended(status: Any) -> str:
 
 
 ROLLING_OF_TWO = 5
-"""The weight of ``rolling`` in a cluster of two nodes. There nothing else shows what one of them did alone"""
+"""the weight of ``rolling`` in a two-node cluster, where only it exposes writes that one node accepted alone"""
 CATCH_UP_MS = 20
 """longest time in which the first node of two may catch up before the other one fails"""
 
 
 def rolling(family: str, shape: Shape, slot: Slot) -> list[Fault]:
-    """Plan one fault for each node, in random order. Each fault ends before the next one begins.
+    """Plan a rolling restart: one crash per node, in random order and without overlap.
 
-    Of two nodes the second fails as soon as the first is back: what it did alone is lost if it did not wait for the
-    first one.
+    With two nodes, the second crashes right after the first returns, which exposes writes that it had not
+    replicated.
     """
     pulse = max(50, slot.length_ms // len(slot.nodes))
     gap = pulse // 5 if len(slot.nodes) > PAIR else slot.stream.between(1, CATCH_UP_MS)
@@ -133,8 +133,8 @@ def _crash_loop(family: str, shape: Shape, slot: Slot) -> list[Fault]:
 
 
 def _kill_leader(family: str) -> Callable[[Slot], Fault]:
-    # This fault takes the leader down, and a second one hits the next leader. The second one is ready only when the
-    # first one has ended. So the first one lasts only 60 ms, which is shorter than any election.
+    # Crash the leader to force an election. The crash lasts only 60 ms, less than any election, because the
+    # follow-up fault on the new leader is armed only after this one ends.
     def prelude(slot: Slot) -> Fault:
         return Fault(
             start_ms=slot.start_ms,
@@ -147,7 +147,7 @@ def _kill_leader(family: str) -> Callable[[Slot], Fault]:
     return prelude
 
 
-# shape, which is also its target -> (description, whether a majority of the nodes stays up)
+# target name -> (description, whether a majority of the nodes stays up)
 _TEXTS: dict[str, tuple[str, bool]] = {
     "one": ("one drawn node", True),
     "minority": ("a minority", True),
@@ -160,7 +160,7 @@ _TEXTS: dict[str, tuple[str, bool]] = {
 
 
 def shapes(weights: dict[str, int], family: str, percent: tuple[int, int]) -> tuple[Shape, ...]:
-    """Build the shapes that kill, power-loss and pause share: one for each target, with these weights.
+    """Build the fault variants that kill, power-loss and pause share. ``weights``: name -> relative frequency.
 
     ``percent``: the length, in percent of the interval, of faults during which a majority stays up.
     """

@@ -57,13 +57,13 @@ async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator
     before = chosen.states
     spared = _last_copies(port, chosen.nodes) if fault.shape in DAMAGES else []
     struck = [node for node in chosen.nodes if node not in spared]
-    told = {
+    record = {
         "shape": fault.shape,
         **chosen.detail,
         **fault.parameters,
         **({"spared": spared} if spared else {}),
     }
-    effect = Effect(struck, told)
+    effect = Effect(struck, record)
     since = port.now()
     damaged: dict[str, int] = {}
 
@@ -113,7 +113,7 @@ def _trouble(fault: Fault) -> DiskTrouble:
 
 
 def evidence(before: NodeState, after: NodeState, damaged: int | None = None) -> dict[str, Any]:
-    """Return one node's entry in the evidence (docs/formats.md).
+    """Return how a node's process and disk behaved during the fault, as evidence of its effect.
 
     ``damaged``: how many bytes the fault changed or lost; None for faults that do not touch data.
     """
@@ -157,13 +157,13 @@ def _mean_us(took_ns: int, syncs: int) -> int:
     return took_ns // (1_000 * syncs) if syncs > 0 else 0
 
 
-# shape -> how a report describes the disk
+# fault variant -> how a report describes the disk
 _DISKS = {
     "full": "full",
     "read-only": "read-only",
     "failed-sync": "unable to sync",
 }
-# shape -> how a report describes the damaged data
+# fault variant -> how a report describes the damaged data
 _DATA = {
     "bit-flip": "one bit flipped",
     "lost-sector": "a sector lost",

@@ -9,7 +9,7 @@ T = TypeVar("T")
 
 
 class Draws(Protocol):
-    """A random stream of integers only, so that every Python draws the same. The owner of the seed implements it."""
+    """A seeded random number generator. It uses only integers, so results are equal on all Python versions."""
 
     def below(self, n: int, /) -> int: ...
     def between(self, low: int, high: int, /) -> int: ...

@@ -1,7 +1,7 @@
-"""Families of faults: their parts, how their faults are planned, and what applying one yields.
+"""The types that define a fault family (such as partitions) and its variants, called shapes (such as one-way).
 
-A fault is applied by a context manager. Entering chooses the targets and acts; leaving reads the evidence from the
-affected side, and then heals. After leaving the fault is healed, whatever happened inside.
+A fault is a context manager. Entering it chooses the targets and injects the fault. Exiting it collects evidence of
+the effect from the affected nodes, and always heals the fault, even after an exception.
 """
 
 from __future__ import annotations
@@ -19,18 +19,17 @@ from nemeses.port import FaultPort
 from nemeses.words import Phrase
 
 LENGTH_MS_MIN = 200
-"""shortest planned fault, except for the pulses of a series"""
+"""the minimum duration of a planned fault, except within a rapid series such as a crash loop"""
 PAIR = 2
-"""the size of a cluster in which each node is the only other one"""
+"""the size of a two-node cluster"""
 BRIEF = (20, 45)
 """range of the lengths of faults that disable most of the cluster, in percent of the interval between faults"""
 NEW_LEADER = {"role": "leader"}
 """fields of the trace event ``role`` that a node writes when it becomes leader"""
 
-# The abilities of a node. A fault takes some of them from its targets (``Family.takes``). A killed node has lost
-# ``LIFE``. A node with a full disk may die or not: it has lost ``PERHAPS_LIFE``. The effect of a fault can be
-# observed only if its targets still have certain abilities (``Family.needs``). Families of other packages may name
-# further abilities.
+# Abilities that a fault can take from a node (``Family.takes``), or that a node must have for a fault's effect to
+# be observable (``Family.needs``). A kill takes LIFE; a fault that may crash the node, such as a full disk, takes
+# PERHAPS_LIFE; a pause takes MOTION; a partition takes MESSAGES. Plugins may define more.
 LIFE, PERHAPS_LIFE = "life", "perhaps life"
 MOTION = "motion"
 MESSAGES, TIMELY_MESSAGES = "messages", "timely messages"
@@ -41,9 +40,9 @@ SPOKEN_TO = (LIFE, MOTION, MESSAGES)
 
 
 class Effect(msgspec.Struct):
-    """A fault in force. Leaving its context fills ``evidence`` with what was observed on the affected nodes.
+    """The record of an active fault. When the fault ends, ``evidence`` receives what was observed on its targets.
 
-    ``evidence["bit"]``: whether the fault has "bitten", that is, had an effect (docs/formats.md).
+    ``evidence["bit"]`` is true if the fault had an observable effect (docs/formats.md).
     """
 
     targets: list[str]
@@ -52,7 +51,7 @@ class Effect(msgspec.Struct):
 
 
 class Parameter(msgspec.Struct, frozen=True):
-    """A parameter of a shape.
+    """A parameter of a fault variant, such as a delay or a loss rate.
 
     It is an integer from ``low`` to ``high``, one of ``choices``, or ``names`` of nodes separated by spaces. ``draw``
     makes a value for a planned fault.
@@ -84,7 +83,7 @@ BETWEEN = (
 
 
 class Slot(msgspec.Struct, frozen=True):
-    """The time and the nodes for which a *bout* is planned: one fault, or several that belong together.
+    """The time window and the nodes for which one fault, or one series of related faults, is planned.
 
     ``stream``: the random stream for its choices. ``recovery_ms``: how long the system takes to recover from a fault;
     an election takes less.
@@ -102,7 +101,7 @@ Bout: TypeAlias = Callable[[str, "Shape", Slot], list[Fault]]
 
 
 def single(family: str, shape: Shape, slot: Slot) -> list[Fault]:
-    """Plan one fault that fills the slot."""
+    """Plan one fault that lasts for the whole time window ``slot``."""
     return [
         Fault(
             start_ms=slot.start_ms,
@@ -116,7 +115,7 @@ def single(family: str, shape: Shape, slot: Slot) -> list[Fault]:
 
 
 class Shape(msgspec.Struct, frozen=True):
-    """One form of a family's faults.
+    """A variant of a fault family, such as ``one-way`` for partitions.
 
     - ``weight``: how often it is planned, compared with the family's other shapes, if only the family is named. With
       0 it is never planned, only written by hand.
@@ -146,7 +145,7 @@ class Shape(msgspec.Struct, frozen=True):
     weight_of_two: int = 0
 
     def likelihood(self, nodes: int) -> int:
-        """Return its weight among the shapes that a run of so many nodes may draw."""
+        """Return this variant's weight for random selection in a cluster of ``nodes`` nodes."""
         return max(1, self.weight_of_two if nodes == PAIR and self.weight_of_two else self.weight)
 
     def draw(self, stream: Draws) -> dict[str, int | str]:
@@ -154,7 +153,7 @@ class Shape(msgspec.Struct, frozen=True):
 
 
 class Words(msgspec.Struct, frozen=True):
-    """A family's descriptions of its faults in a report. The report has a general text for each that is missing."""
+    """The hooks that describe a family's faults in reports. Reports use generic text for any that is omitted."""
 
     phrase: Callable[[list[str], dict[str, Any]], Phrase] | None = None
     """(targets, detail) -> what happened"""
@@ -163,25 +162,26 @@ class Words(msgspec.Struct, frozen=True):
     links: str = ""
     """what the family does to links. A report adds the environment's means if it is known: ``cuts by proxies``"""
     rank: int = 100
-    """order of suspicion: faults that tear a cluster apart (10) come before those that only slow it down (90)"""
+    """sort order in reports: the most disruptive faults (10) come before those that only slow a cluster down (90)"""
 
 
 class Shrinking(msgspec.Struct, frozen=True):
-    """How the search for a smaller run makes a family's faults smaller, besides their length and their targets."""
+    """The hooks that simplify a family's faults when a failing run is minimized, beyond duration and targets."""
 
     pinned: Callable[[Fault, dict[str, Any]], list[Fault]] = lambda fault, _: [fault]
     """(fault, its detail in a run's record) -> faults that repeat what it did in that run, without random choices"""
     parts: Callable[[Fault, Sequence[str]], Iterable[Fault]] = lambda *_: ()
     """(fault, nodes) -> smaller faults, each of which does a part of what this one does"""
     works: Callable[[Mapping[str, int | str]], bool] = lambda _: False
-    """(parameters) -> whether a fault that the search for smaller faults gave these parameters still has an effect"""
+    """(parameters) -> whether a fault with these reduced parameters still has an effect"""
 
 
 class Family(msgspec.Struct, frozen=True):
-    """A family of faults. ``name`` is also the capability that an environment must have.
+    """A kind of fault, such as ``partition``. An environment supports it if ``name`` is among its capabilities.
 
-    ``applied(fault, port, stream)`` injects a fault, and heals it when it ends. A fault without an observed effect is
-    reported as hidden if other faults explain that: each of its targets had lost an ability in ``needs`` to them.
+    ``applied(fault, port, stream)`` is a context manager that injects the fault and heals it on exit. A fault
+    without observed effect is reported as hidden if other faults masked it, by taking from each target an ability
+    in ``needs``.
     """
 
     name: str
@@ -206,7 +206,7 @@ class Family(msgspec.Struct, frozen=True):
 
 
 def on_new_leader(prelude: Callable[[Slot], Fault]) -> Bout:
-    """Plan two faults: ``prelude`` takes the leader away, and the fault itself hits the leader that is elected next.
+    """Return a planner of two faults: ``prelude`` deposes the leader, and the second one targets its successor.
 
     The second fault lasts until the first leader is back and there was time for another election.
     """
@@ -228,7 +228,7 @@ def on_new_leader(prelude: Callable[[Slot], Fault]) -> Bout:
 
 
 def on_trigger(family: str, shape: Shape, slot: Slot, trigger: Trigger, start_ms: int, stop_ms: int) -> Fault:
-    """Plan a fault of this shape that waits for the trace event of ``trigger``, from ``start_ms`` to ``stop_ms``."""
+    """Plan a fault that fires if the trace event ``trigger`` occurs between ``start_ms`` and ``stop_ms``."""
     return Fault(
         start_ms=start_ms,
         stop_ms=stop_ms,

@@ -96,15 +96,15 @@ def _phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
 
 
 def _on_one_link(fault: Fault, nodes: Sequence[str]) -> Iterator[Fault]:
-    """Yield smaller faults, two for each link: one loses its messages, one delays each by the fault's length."""
+    """Yield single-link candidates for minimizing a fault: each drops or delays the messages on one link."""
     return on_one_link(fault, nodes, delay_us=min((fault.stop_ms - fault.start_ms) * 1_000, US_MAX))
 
 
 def _works(parameters: Mapping[str, int | str]) -> bool:
-    """Return whether a rule does more than change the order of messages.
+    """Return whether the parameters of a minimized link fault are still significant.
 
-    Every rule lets messages overtake one another, even if its numbers are negligible. That alone may be enough for a
-    failure to appear again, and the report would wrongly blame the numbers.
+    Any link rule allows reordering, even with negligible parameters. If reordering alone reproduced the failure,
+    the report would wrongly blame those parameters.
     """
     numbers = {name: value for name, value in parameters.items() if isinstance(value, int)}
     delays_us = [numbers.pop(name, 0) for name in ("delay_us", "jitter_us")]

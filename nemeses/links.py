@@ -1,6 +1,6 @@
-"""Sets of links, named by groups of nodes, so that the cost of a cut grows with the nodes and not with their pairs.
+"""Sets of directed links, represented by node groups so that their size is linear in the number of nodes.
 
-Each set can say whether it has a link, and can be iterated link by link if there are few nodes.
+Each set supports membership tests and, for small clusters, iteration.
 """
 
 from __future__ import annotations
@@ -101,8 +101,8 @@ class Distant(Links):
 
 
 def frames(port: FaultPort, links: Links, what: str) -> dict[str, int]:
-    """Return how many frames were ``refused`` or ``altered`` so far: on each link, as ``n0>n1``, or for many nodes
-    from group to group.
+    """Return the counter ``what`` (``refused`` or ``altered`` messages) per link, with keys like ``n0>n1``. In
+    large clusters, counts are summed per pair of node groups.
     """
     counts = port.links()
     if len(port.nodes) <= EACH_MAX:
@@ -120,7 +120,7 @@ def _group(nodes: Sequence[str]) -> str:
     return nodes[0] if len(nodes) == 1 else f"{nodes[0]} and {len(nodes) - 1} more"
 
 
-# --- faults of links: descriptions and parts ----------------------------------------------------------------
+# --- describing and minimizing link faults ----------------------------------------------------------------
 
 
 def messages(side: Sequence[str], others: Sequence[str], direction: object) -> str:
@@ -132,7 +132,7 @@ def messages(side: Sequence[str], others: Sequence[str], direction: object) -> s
 
 
 def counted(field: str, verb: str) -> Callable[[dict[str, Any]], str]:
-    """Build a description of evidence that counts frames in ``field``: ``12 messages refused (n0 → n1: 12)``."""
+    """Return a formatter for the per-link counts in ``evidence[field]``: ``12 messages refused (n0 → n1: 12)``."""
 
     def say(evidence: dict[str, Any]) -> str:
         counts = mapping(evidence.get(field))
@@ -153,7 +153,7 @@ def only_between(
 
 
 def on_one_link(fault: Fault, nodes: Sequence[str], **parameters: int) -> Iterator[Fault]:
-    """Yield smaller faults for each link and direction: one loses the messages, one alters them by ``parameters``."""
+    """Yield candidates for minimizing a fault to fewer links. Each drops messages or applies ``parameters``."""
     others = str(fault.parameters.get(OTHERS, "")).split() or [n for n in nodes if n not in fault.target]
     direction = str(fault.parameters.get("direction", "both"))
     if len(fault.target) == len(others) == 1 and direction != "both":

@@ -46,7 +46,7 @@ async def _wanted(fault: Fault, port: FaultPort, stream: Draws) -> tuple[list[st
     chosen = await resolve(fault.target, port, stream)
     gone = [n for n in chosen.nodes if n in members] or stream.shuffle(members)[
         :1
-    ]  # members that the fault names may have left already
+    ]  # fall back to a random member if the targets have already left
     left = [n for n in members if n not in gone]
     come = spares[: len(members) - len(left)] if fault.shape == "replace" else []
     return left + come, chosen.detail
@@ -68,23 +68,23 @@ async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator
     come, go = [n for n in wanted if n not in before], [n for n in before if n not in wanted]
     since = port.now()
     patience = max(PATIENCE_NS, (fault.stop_ms - fault.start_ms) * 1_000_000)
-    told = {"shape": fault.shape, **detail, "members": list(before), "come": come, "go": go}
-    effect = Effect([*go, *come] or list(before), told)
+    record = {"shape": fault.shape, **detail, "members": list(before), "come": come, "go": go}
+    effect = Effect([*go, *come] or list(before), record)
     try:
         changes = await port.regroup(wanted, since + patience)
         seen = await _changed(port, come, go)
         yield effect
         await linger(fault, port, since)
-        # a change may have happened since, though its answer was lost
+        # Check again: a change whose reply was lost may have taken effect by now.
         seen = seen or await _changed(port, come, go)
         effect.evidence = {"changes": changes, "members": seen, "bit": bool(seen)}
     except Exception:
-        await _back(port, stream, patience)
+        await _restore_size(port, stream, patience)
         raise
-    effect.evidence["undone"] = await _back(port, stream, patience)
+    effect.evidence["undone"] = await _restore_size(port, stream, patience)
 
 
-async def _back(port: FaultPort, stream: Draws, patience_ns: int) -> list[str]:
+async def _restore_size(port: FaultPort, stream: Draws, patience_ns: int) -> list[str]:
     """Restore the cluster's size: remove random members, or add random spares."""
     members = stream.shuffle(port.members)
     spares = stream.shuffle([n for n in port.nodes if n not in members])
@@ -105,8 +105,8 @@ def _observed(evidence: dict[str, Any]) -> str:
     views: dict[tuple[str, ...], list[str]] = {}
     for node, names in mapping(evidence.get("members")).items():
         views.setdefault(tuple(names), []).append(node)
-    said = [f"{listing(nodes)} saw {listing(names)}" for names, nodes in views.items()]
-    return "; ".join([*map(str, evidence.get("changes") or ()), *said])
+    reports = [f"{listing(nodes)} saw {listing(names)}" for names, nodes in views.items()]
+    return "; ".join([*map(str, evidence.get("changes") or ()), *reports])
 
 
 def _pinned(fault: Fault, detail: dict[str, Any]) -> list[Fault]:

@@ -1,7 +1,8 @@
-"""The users' own faults, in files that are named by their path: ``./compact.py``.
+"""Loads user-defined faults from Python files, such as ``./compact.py``.
 
-Such a file has functions that block: ``begin(host, port)`` does something to a member where clients reach it, and
-``end(host, port)``, if there is one, undoes it. Or it has a whole ``FAMILY`` (nemeses/family.py).
+A file defines a blocking function ``begin(host, port)``, which injects the fault through a node's client address,
+and optionally ``end(host, port)``, which undoes it. Alternatively it defines a complete ``FAMILY``
+(nemeses/family.py).
 """
 
 from __future__ import annotations
@@ -46,20 +47,20 @@ def from_file(name: str) -> Family:
 def _loaded(name: str, path: Path, version: int) -> Family:
     del version  # ``version`` is only a key of the cache: a file that has changed is loaded again
     try:
-        held = runpy.run_path(str(path))
+        namespace = runpy.run_path(str(path))
     except Exception as e:
         raise ValueError(f"{name}: {type(e).__name__}: {' '.join(str(e).split())}") from e
-    found = held.get("FAMILY")
+    found = namespace.get("FAMILY")
     if isinstance(found, Family):
         return msgspec.structs.replace(found, name=name)
-    if not callable(held.get("begin")):
+    if not callable(namespace.get("begin")):
         raise ValueError(f"{name}: expected a function begin(host, port), or a FAMILY")  # noqa: TRY004  bad input
-    told = str(held.get("__doc__") or "").strip().partition("\n")[0]
+    summary = str(namespace.get("__doc__") or "").strip().partition("\n")[0]
     return Family(
         name,
-        told,
+        summary,
         SHAPES,
-        partial(_applied, held["begin"], held.get("end")),
+        partial(_applied, namespace["begin"], namespace.get("end")),
         needs=(LIFE, MOTION),
         visits=True,
         words=Words(partial(_phrase, path.stem), _observed),

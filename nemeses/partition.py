@@ -1,7 +1,7 @@
-"""Partitions: messages on chosen links are refused, both ways or one way.
+"""Network partitions: messages on chosen links are dropped, in one or both directions.
 
-Every shape has a *side*, the nodes of its target, and cuts links between it and others. Evidence: frames
-refused on each cut link, counted where they would have been received.
+A fault's target nodes are called its *side*. The number of messages dropped on each link, counted at the receiver,
+shows whether the fault had an effect.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ def _split(nodes: Sequence[str], side: Sequence[str], _fault: Fault, _stream: Dr
 
 
 def _one_way(nodes: Sequence[str], side: Sequence[str], fault: Fault, _stream: Draws) -> Cut:
-    """Cut one direction: with ``in`` the side receives nothing, with ``out`` the others receive nothing from it."""
+    """Cut one direction: ``in`` drops messages to the nodes in ``side``, ``out`` drops messages from them."""
     rest = others(nodes, side)
     direction = fault.parameters["direction"]
     links = Between(side, rest, into=direction == "in", out=direction == "out")
@@ -75,7 +75,7 @@ def _one_way(nodes: Sequence[str], side: Sequence[str], fault: Fault, _stream: D
 
 
 def _bridge(nodes: Sequence[str], side: Sequence[str], _fault: Fault, stream: Draws) -> Cut:
-    """Separate two halves that both reach the side (one node)."""
+    """Split the cluster into two halves that are connected only through the bridge node in ``side``."""
     rest = stream.shuffle(others(nodes, side))
     half = len(rest) // 2
     a, b = sorted(rest[:half]), sorted(rest[half:])
@@ -83,7 +83,7 @@ def _bridge(nodes: Sequence[str], side: Sequence[str], _fault: Fault, stream: Dr
 
 
 def _partial(nodes: Sequence[str], side: Sequence[str], _fault: Fault, stream: Draws) -> Cut:
-    """Separate the side from a second group; a third group, not empty, reaches both."""
+    """Cut ``side`` off from a random group of nodes, while the remaining nodes can still reach both."""
     rest = stream.shuffle(others(nodes, side))
     size = stream.between(1, max(1, len(rest) - 1))
     cut_off, reached = sorted(rest[:size]), sorted(rest[size:])
@@ -138,7 +138,7 @@ async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator
 
 
 def _prelude(slot: Slot) -> Fault:
-    """Cut off the leader until another one leads. When the first one comes back, its log is outdated."""
+    """Plan a partition that isolates the leader for about as long as electing a new one takes."""
     return Fault(
         start_ms=slot.start_ms,
         stop_ms=slot.start_ms + slot.recovery_ms * slot.stream.between(80, 200) // 100,
@@ -245,7 +245,7 @@ def _from_others(groups: Groups, detail: dict[str, Any]) -> Phrase:
     return Phrase(messages(groups[0], groups[1], detail.get("direction")), "were", "lost")
 
 
-# (shape, or "" for any other; number of groups in the fault's detail) -> function that describes the fault
+# (partition variant or "" as the fallback, number of node groups) -> function that describes the fault
 _PHRASES: dict[tuple[str, int], Callable[[Groups, dict[str, Any]], Phrase]] = {
     ("one-way", 2): _deaf_or_mute,
     ("bridge", 3): _bridged,
@@ -285,8 +285,8 @@ def _pinned(fault: Fault, detail: dict[str, Any]) -> list[Fault]:
 
 
 _DIRECTION = Parameter("direction", 0, 0, lambda s: s.choice(DIRECTIONS), DIRECTIONS)
-# In many systems only the leader exchanges messages with the others, and a cut between two followers stops nothing.
-# So the plans of bridge and partial cut a link of the leader.
+# In many systems followers talk only to the leader, so a cut between two followers has no effect. Partitions
+# therefore favour the leader's links.
 _SIDES = (("one", 1), ("leader", 2), ("minority", 1))
 
 FAMILY = Family(

@@ -30,7 +30,7 @@ async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator
     held = [node for node in chosen.nodes if before[node].up]
     try:
         await each(port, held, port.pause)
-        # read the state at once, too, because another fault may kill a paused node
+        # Observe the nodes right away as well, because another fault may kill them before the pause ends.
         during = await port.observe()
         yield effect
         await linger(fault, port, since)
@@ -70,9 +70,9 @@ def _observed(evidence: dict[str, Any]) -> str:
 
 
 def _stutter(family: str, shape: Shape, slot: Slot) -> list[Fault]:
-    """Plan pauses of one node, each twice as long as the last, so that one is just longer than a time-out.
+    """Plan four pauses of one node, doubling in length, so that one is likely to just exceed a timeout.
 
-    Between two of them the node runs for so short a time that it hardly gets an answer from others.
+    Between pauses the node runs for only a few milliseconds, usually too few for a round trip.
     """
     target = (slot.stream.choice(slot.nodes),)
     between_ms = slot.stream.choice(BETWEEN_MS)

@@ -1,4 +1,4 @@
-"""The port through which faults act on a cluster. Environments implement it; families use it.
+"""The interface through which faults act on a cluster. Each environment (simulator, containers...) implements it.
 
 It has primitives, which the families compose. A primitive returns when the fault is in force. Links are directed
 pairs ``(src, dst)`` of node names.
@@ -57,10 +57,10 @@ class Damage(msgspec.Struct, frozen=True):
 
 
 class Lie(msgspec.Struct, frozen=True):
-    """How a member lies. Without a ``way`` it is honest."""
+    """A member's Byzantine behaviour. An empty ``way`` means that it is honest."""
 
     way: str = ""
-    """a shape of nemeses/byzantine.py"""
+    """the name of the behaviour, such as ``equivocate`` (nemeses/byzantine.py)"""
     victims: tuple[str, ...] = ()
     """members that the liar deceives: they get other messages than the rest"""
     share_ppm: int = 1_000_000
@@ -70,7 +70,7 @@ class Lie(msgspec.Struct, frozen=True):
 
 
 class LinkCount(msgspec.Struct):
-    """The frames of one directed link, counted at the receiver."""
+    """The message counters of one directed link, measured at the receiver."""
 
     delivered: int = 0
     refused: int = 0
@@ -107,9 +107,9 @@ class NodeState(msgspec.Struct):
     damaged: int = 0
     """how many bytes of the node's data ``damage`` has changed and ``mend`` has not restored or accepted yet"""
     throttled_ns: int = 0
-    """time so far in which the node stood still because its share of a processor was used up"""
+    """total time for which the node was throttled by its CPU limit"""
     waited: int = 0
-    """messages so far that had to wait because the node stood still for lack of a processor"""
+    """the number of messages delayed so far by CPU throttling"""
     limits: str = ""
     """the node's limited resources: ``cpu``, ``memory`` or ``cpu, memory``; empty: none"""
     lying: str = ""
@@ -159,7 +159,7 @@ class FaultPort(Protocol):
         ...
 
     async def cut(self, links: Iterable[Link]) -> int:
-        """Refuse all messages on these links, and return a handle. Overlapping cuts add up.
+        """Drop all messages on these links, and return a handle for ``release``. Cuts may overlap.
 
         For many nodes the links are named by groups (nemeses/links.py).
         """
@@ -170,7 +170,7 @@ class FaultPort(Protocol):
         ...
 
     async def release(self, handle: int) -> None:
-        """Undo one ``cut`` or ``shape``."""
+        """Undo the call of ``cut`` or ``shape`` that returned ``handle``."""
         ...
 
     async def leave(self, node: str) -> None:
@@ -222,11 +222,11 @@ class FaultPort(Protocol):
         ...
 
     async def mend(self, node: str) -> None:
-        """Undo ``damage`` if the node is down and the data still as damaged. Otherwise the damage stays."""
+        """Undo ``damage`` if the node is down and has not modified the damaged data since; otherwise do nothing."""
         ...
 
     async def limit_cpu(self, node: str, percent: int) -> None:
-        """Limit the node to this share of one processor, also later incarnations. 100: no limit."""
+        """Limit the node to ``percent`` of one CPU, across restarts. 100 removes the limit."""
         ...
 
     async def limit_memory(self, node: str, headroom_kb: int | None) -> None:
@@ -238,7 +238,7 @@ class FaultPort(Protocol):
         ...
 
     async def lie(self, node: str, lie: Lie) -> None:
-        """Make the node lie in this way, and in no other, also in later incarnations."""
+        """Set the node's Byzantine behaviour, replacing any previous one. It persists across restarts."""
         ...
 
     async def observe(self) -> dict[str, NodeState]: ...

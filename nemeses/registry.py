@@ -1,4 +1,4 @@
-"""All families by name: this package's, and those of other packages (entry-point group ``splitbrain.nemeses``).
+"""The registry of fault families: built-in ones and plugins (entry-point group ``splitbrain.nemeses``).
 
 A nemesis is named ``family`` or ``family:shape``. The family's name is the capability that its environment must have.
 A family whose name ends with ``.py`` is in the file of that path.
@@ -47,7 +47,7 @@ class UnknownNameError(ValueError):
 
 
 def names() -> list[str]:
-    """List all families, this package's first."""
+    """List the names of all fault families, built-in ones first."""
     others = {e.name for e in entry_points(group=GROUP)} - FAMILIES.keys()
     return [*FAMILIES, *sorted(others)]
 
@@ -58,7 +58,7 @@ def get(name: str) -> Family:
 
 
 def parse(name: str) -> tuple[Family, Shape | None]:
-    """Return the family, and the shape if one is named."""
+    """Resolve ``family`` or ``family:shape`` to the fault family and its variant, which is None if not given."""
     family_name, colon, shape_name = name.partition(":")
     if family_name.endswith(".py"):
         family: Family | None = own.from_file(family_name)

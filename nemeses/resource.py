@@ -1,11 +1,9 @@
-"""Too few resources: a share of a processor, or hardly more memory than is in use.
+"""Resource faults: CPU throttling and memory limits.
 
-A node with ``percent`` of a processor stands still for the rest of each tenth of a second. Evidence: for how long it
-stood still, and which messages had to wait meanwhile.
+A throttled node runs for ``percent`` of every 100 ms. The fault had an effect if that delayed messages.
 
-With ``headroom_kb`` a node may take at most that much memory in addition to what it uses when the fault begins, or
-when the node starts. If it needs more, it exits or the operating system kills it. When the fault ends, it starts
-again. Evidence: its death.
+A memory limit allows ``headroom_kb`` beyond what the node uses when the fault begins or the node starts. The fault
+had an effect if the node exits or is killed; it is restarted when the fault ends.
 """
 
 from __future__ import annotations
@@ -58,7 +56,7 @@ async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator
         yield effect
         await linger(fault, port, since)
         after = await port.observe()
-        tell, starved = (_stood, _waited_for) if slow else (death, died)
+        tell, starved = (_throttling, _waited_for) if slow else (death, died)
         nodes = {n: tell(before[n], after[n]) for n in chosen.nodes}
         bit = any(map(starved, nodes.values()))
         stood = [name for name, node in nodes.items() if node.get("throttled_ns")]
@@ -76,8 +74,8 @@ async def _heal(port: FaultPort, node: str, *, slow: bool) -> None:
         await port.start(node)
 
 
-def _stood(before: NodeState, after: NodeState) -> dict[str, Any]:
-    """Return one node's entry in the evidence (docs/formats.md)."""
+def _throttling(before: NodeState, after: NodeState) -> dict[str, Any]:
+    """Return how long a node was CPU-throttled during the fault, and how many messages that delayed."""
     return {
         "throttled_ns": after.throttled_ns - before.throttled_ns,
         "waited": after.waited - before.waited,
@@ -85,7 +83,7 @@ def _stood(before: NodeState, after: NodeState) -> dict[str, Any]:
 
 
 def _waited_for(node: dict[str, Any]) -> bool:
-    """Return whether the node stood still while messages waited for it."""
+    """Return whether CPU throttling delayed any message to the node."""
     return bool(node["throttled_ns"] > 0 and node["waited"] != 0)
 
 

@@ -105,16 +105,18 @@ def plan(
         tracks = [[0, 1], *tracks[2:]]
     found: list[tuple[int, Fault]] = []
     for track in tracks:
-        players = []
+        on_track = []
         for rank in track:
             family, shapes = families[rank]
             hit = sorted(stream.shuffle(nodes)[:liars], key=nodes.index) if family.liars else nodes
-            players.append(_Player(rank, family, [(s, s.likelihood(len(nodes))) for s in shapes], tuple(hit)))
+            on_track.append(
+                _PlannedFamily(rank, family, [(s, s.likelihood(len(nodes))) for s in shapes], tuple(hit))
+            )
         spans: tuple[int, ...] = (interval_ms,)
         if scale_ms is not None:
             scaled = tuple(max(1, scale_ms * percent // 100) for percent in SCALES)
             spans = (time_limit_ms // 2,) if stream.chance(LONG_PPM) else scaled
-        found.extend(_follow(players, time_limit_ms, spans, stream, scale_ms or 0))
+        found.extend(_plan_track(on_track, time_limit_ms, spans, stream, scale_ms or 0))
     found.sort(key=lambda item: (item[1].start_ms, item[0]))
     if len(families) > 1:
         together = Together(len(nodes), (len(nodes) - 1) // 2 if may_fail is None else may_fail, stream)
@@ -147,8 +149,8 @@ def _drawable(family: Family, nodes: int, *, led: bool, bears: Collection[str]) 
     return shapes
 
 
-class _Player(NamedTuple):
-    """A family in a plan: its position ``rank``, its shapes with their weights, and the nodes that it may hit."""
+class _PlannedFamily(NamedTuple):
+    """A fault family being scheduled: its index ``rank``, its weighted variants, and the nodes that it may target."""
 
     rank: int
     family: Family
@@ -156,13 +158,13 @@ class _Player(NamedTuple):
     nodes: tuple[str, ...]
 
 
-def _follow(
-    track: Sequence[_Player], time_limit_ms: int, spans: tuple[int, ...], stream: Draws, scale_ms: int
+def _plan_track(
+    track: Sequence[_PlannedFamily], time_limit_ms: int, spans: tuple[int, ...], stream: Draws, scale_ms: int
 ) -> list[tuple[int, Fault]]:
-    """Fill the run with faults of one family, or of two that act together, one bout after the other.
+    """Plan successive faults up to the time limit for the one or two families in ``track``, as (rank, fault) pairs.
 
-    Each bout draws its interval from ``spans``. ``scale_ms`` is how long the system takes to recover, if known: then
-    most bouts begin after it has recovered.
+    The interval between them is picked at random from ``spans``. ``scale_ms``, the system's recovery time or 0 if
+    unknown, lengthens the fault-free gaps.
     """
     out: list[tuple[int, Fault]] = []
     start = min(FIRST_MS, time_limit_ms // 4)
@@ -170,8 +172,8 @@ def _follow(
     while start + LENGTH_MS_MIN <= time_limit_ms:
         interval_ms = spans[0] if len(spans) == 1 else stream.choice(spans)
         bouts = _bouts(track, start, interval_ms, time_limit_ms, stream, scale_ms)
-        out.extend((player.rank, f) for player, bout in bouts for f in bout if f.end_ms <= time_limit_ms)
-        # leave a healthy moment, so that the effects of two bouts can be told apart
+        out.extend((planned.rank, f) for planned, bout in bouts for f in bout if f.end_ms <= time_limit_ms)
+        # Leave a fault-free gap, so that the effects of successive faults can be distinguished.
         end_ms = max(bout[-1].end_ms for _, bout in bouts)
         healthy = end_ms + stream.between(20, max(20, interval_ms // 4, scale_ms))
         start = max(healthy, start + interval_ms * stream.between(70, 130) // 100)
@@ -179,19 +181,26 @@ def _follow(
 
 
 def _bouts(
-    track: Sequence[_Player], start: int, interval_ms: int, time_limit_ms: int, stream: Draws, scale_ms: int
-) -> list[tuple[_Player, list[Fault]]]:
-    """Plan one bout for each family in ``track``. The second bout begins with the first one, or just after it."""
-    found: list[tuple[_Player, list[Fault]]] = []
+    track: Sequence[_PlannedFamily],
+    start: int,
+    interval_ms: int,
+    time_limit_ms: int,
+    stream: Draws,
+    scale_ms: int,
+) -> list[tuple[_PlannedFamily, list[Fault]]]:
+    """Plan the next fault or fault series of each family in ``track``. A second family starts together with the
+    first, or just after it ends.
+    """
+    found: list[tuple[_PlannedFamily, list[Fault]]] = []
     length = 0
-    for player in track:
-        shape = weighted(stream, player.shapes)
+    for planned in track:
+        shape = weighted(stream, planned.shapes)
         length = length or max(LENGTH_MS_MIN, interval_ms * stream.between(*shape.percent) // 100)
         length = min(length, time_limit_ms - start)
         if length < LENGTH_MS_MIN:
             break
-        slot = Slot(start, length, player.nodes, stream, *([scale_ms] if scale_ms else []))
-        found.append((player, shape.bout(player.family.name, shape, slot)))
+        slot = Slot(start, length, planned.nodes, stream, *([scale_ms] if scale_ms else []))
+        found.append((planned, shape.bout(planned.family.name, shape, slot)))
         if len(track) > 1 and stream.below(3) == 0:
             start = found[-1][1][-1].end_ms + stream.between(1, SOON_MS)
     if len(found) > 1 and all(len(bout) == 1 and bout[0].trigger is None for _, bout in found):

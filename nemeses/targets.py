@@ -48,7 +48,7 @@ def able(states: dict[str, NodeState], node: str) -> bool:
 
 Pick = Callable[[list[str], str, int], list[str]]
 
-# target -> function that chooses nodes from (members in random order, able ones first; leader; size of a minority)
+# target name -> function that picks nodes from (shuffled members with running ones first, leader, minority size)
 WAYS: dict[str, Pick] = {
     "one": lambda order, *_: order[:1],
     "leader": lambda _, leader, __: [leader],

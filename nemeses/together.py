@@ -53,9 +53,10 @@ def aimed(
 
 
 def with_early_restart(family: Family, fault: Fault, other: Fault) -> Fault:
-    """Halve a crash that would end together with the ``other`` fault, so that members restart while that one lasts.
+    """Halve the duration of a crash that would end together with ``other``, so that nodes restart during ``other``.
 
-    A member that restarts while it is cut off has nothing but its own disk, so whatever it failed to store shows.
+    A node that restarts during a partition can rely only on its disk, which exposes state that it failed to
+    persist.
     """
     if LIFE not in family.takes or fault.stop_ms != other.stop_ms:
         return fault
@@ -63,7 +64,7 @@ def with_early_restart(family: Family, fault: Fault, other: Fault) -> Fault:
 
 
 def _ways(family: Family, fault: Fault) -> tuple[Target, ...]:
-    """Return the targets that the fault's shape allows; none if the fault names its members, as those of liars do."""
+    """Return the target selectors that the fault's variant allows, or () if the fault names specific nodes."""
     shape = family.shape(fault.shape) if isinstance(fault.target, str) else None
     return tuple(way for way, _ in shape.targets) if shape is not None else ()
 
@@ -85,7 +86,7 @@ def _same_members(
         return way, way
     if way not in DRAWN:
         return targets
-    order = stream.shuffle(nodes)  # draw once for both
+    order = stream.shuffle(nodes)  # choose the nodes now, so that both faults get the same ones
     chosen = frozenset(WAYS[str(way)](order, order[0], max(1, (len(order) - 1) // 2)))
     members = tuple(node for node in nodes if node in chosen)
     return members, members
@@ -101,7 +102,7 @@ def _on_the_same(fault: Fault, other: Fault) -> bool:
 
 
 class Together:
-    """A schedule in the making, with faults of several families."""
+    """A schedule builder that limits how many members overlapping faults of different families disable at once."""
 
     def __init__(self, nodes: int, may_fail: int, stream: Draws) -> None:
         self._nodes = nodes
@@ -145,9 +146,11 @@ class Together:
         return fault
 
     def _bearable(self, lost: int, gone: Sequence[int], members: int, *, crowded: bool) -> bool:
-        """Return whether a fault that disables ``lost`` members may overlap with others that disable ``gone``."""
+        """Return whether a fault that disables ``lost`` members may overlap with faults that disable ``gone``
+        members each. ``crowded`` permits exceeding the cluster's fault tolerance.
+        """
         if not self._may_fail or self._nodes in gone:
-            return False  # no healthy member is left to hit, or to show the effect
+            return False  # the cluster tolerates no failure, or another fault already disables every node
         if members < self._nodes:
             return crowded or lost + sum(gone) <= min(self._may_fail, (members - 1) // 2)
         return crowded or not lost or lost + sum(gone) <= self._may_fail
@@ -163,5 +166,5 @@ class Together:
             hit = len(pick(names, names[0], few)) if pick is not None else self._nodes // 2 + 1
         else:
             hit = len(fault.target)
-        # of two sides cut off from each other the larger one still serves
+        # In a partition the larger side keeps serving, so only the smaller side counts as disabled.
         return hit if LIFE in family.takes or MOTION in family.takes else min(hit, self._nodes - hit)

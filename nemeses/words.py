@@ -72,7 +72,7 @@ def number(detail: Mapping[str, Any], field: str) -> int:
 
 
 def unasked(nodes: Sequence[str], how: str) -> str:
-    """Say why nothing shows that these nodes stood still, and what to change."""
+    """Explain that pausing or throttling these nodes had no visible effect because no message reached them."""
     it = "it was" if len(nodes) == 1 else "they were"
     return (
         f"no message reached {listing(nodes)} while {it} {how}; more clients or a higher rate would send some"
@@ -80,6 +80,6 @@ def unasked(nodes: Sequence[str], how: str) -> str:
 
 
 def of_nodes(evidence: Mapping[str, Any]) -> list[tuple[str, dict[str, Any]]]:
-    """Return the evidence of each node, sorted by name."""
+    """Return (node name, observations) pairs from a fault's evidence, sorted by name."""
     nodes = mapping(evidence.get("nodes"))
     return [(name, mapping(nodes[name])) for name in sorted(nodes)]
