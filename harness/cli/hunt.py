@@ -57,7 +57,7 @@ def hunt(
     no_shrink: Annotated[bool, typer.Option("--no-shrink", help="Leave failures as they are.")] = False,
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
-    """Hunt, shrink the first failure of each kind, and write a report. Returns an exit code as ``run`` does."""
+    """Run random tests, minimize the first failure of each kind, write a report, and return the exit code."""
     from harness.hunting.display import HuntProgress, lines  # noqa: PLC0415 (after the arguments)
     from harness.hunting.ground import ground_of, in_fair_weather, measured  # noqa: PLC0415
     from harness.hunting.hunter import Bounds, Hunter  # noqa: PLC0415
@@ -78,8 +78,7 @@ def hunt(
     name = slug(Path(binary or system).stem + (f"-{bug}" if bug else ""))
     ground = ground_of(spec_of({**stated, "name": name}, "hunt"))
     place = place_of(dask, jobs, simulated=ground.base.simulated)
-    # The project's own systems state which workloads they answer. For any other system a run without faults shows
-    # which ones work.
+    # Built-in systems declare their workloads. For other systems, find the usable ones with fault-free trial runs.
     if described(ground.base) is None:
         say(f"first without faults: {', '.join(ground.workloads)}")
         asked = ground.workloads

@@ -1,4 +1,4 @@
-"""Hunting: runs that are drawn from all workloads, faults and settings that a system supports.
+"""``splitbrain hunt``: a random search over all workloads, faults and settings that a system supports.
 
 | module | what |
 |---|---|

@@ -23,7 +23,7 @@ COUNTED_S = 0.5
 
 
 def lines(entries: Sequence[Entry], reached: Tried) -> list[str]:
-    """Say in a few lines what was tried, and what no run has tested."""
+    """Return summary lines: verdict counts, the workloads and faults covered, and those not covered yet."""
     total = figures(entries)
     workloads = sum(runs > 0 for runs in reached.workloads.values())
     shapes = sum(faults > 0 for faults in reached.shapes.values())
@@ -34,14 +34,14 @@ def lines(entries: Sequence[Entry], reached: Tried) -> list[str]:
         *([changes] if reached.leader_changes else []),
         f"{total.operations:,} operations",
     )
-    said = [
+    summary = [
         f"{total.runs} runs: {total.valid} valid, {total.invalid} invalid, {total.unknown} unknown",
         *([often] if (often := odds(entries)) else []),
         f"tried: {', '.join(counts)}",
     ]
     if reached.unreached:
-        said += ["no run has tested:", *(f"  {line}" for line in reached.unreached)]
-    return said
+        summary += ["no run has tested:", *(f"  {line}" for line in reached.unreached)]
+    return summary
 
 
 class HuntProgress:
@@ -53,8 +53,8 @@ class HuntProgress:
         self._until = time.monotonic() + seconds
         self._entries: list[Entry] = []
         self._under_way: list[str] = []
-        self._said: list[str] = []
-        self._told = time.monotonic()
+        self._summary: list[str] = []
+        self._refreshed_at = time.monotonic()
         self._live = (
             Live(console=console, refresh_per_second=2, transient=True, get_renderable=self._draw)
             if console.is_terminal
@@ -71,7 +71,7 @@ class HuntProgress:
         self._under_way.append(folder)
 
     def waiting(self) -> None:
-        """Do nothing: the counts are shown regularly."""
+        """Do nothing: this display needs no update while it waits for runs."""
 
     def finished(self, entry: Entry, remaining: int) -> None:
         del remaining
@@ -81,11 +81,11 @@ class HuntProgress:
             text = Text(run_line(entry), style=COLOURS[entry.verdict] if surprising(entry) else "")
             (self._live.console if self._live is not None else self._console).print(text)
         every = COUNTED_S if self._live is not None else NEWS_S
-        if time.monotonic() - self._told > every:
-            self._told = time.monotonic()
-            self._said = lines(self._entries, tried(self._ground, self._entries))
+        if time.monotonic() - self._refreshed_at > every:
+            self._refreshed_at = time.monotonic()
+            self._summary = lines(self._entries, tried(self._ground, self._entries))
             if self._live is None:
-                self._console.print(Text(f"{self._said[0]}; {self._left()}"))
+                self._console.print(Text(f"{self._summary[0]}; {self._left()}"))
 
     def end(self) -> None:
         if self._live is not None:
@@ -100,5 +100,5 @@ class HuntProgress:
         return Group(
             Text(f"hunting {self._ground.base.name}, {self._left()}", style="bold"),
             Text(f"under way: {runs}", style="dim"),
-            *(Text(line) for line in self._said),
+            *(Text(line) for line in self._summary),
         )

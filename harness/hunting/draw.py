@@ -1,4 +1,4 @@
-"""Draws one run of a hunt by its seed."""
+"""Generates the random specification of one run of ``splitbrain hunt`` from a seed."""
 
 from __future__ import annotations
 
@@ -17,15 +17,14 @@ from nemeses.family import LIFE, MESSAGES, MOTION
 FAMILIES = ((1, 3), (2, 5), (3, 2), (9, 1))
 """pairs: the most families of faults that one run may mix, and the weight with which this number is drawn"""
 ABSENCE = frozenset({LIFE, MOTION, MESSAGES})
-"""What a fault may take from a member: its life (by a crash), its motion (by a pause) or its messages (by a
-partition). Without one of these the member is absent from the cluster for a time."""
+"""the fault effects that make a node unavailable: crash, pause and partition"""
 
 
 def drawn(ground: Ground, seed: int, stated: Container[str] = (), number: int = 0) -> RunSpec:
-    """Draw a workload, faults and an environment. ``stated``: fields that stay as they are.
+    """Generate a run with a random workload, faults and settings. Fields named in ``stated`` keep their values.
 
-    Real clusters have time for few runs, so the first runs play the gravest faults, one in each run. ``number``
-    counts the runs from 0.
+    ``number`` counts runs from 0. Real clusters have time for few runs, so their first runs each inject one of the
+    most severe faults.
     """
     draws = Streams(seed).stream("hunt")
     first = [] if ground.base.simulated else ground.gravest[number : number + 1]
@@ -39,7 +38,7 @@ def drawn(ground: Ground, seed: int, stated: Container[str] = (), number: int = 
 
 
 def _nemesis(draws: Stream, faults: dict[str, list[str]]) -> list[str]:
-    """Draw some families, each as a whole or in one of its shapes, so that rare shapes have runs of their own.
+    """Pick random fault families for a run. Half are restricted to one variant, so that rare variants get tested.
 
     Faults that remove members for a time are mixed with others, because the damage of a wrong clock or a slow disk
     often shows only when another member has to take over.
@@ -55,7 +54,7 @@ def _nemesis(draws: Stream, faults: dict[str, list[str]]) -> list[str]:
 
 
 def _shape(draws: Stream, names: list[str]) -> str:
-    """Draw one shape of a family. Shapes that runs of the whole family leave out are drawn more often here."""
+    """Pick one of the fault variants in ``names``, favouring those that are scheduled only when named explicitly."""
     shapes = [(name, nemeses.parse(name)[1]) for name in names]
     return weighted(draws, [(name, s.weight if s is not None and s.by_name else 1) for name, s in shapes])
 

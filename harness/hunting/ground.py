@@ -1,4 +1,4 @@
-"""Finds out what a hunt can try: the workloads that a system supports, and the faults that its members can have."""
+"""Determines the search space of ``splitbrain hunt``: the workloads and faults that a system supports."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ LIVE_NODES = 3
 
 
 class Ground(msgspec.Struct, frozen=True):
-    """What a hunt can try. ``base``: the specification that all runs share. ``faults``: family -> its shapes."""
+    """The search space of a hunt. ``base``: settings shared by all runs. ``faults``: fault family -> its variants."""
 
     base: RunSpec
     workloads: list[str]
@@ -33,8 +33,8 @@ class Ground(msgspec.Struct, frozen=True):
 
     @property
     def gravest(self) -> list[str]:
-        """List the gravest faults: first those that hit all members, then those that hit the leader, one from each
-        family. Both groups begin with the worst family.
+        """The most severe fault variants: per family one that targets all nodes, then per family one that targets
+        the leader. The most disruptive families come first.
         """
         families = sorted((nemeses.get(name) for name in self.faults), key=lambda family: family.words.rank)
         gravest = []
@@ -74,9 +74,9 @@ def _faults(one: RunSpec) -> dict[str, list[str]]:
     for name in nemeses.names():
         family = nemeses.get(name)
         if family.liars and not (system is not None and system.may_lie(NODES_MAX)):
-            continue  # it does not claim to tolerate members that lie
+            continue  # the system does not claim Byzantine fault tolerance
         if name == "disk" and system is None and not any(shape.startswith("disk:") for shape in bears):
-            continue  # it does not claim to tolerate damaged disks, so lost data would be no failure of the system
+            continue  # the system does not claim to tolerate disk faults
         shapes = {f"{name}:{shape.name}": shape for shape in family.shapes if shape.weight}
         fair = [shape for shape, about in shapes.items() if not about.borne or shape in bears]
         possible = [shape for shape in fair if _can(one, nemesis=[shape])]

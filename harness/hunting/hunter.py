@@ -1,4 +1,4 @@
-"""A hunt: a campaign that draws one run after the other until its time is over."""
+"""Runs a hunt: a campaign that generates random runs until its time limit."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class Bounds(msgspec.Struct, frozen=True):
 
 
 class Hunter(Conductor):
-    """A conductor that draws its runs, with the seeds from ``seed`` on. ``stated``: fields that no draw changes."""
+    """A campaign runner that generates random runs from ``seed`` upwards. ``stated``: fields fixed by the user."""
 
     def __init__(
         self,
@@ -58,7 +58,7 @@ class Hunter(Conductor):
         return Planned(number, number + 1, "", "valid", spec)
 
     def run(self, jobs: int | Place) -> Judgement:
-        """Make runs until the hunt is over, or until ctrl-C, and judge those that ended."""
+        """Execute runs until a limit is reached or the user presses Ctrl-C, and judge the completed ones."""
         try:
             return super().run(jobs)
         except KeyboardInterrupt:
@@ -66,14 +66,12 @@ class Hunter(Conductor):
             return self._write("finished")
 
     def simulated(self) -> int:
-        """Return how many simulated runs the hunt may make, a very high number if it has no limit; 0 if its runs are
-        live.
-        """
+        """Return the maximum number of simulated runs: 2**30 if unlimited, 0 if the hunt uses a real cluster."""
         runs = self._bounds.runs or 1 << 30
         return runs if self._ground.base.simulated else 0
 
     def more(self) -> Planned | None:
-        """Draw the next run, unless the hunt is over."""
+        """Generate the next random run, or return None if the hunt has reached a limit."""
         failed = self._bounds.first and any(run.verdict == "invalid" for run in self._runs())
         if failed or time.monotonic() > self._until or self._made == self._bounds.runs:
             return None
@@ -84,11 +82,11 @@ class Hunter(Conductor):
         return run
 
     def _remaining(self) -> int:
-        """Return 0: a hunt has no runs that must be made."""
+        """Return 0: runs are generated on demand, so none is ever outstanding."""
         return 0
 
     def gate(self) -> Gate:
-        """Return the gate: no run may fail, and half of them must have a verdict."""
+        """Return the pass criteria: no run may be invalid, and at most half may be unknown."""
         return Gate(unknown=len(self._runs()) // 2)
 
     def tried(self) -> Tried:
@@ -96,11 +94,14 @@ class Hunter(Conductor):
         return tried(self._ground, self._runs())
 
     def asks(self, failure: RunSpec) -> bool:
-        """Return whether the hunt could draw the settings under which a known failure showed."""
+        """Return whether this hunt could reproduce a known failure: it covers its workload, faults and checker
+        options.
+        """
         ground = self._ground
         judged = {setting for setting in settings(failure) if setting.startswith("checker.")}
         return (
             failure.workload in ground.workloads
             and families(failure) <= ground.faults.keys()
-            and judged <= set(settings(ground.base))  # the hunt may draw any value for all other settings
+            # Only checker options must match; other settings are randomized.
+            and judged <= set(settings(ground.base))
         )
