@@ -1,4 +1,4 @@
-"""``splitbrain cluster``: starts a cluster to play with, and removes the leftovers of harnesses that were killed."""
+"""``splitbrain cluster``: manages a cluster for manual experiments, and cleans up after killed test runs."""
 
 from __future__ import annotations
 
@@ -80,9 +80,9 @@ def up(
     if described.sign is None:
         say(f"(echo '{request}'; sleep 1) | nc -q0 {found[0].host} {found[0].client}")
     else:
-        doors = " ".join(f"{node.host}:{node.client}" for node in found)
+        addresses = " ".join(f"{node.host}:{node.client}" for node in found)
         keys = store / "clusters" / wanted.name / "signing-keys" / "clients"
-        say(f"python -m nodes.tcp.ask --signing-keys {keys} {system} {doors} '{request}'")
+        say(f"python -m nodes.tcp.ask --signing-keys {keys} {system} {addresses} '{request}'")
     return 0
 
 
@@ -173,9 +173,7 @@ def down(
 def image(
     base_image: Annotated[str | None, typer.Option(help="Any image with python3.", metavar="IMAGE")] = None,
 ) -> int:
-    """Build the container image of the project's nodes and print its tag, a digest of its content; ``:latest`` is the
-    same.
-    """
+    """Build the node container image, tag it with a content digest and ``latest``, and print the digest tag."""
     from harness.live.containers import engine  # noqa: PLC0415
     from harness.live.containers.image import NAME, ensure  # noqa: PLC0415
 
@@ -217,9 +215,7 @@ def sweep(
 
 
 def _sweep_engine() -> Swept:
-    """Remove the containers and networks of harnesses that have ended. Raises UsageError if the engine does not
-    do it.
-    """
+    """Remove containers and networks left behind by dead harness processes. Raises UsageError on Docker errors."""
     from harness.live.containers import engine  # noqa: PLC0415
 
     host = engine.Engine()
@@ -232,7 +228,7 @@ def _sweep_engine() -> Swept:
 
 
 def sweep_over_ssh(path: Path, *, force: bool) -> int:
-    """Sweep all hosts. After that, raises UsageError for the first one that could not be swept."""
+    """Remove leftover runs from all hosts listed in ``path``, then raise UsageError if any host failed."""
     from harness.live.hosts.environment import sweep_hosts  # noqa: PLC0415
 
     runs, troubles = sweep_hosts(path, force=force)
@@ -281,7 +277,7 @@ def _base() -> str:
 
 
 def figures(nodes: list[PlayNode]) -> list[str]:
-    """List the names of the figures that nodes report with their role, such as the term."""
+    """List the names of the status fields that nodes report, such as the term."""
     return list(dict.fromkeys(name for node in nodes if node.health for name in node.health.told))
 
 
@@ -291,13 +287,15 @@ def heads(told: list[str]) -> list[str]:
 
 def row(node: PlayNode, told: list[str]) -> list[str]:
     health = node.health
-    said = [health.role, *(str(health.told.get(f, "-")) for f in told)] if health else ["-"] * (1 + len(told))
+    cells = (
+        [health.role, *(str(health.told.get(f, "-")) for f in told)] if health else ["-"] * (1 + len(told))
+    )
     ports = [f"{node.host}:{port}" if port else "-" for port in (node.client, node.metrics)]
-    return [node.name, node.state, *said, *ports]
+    return [node.name, node.state, *cells, *ports]
 
 
 def show(nodes: list[PlayNode]) -> None:
-    """Print the nodes, on a terminal in colours, else as aligned words."""
+    """Print the nodes' status: as a coloured table on a terminal, otherwise as plain aligned columns."""
     if sys.stdout.isatty():
         console().print(table(nodes))
         return
