@@ -75,10 +75,12 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m nodes.tcp.ask", description=__doc__)
     parser.add_argument("system", choices=sorted(SYSTEMS))
     parser.add_argument(
-        "addresses", nargs="+", type=address, metavar="HOST:PORT", help="the members' doors for clients"
+        "addresses", nargs="+", type=address, metavar="HOST:PORT", help="the members' client addresses"
     )
     parser.add_argument("body", metavar="BODY", help='\'{"type": "read", "key": "x"}\'')
-    parser.add_argument("--signing-keys", metavar="DIR", help="the clients', where the members' are real")
+    parser.add_argument(
+        "--signing-keys", metavar="DIR", help="the clients' key folder, if the members use generated keys"
+    )
     parser.add_argument("--timeout-s", type=float, default=5.0)
     given = parser.parse_args()
     system = SYSTEMS[given.system]

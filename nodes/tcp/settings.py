@@ -88,35 +88,37 @@ def port(text: str) -> int:
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     tcp = parser.add_argument_group("over TCP")
-    tcp.add_argument("--tcp", action="store_true", help="links to peers and a door for clients over TCP")
-    tcp.add_argument("--node", metavar="NAME", help="who this is")
-    tcp.add_argument("--peers", metavar="n0=HOST:PORT,...", help="the address book; this node may be in it")
+    tcp.add_argument("--tcp", action="store_true", help="talk to peers and serve clients over TCP")
+    tcp.add_argument("--node", metavar="NAME", help="this node's name")
+    tcp.add_argument("--peers", metavar="n0=HOST:PORT,...", help="peer addresses; may include this node")
     tcp.add_argument(
         "--members",
         metavar="n0,n1,...",
-        help="who belongs to the cluster from the start; the others are spares; default: all",
+        help="the initial members; other nodes are spares; default: all",
     )
     tcp.add_argument(
         "--bind", default="127.0.0.1", metavar="HOST", help="where to listen; 0.0.0.0: everywhere"
     )
-    tcp.add_argument("--peer-port", type=port, help="for links; default: the port of this node in --peers")
+    tcp.add_argument("--peer-port", type=port, help="for peers; default: the port of this node in --peers")
     tcp.add_argument("--client-port", type=port, default=0, help="for clients; 0: any")
     tcp.add_argument("--guarded", action="store_true", help="serve only clients that prove the cluster's key")
     tcp.add_argument("--metrics-port", type=port, help="for /metrics and /healthz; 0: any; default: none")
     tcp.add_argument(
         "--ports-file", type=Path, metavar="FILE", help="where to write which ports it listens on"
     )
-    tcp.add_argument("--cluster", default="splitbrain", metavar="ID", help="nodes of another are refused")
+    tcp.add_argument(
+        "--cluster", default="splitbrain", metavar="ID", help="reject peers with another cluster ID"
+    )
     tcp.add_argument("--key-file", type=Path, metavar="FILE", help=f"the secret; or in {KEY_VARIABLE}")
     tcp.add_argument("--tls-cert", type=Path, metavar="FILE", help="mutual TLS on the links")
     tcp.add_argument("--tls-key", type=Path, metavar="FILE")
     tcp.add_argument("--tls-ca", type=Path, metavar="FILE")
     tcp.add_argument("--drain-s", type=float, default=2.0, help="longest time to finish after SIGTERM")
     tcp.add_argument(
-        "--replays", action="store_true", help="for harnesses: frames that come again count as messages"
+        "--replays", action="store_true", help="for harnesses: deliver replayed frames as messages"
     )
     tcp.add_argument(
-        "--profile", type=Path, metavar="FILE", help="write where its time went (nodes/sampling.py)"
+        "--profile", type=Path, metavar="FILE", help="write a sampling profile (nodes/sampling.py)"
     )
 
 
