@@ -15,7 +15,9 @@ in short runs, the result is valid, and ``why`` says that nobody was judged.
 
 from __future__ import annotations
 
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Mapping
+from operator import attrgetter
 from typing import Any
 
 import msgspec
@@ -34,6 +36,8 @@ GROWTH_MAX = 16_000
 WORK = frozenset({"append", "apply", "commit", "decide", "learned", "update"})
 """kinds of events that mean that a member learned something new"""
 HELD = {"data_bytes": "memory", "log_bytes": "log"}
+
+_time = attrgetter("time")
 
 
 class _Usage(msgspec.Struct, gc=False):
@@ -111,7 +115,10 @@ class Rest(Stepwise):
         judged = 0
         for begin, end in self._calm():
             for node in sorted(self._usage):
-                inside = [sample for sample in self._usage[node] if begin <= sample.time <= end]
+                samples = self._usage[node]
+                inside = samples[
+                    bisect_left(samples, begin, key=_time) : bisect_right(samples, end, key=_time)
+                ]
                 if (
                     inside
                     and inside[-1].time - inside[0].time >= SECOND
@@ -129,7 +136,8 @@ class Rest(Stepwise):
         faults = self._nemesis.spans(self._since)
         for idle, end in self._idle:
             healed = max((last for first, last in faults if first < end), default=0)
-            learned = max((last for first, last in self._work if first < end), default=0)
+            earlier = bisect_left(self._work, (end,))
+            learned = self._work[earlier - 1][1] if earlier else 0
             begin = max(idle + self._grace, healed + self._grace, learned)
             if begin < end:
                 yield begin, end
