@@ -67,6 +67,11 @@ class Roster:
         self._outside: set[str] = set()
         """Nodes that do not belong to the cluster. To join it they must be started, or restarted if they still
         run."""
+        self.leaving: set[str] = set()
+        """Members whose removal was requested, and may take effect at any time. Such a member may exit without having
+        crashed. But it is restarted after a fault, because the others may need its vote to remove it."""
+        self._unanswered = 0
+        """the number of requests so far whose outcome is unknown"""
         if membership is not None and membership.joins:
             self.asleep.update(spec.node_names()[spec.nodes :])
             self._outside.update(self.asleep)
@@ -126,7 +131,16 @@ class Roster:
         states = dict(said.most_common(1)[0][0])
         belong = tuple(n for n in self._cluster.nodes if states.get(n) in self._membership.belongs)
         self.members = belong or self.members
+        for name in sorted(self.leaving - states.keys()):
+            await self._retire(name)
         return states
+
+    async def _retire(self, name: str) -> None:
+        """Stop a node that has been removed, and make it a spare."""
+        self.asleep.add(name)
+        await self._cluster.kill(name)
+        self._outside.add(name)
+        self.leaving.discard(name)
 
     async def regroup(self, wanted: Sequence[str], deadline_ns: int) -> list[str]:
         """Change the members until they are those ``wanted``. Returns a line for each change with its outcome."""
@@ -181,6 +195,8 @@ class Roster:
             self._outside.discard(name)
         if membership.promote:
             answer = await self._ask({"type": membership.promote, "member": name}, deadline_ns)
+            # No refusal is final here: a member that lags has not heard of the learner yet.
+            answer = answer.replace("error", "refused", 1)
         return answer
 
     async def _remove(self, membership: Membership, name: str, deadline_ns: int) -> str:
@@ -191,14 +207,14 @@ class Roster:
             self._outside.add(name)  # the node keeps running to hand over its data
             return "ok"
         ends = membership.joins and not membership.leave
+        was_leaving, unanswered = name in self.leaving, self._unanswered
         if ends:
-            self.asleep.add(name)  # a removed node may exit, which must not count as a crash
+            self.leaving.add(name)
         answer = await self._ask({"type": membership.remove, "member": name}, deadline_ns, but=name)
         if ends and answer == "ok":
-            await self._cluster.kill(name)
-            self._outside.add(name)
-        elif ends:
-            self.asleep.discard(name)
+            await self._retire(name)
+        elif not was_leaving and self._unanswered == unanswered:
+            self.leaving.discard(name)  # every attempt was refused for certain
         return answer
 
     async def _ask(self, body: dict[str, Any], deadline_ns: int, but: str = "") -> str:
@@ -212,6 +228,8 @@ class Roster:
                 if not cluster.serving(member):
                     continue
                 error = await self._once(member, body)
+                if error is None or (error and error["code"] not in DEFINITE):
+                    self._unanswered += 1
                 if error is None:
                     answer = "no answer"
                 elif not error:

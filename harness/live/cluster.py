@@ -280,8 +280,8 @@ class LiveCluster(LiveRuntime):
         status = state.member.exit_status
         state.machine.exited()
         # A node ended by itself if the harness did not kill it. Two cases do not count: a host that was lost (there
-        # is no exit status), and a node that was removed from the cluster, which is expected to end.
-        by_itself = not state.killing and status is not None and node not in self._roster.asleep
+        # is no exit status), and a node that is being removed from the cluster, which is expected to end.
+        by_itself = not state.killing and status is not None and node not in self._roster.leaving
         if by_itself:
             state.end = f"exited with status {status}: {state.member.last_words()}".rstrip(": ")
         if not self.own:
