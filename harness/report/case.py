@@ -47,6 +47,8 @@ class Case(msgspec.Struct, kw_only=True):
     schedule: list[dict[str, Any]] = []
     means: dict[str, str] = {}
     """Maps each fault family to the mechanism that injected it, such as ``netem``."""
+    is_shrunk: bool = False
+    """True if this run is the result of shrinking, even if the search did not finish."""
     is_smallest: bool = False
     """True if shrinking verified that the failure disappears when any one of the faults is removed."""
     smallest: Smallest | None = None

@@ -41,6 +41,11 @@ class Headline(msgspec.Struct):
     suspicion: Suspicion
     planted: str
 
+    @property
+    def also(self) -> list[str]:
+        """Return a sentence for each anomaly type other than the worst."""
+        return [sentence(other) for other in self.broken[1:]]
+
     def lines(self) -> list[str]:
         """Return the lines for a terminal."""
         first, *others = self.broken
@@ -184,6 +189,10 @@ def _cause(case: Case, found: Findings) -> str:
     descriptions = [describe_fault(fault, found.roles) for fault in view.suspects]
     if case.is_smallest:
         return _proven_cause(descriptions)
+    earlier = [fault for fault in faults if fault.active(0, view.seen)]
+    if case.is_shrunk and len(view.suspects) < len(earlier) <= CAUSES_MAX:
+        remaining = "; ".join(describe_fault(fault, found.roles) for fault in earlier)
+        return f"Left after shrinking, but not proved necessary: {remaining}."
     if not descriptions:
         return f"No fault was in force then, at {when}."
     moment, last = view.damaged, view.suspects[0]

@@ -64,6 +64,8 @@ class _Lane:
         time, data = event.time, event.data
         term = self.role_names.number(data) if self.role_names.epoch in data else self.term
         if event.kind == "started":
+            if self.role_names.epoch == "incarnation":
+                term = 0  # this event's "incarnation" counts process starts; it is not the protocol's number
             self.close(time)
             self.paused = False
             self.change_role(time, "follower", term)

@@ -192,6 +192,8 @@ def _started(data: dict[str, Any]) -> str:
 def _describe_membership(event: TraceEvent) -> str:
     """Describe a membership event, in which one node marks another as alive, suspect or dead."""
     data = event.data
+    if data["member"] == event.node:
+        return f"declared itself {data['state']} (incarnation {data['incarnation']})"
     by = f", by word of {data['from']}" if data.get("from") not in (None, event.node) else ""
     return f"took {data['member']} for {data['state']} (incarnation {data['incarnation']}{by})"
 

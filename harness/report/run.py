@@ -68,6 +68,7 @@ def _case(run: Run) -> Case:
         roles=_roles(run.spec),
         schedule=run.schedule,
         means=means,
+        is_shrunk=shrunk is not None,
         is_smallest=shrunk is not None and shrunk.complete and shrunk.repeats == 1,
         smallest=None if read_shrunk(run.folder / FOLDER) is None else _smallest(run.folder / FOLDER),
         defect="" if bug is None else f"{bug.defect} ({bug.name})",

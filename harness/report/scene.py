@@ -17,7 +17,7 @@ from harness.report.faults import Fault
 from harness.report.findings import Findings
 from harness.report.operations import Operation
 from harness.report.roles import LOOKS, Roles, Span
-from harness.report.rows import answered_by, end_time, history_indexes, operation_row, steps_on
+from harness.report.rows import answered_by, end_time, history_indexes, operation_row, steps_on, trace_words
 from harness.report.suspicion import Suspicion
 from nemeses.family import MESSAGES, TIMELY_MESSAGES
 
@@ -29,7 +29,7 @@ CHAR, TICK = 6.6, 70
 BEFORE_NS, AFTER_NS = 1_500_000_000, 250_000_000
 AFTERMATH_NS = 10_000_000_000
 NODES_MAX, ARROWS_MAX, OPERATIONS_MAX = 9, 24, 12
-TEXT_MAX = 52
+TEXT_MAX = 60
 
 KINDS = frozenset(
     {"vote", "update", "learned", "heard", "append", "truncate", "commit", "snapshot", "started"}
@@ -52,6 +52,12 @@ class Piece(msgspec.Struct):
     wrong: bool = False
     decides: bool = False
     """whether the operation is marked in the picture because it shows how the failure came about"""
+
+    @property
+    def extent(self) -> tuple[int, int]:
+        """Return the x range of the bar and its label. A label that does not fit on the right goes on the left."""
+        label, end = int(len(self.text) * CHAR + 14), self.x + self.width
+        return (self.x - label, end) if end + label > WIDTH and label < self.x else (self.x, end + label)
 
 
 class Arrow(msgspec.Struct):
@@ -163,6 +169,10 @@ def scene(
         return None
     moment = view.damaged
     start, stop = _time_window(view, faults, roles)
+    step = suspicion.step
+    if step is not None and not start <= step.time <= stop:  # show the cause rather than its distant symptom
+        moment = step.time
+        start, stop = max(0, moment - BEFORE_NS), min(moment + AFTER_NS, roles.end)
 
     def x_of(time: int) -> int:
         inside = min(max(time, start), stop)
@@ -173,7 +183,7 @@ def scene(
     shown = list(
         {o.invoke.index: o for o in shown if start <= end_time(o) and o.invoke.time <= stop}.values()
     )
-    nodes, left_out = _nodes(roles, shown, messages, faults)
+    nodes, left_out = _nodes(roles, shown, messages, faults, suspicion.nodes)
     around = [fault for fault in faults if fault.active(start, stop)]
     lanes, y = [], 24
     for node in nodes:
@@ -184,7 +194,11 @@ def scene(
         pieces += [
             _fault_bar(fault, look, x_of, y) for fault in around if (look := _fault_style(fault, node))
         ]
-        placed = _stack([_operation(o, x_of, view, suspicion) for o in own], y + BAR + 4)
+        marks = [_operation(o, x_of, view, suspicion) for o in own]
+        if step is not None and step.node == node:
+            text = trace_words(step)
+            marks.append(Piece(x_of(step.time), 0, 4, "step", _label(text), text, wrong=True))
+        placed = _stack(marks, y + BAR + 4)
         lanes.append(Lane(node, y, pieces, placed, str(logs.get(node, "")), node in suspicion.nodes))
         y = max([y + BAR, *(piece.y + LINE for piece in placed)]) + GAP
     arrows = _arrows(messages, around, x_of, {lane.node: lane.y for lane in lanes}, suspicion.nodes)
@@ -192,7 +206,16 @@ def scene(
     ticks = [tick for tick in ticks if tick[0] == x_of(moment) or abs(tick[0] - x_of(moment)) > TICK]
     kinds = sorted({message.what for message in messages}) if arrows else []
     return Scene(
-        WIDTH, y + 16, WIDTH - RIGHT, lanes, arrows, ticks, x_of(moment), bool(view.lacking), kinds, left_out
+        WIDTH,
+        y + 16,
+        WIDTH - RIGHT,
+        lanes,
+        arrows,
+        ticks,
+        x_of(moment),
+        bool(view.lacking) and moment == view.damaged,
+        kinds,
+        left_out,
     )
 
 
@@ -234,10 +257,8 @@ def _messages_and_logs(
                     _LOGS[event.kind](logs.setdefault(event.node, _Log()), event.data)
             elif event.kind == "update":
                 if (event.node, words.compact(event.data.get("value"))) in written:
-                    # this is the first update of a shown operation: messages before it do not matter
-                    messages = messages if updates else []
                     updates.add(event.data["id"])
-            elif event.kind == "learned" and updates and event.data["id"] not in updates:
+            elif event.kind == "learned" and event.data["id"] not in updates:
                 continue
             elif event.time >= start and event.kind in _MESSAGES:
                 field, received, what = _MESSAGES[event.kind]
@@ -303,6 +324,7 @@ def _nodes(
     shown: Sequence[Operation],
     messages: Sequence[Message],
     faults: Sequence[Fault],
+    suspects: frozenset[str],
 ) -> tuple[list[str], int]:
     """Return the nodes to draw, and how many are left out. Of many nodes only those that matter here are drawn."""
     every = list(roles.lanes)
@@ -310,7 +332,9 @@ def _nodes(
         return every, 0
     named = [o.invoke.node for o in shown] + [n for m in messages for n in (m.sender, m.receiver)]
     named += [n for fault in faults for n in fault.targets]
-    chosen = frozenset([n for n in dict.fromkeys([*named, *every]) if n in roles.lanes][:NODES_MAX])
+    chosen = frozenset(
+        [n for n in dict.fromkeys([*sorted(suspects), *named, *every]) if n in roles.lanes][:NODES_MAX]
+    )
     return [node for node in every if node in chosen], len(every) - len(chosen)
 
 
@@ -357,8 +381,7 @@ def _operation(operation: Operation, x_of: Callable[[int], int], view: View, sus
     what, label = row.what, row.label
     if about := steps_on(operation, view.keys):
         what, label = "", ", ".join(about)
-    text = " ".join(part for part in (what, row.key, label) if part)
-    text = text if len(text) <= TEXT_MAX else f"{text[: TEXT_MAX - 1]}\u2026"
+    text = _label(" ".join(part for part in (what, row.key, label) if part))
     text += f" (answered by {other})" if (other := answered_by(operation)) else ""
     title = f"process {row.process}: {text}, {row.when}, {row.outcome}"
     wrong = operation.invoke.index == view.wrong
@@ -366,11 +389,16 @@ def _operation(operation: Operation, x_of: Callable[[int], int], view: View, sus
     return Piece(x, 0, max(4, end - x), row.kind, text, title, wrong, decides)
 
 
+def _label(text: str) -> str:
+    return text if len(text) <= TEXT_MAX else f"{text[: TEXT_MAX - 1]}\u2026"
+
+
 def _stack(pieces: Sequence[Piece], top: int) -> list[Piece]:
     """Place operations below one another where their texts would overlap."""
     ends: list[int] = []
-    for piece in sorted(pieces, key=lambda piece: piece.x):
-        row = next((n for n, end in enumerate(ends) if end < piece.x), len(ends))
-        ends[row : row + 1] = [int(piece.x + piece.width + len(piece.text) * CHAR + 14)]
+    for piece in sorted(pieces, key=lambda piece: piece.extent[0]):
+        left, right = piece.extent
+        row = next((n for n, end in enumerate(ends) if end < left), len(ends))
+        ends[row : row + 1] = [right]
         piece.y = top + row * LINE
     return list(pieces)

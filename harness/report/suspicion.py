@@ -27,6 +27,8 @@ class Suspicion(msgspec.Struct, kw_only=True):
     nodes: frozenset[str] = frozenset()
     decisive: frozenset[int] = frozenset()
     votes: int | None = None
+    step: TraceEvent | None = None
+    """The trace event that shows the protocol violation, if there is one. The diagram marks it."""
 
 
 class Evidence(msgspec.Struct):

@@ -12,57 +12,59 @@ from harness.report.case import Case
 from harness.report.faults import Fault
 from harness.report.lies import lies
 
-_LINEARIZABLE = (
-    "Linearizability: every operation seems to happen at one instant between its call and its answer."
-)
-
-# Beginning of a checker's name -> the promise that it tests. The first match counts.
-_PROMISES = (
-    ("linear", _LINEARIZABLE),
-    ("cas-register", _LINEARIZABLE),
-    ("set-full", "An element that was acknowledged is seen by every later read."),
-    ("broadcast", "A message that was acknowledged reaches every member."),
-    (
-        "raft",
-        "One leader a term; logs agree; what is committed stays (the safety properties of the Raft paper).",
-    ),
-    ("catch", "Once every fault is healed, every running member catches up with the others."),
-    ("converge", "Once every fault is healed, all members come to the same state."),
-    ("unique", "No id is handed out twice."),
-    ("echo", "A reply repeats what was sent."),
-    ("counter", "The counter's value is the sum of what was added."),
-    ("stats", "Enough operations succeed for the run to say something."),
-    ("bite", "The planned faults had an effect that was observed on the affected side."),
-    ("fault", "The planned faults had an effect that was observed on the affected side."),
-    ("availab", "Operations succeed, and do so again once a fault is healed."),
-    ("recover", "Operations succeed again once a fault is healed."),
-    ("progress", "Operations succeed again once a fault is healed, on every node and key."),
-    ("elections", "While nothing disturbs them, nodes elect a leader and keep it."),
-    ("storm", "Nodes come to rest between requests."),
-    ("rest", "Members come to rest when nobody asks for anything."),
-    ("leadership", "One member leads at a time, and nobody disturbs it."),
-    ("takeover", "Another member takes the lead once the leader is gone."),
-    ("startup", "A node that is started comes to work."),
-    ("state", "Members that applied the same log have the same state."),
-    ("bft-agreement", "Honest members decide one chain, each decision by a quorum, whatever liars say."),
-    ("bft-progress", "Honest members decide within a few rounds once nothing disturbs the network."),
-    ("accountability", "Whoever makes honest members disagree is proved guilty, and nobody else is."),
-    (
-        "agreement",
-        "Correct members decide one log: the same values in the same order, each asked for by somebody.",
-    ),
-    ("watch", "A watch delivers every change once, in order, and goes on where it was left."),
-    (
-        "tasks",
-        "A task is done once, by who holds it, after those that it depends on; nobody's death keeps it.",
-    ),
-    ("leases", "A lease is held by one at a time, and nothing is done with it after its time."),
-    ("membership", "Everybody knows which members run and which do not, once every fault is healed."),
-    ("spreading", "What one member took comes to all others, in the time that is allowed."),
-    ("tombstones", "Members forget in the end what was removed."),
-    ("crdt", "In the end every member has all updates that were acknowledged, merged."),
-)
-
+_PROMISES = {
+    "accountability": "Honest members follow the voting rules; whoever breaks them is proved guilty, and "
+    "nobody else is.",
+    "adya-g2": "Of two inserts that each require the other to be absent, at most one succeeds.",
+    "agreement": "Correct members decide one log: the same values in the same order, each asked for by somebody.",
+    "availability": "Operations succeed, and do so again once a fault is healed.",
+    "bank": "Each acknowledged transfer takes effect exactly once, and the total of all accounts never changes.",
+    "bft-agreement": "Honest members decide one chain, each decision by a quorum, whatever liars say.",
+    "bft-progress": "Honest members decide within a few rounds once nothing disturbs the network.",
+    "bite": "The planned faults had an effect that was observed on the affected side.",
+    "catch-up": "Once every fault is healed, every running member catches up with the others.",
+    "causal": "A client that sees a write also sees everything that the write depends on.",
+    "causal-register": "A client that sees a write also sees everything that the write depends on.",
+    "causal-reverse": "A read that sees a write also sees every write that ended before that one began.",
+    "convergence": "Once every fault is healed, all members come to the same state.",
+    "counter": "The counter's value is the sum of what was added.",
+    "crdt": "In the end every member has all updates that were acknowledged, merged.",
+    "echo": "A reply repeats what was sent.",
+    "elections": "While nothing disturbs them, nodes elect a leader and keep it.",
+    "kafka": "A log delivers every acknowledged message, in order and at one offset.",
+    "leadership": "One member leads at a time, and nobody disturbs it.",
+    "leases": "A lease is held by one at a time, and nothing is done with it after its time.",
+    "linearizability": "Linearizability: every operation seems to happen at one instant between its call and "
+    "its answer.",
+    "list-append": "Transactions keep their isolation level.",
+    "lock": "A lock is held by one client at a time, and its fencing tokens grow.",
+    "long-fork": "All readers see independent writes in the same order.",
+    "membership": "Everybody knows which members run and which do not, once every fault is healed.",
+    "monotonic": "A value that can only grow never goes back.",
+    "pn-counter": "In the end every member shows the sum of all additions, each counted once.",
+    "progress": "Operations succeed again once a fault is healed, on every node and key.",
+    "queue": "A queue delivers only what was enqueued, and no more often than allowed.",
+    "raft-invariants": "Raft's safety: one leader per term, logs agree, committed entries are durable, "
+    "and each request is executed once.",
+    "rest": "Members come to rest when nobody asks for anything.",
+    "rw-register": "Transactions keep their isolation level.",
+    "sessions": "A client sees its own writes, and never an older value than it has already seen.",
+    "set": "The final read shows every acknowledged element, and none that nobody added.",
+    "set-full": "An element that was acknowledged is seen by every later read.",
+    "spreading": "What one member took comes to all others, in the time that is allowed.",
+    "startup": "A node that is started comes to work.",
+    "state-divergence": "Members that applied the same log have the same state.",
+    "stats": "Enough operations succeed for the run to say something.",
+    "storm": "Nodes come to rest between requests.",
+    "takeover": "Another member takes the lead once the leader is gone.",
+    "tasks": "A task is done once, by who holds it, after those that it depends on; nobody's death keeps it.",
+    "tombstones": "Members forget in the end what was removed.",
+    "total-queue": "A queue delivers everything that was enqueued, nothing else, and no more often than allowed.",
+    "unique-ids": "No id is handed out twice.",
+    "watch": "A watch delivers every change once, in order, and goes on where it was left.",
+    "well-formed": "The history follows the rules that all checkers rely on.",
+}
+"""The guarantee that each built-in checker tests."""
 
 _MODELS = {
     "read-uncommitted": "transactions do not overwrite one another's writes in a circle",
@@ -90,8 +92,7 @@ def promise(result: Result) -> str:
     if isinstance(model, str) and model in FORBIDDEN:
         name = model.replace("-", " ").capitalize()
         return f"{name}: {_MODELS[model]}." if model in _MODELS else f"{name} of transactions."
-    name = result.checker.casefold()
-    return next((text for start, text in _PROMISES if name.startswith(start)), "")
+    return _PROMISES.get(result.checker.partition(" ")[0], "")  # the name of a history file may follow
 
 
 def sentence(case: Case, faults: Sequence[Fault]) -> str:

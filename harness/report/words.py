@@ -76,7 +76,12 @@ _MEANINGS: dict[str, str] = {
     "logmatching": "two logs hold the same entry but differ before it",
     "leadercompleteness": "a new leader's log lacks an entry that had been committed",
     "statemachinesafety": "two members applied different entries at the same place of the log",
-    "committedisdurable": "an entry that had been committed was lost",
+    "committedisdurable": "a committed entry was not safely stored on a majority of the members",
+    "electionrestriction": "a member voted for a candidate whose log is less up to date than its own",
+    "executedonce": "one request was executed twice",
+    "isolatedleader": "a leader answered though no majority can have confirmed that it still led",
+    "isolatedcandidate": "a member raised its term though no majority can have agreed to vote for it",
+    "losttransfer": "the final balances do not match the acknowledged transfers",
     "currenttermcommit": "a leader took an entry of an earlier term for committed because enough members hold it",
     "singlevote": "a member voted for two candidates in one term",
     "monotoniccommit": "a member's commit index went backwards",
@@ -110,8 +115,8 @@ _MEANINGS: dict[str, str] = {
     "uncertified": "a member decided something without the votes of a quorum",
     "unasked": "something was decided that no client asked for in that form",
     "unaccounted": "a fork for which too few members are proved guilty",
-    "equivocation": "a member that nobody told to lie said two things in one round",
-    "amnesia": "a member that nobody told to lie voted against what it had bound itself to",
+    "equivocation": "an honest member signed two conflicting messages in one round",
+    "amnesia": "an honest member voted against the value on which it was locked",
     "unproved": "an honest member believed a proposal that rests on votes which nobody gave",
     "framed": "an honest member accused another one without a proof",
     "forged": "a member believed something in the name of another that this one never said",
@@ -256,7 +261,7 @@ def span(start: int, stop: int | None, digits: int = 1) -> str:
     if stop is None:
         return f"from {seconds(start, digits)} s to the end"
     a, b = seconds(start, digits), seconds(stop, digits)
-    if a == b and digits < 3:
+    if digits < 3 and (a == b or stop - start < SECOND // 2):
         return span(start, stop, 3)
     return f"{a} s" if a == b else f"{a}\u2013{b} s"
 

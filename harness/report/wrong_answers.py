@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
+from collections import Counter
 from collections.abc import Sequence
 from typing import Any
 
 import numpy as np
 
 from checkers.columns import INVOKE
+from checkers.record import TraceEvent
 from checkers.requests import deed
 from harness.report import folder, words
 from harness.report.anomalies import MISREADS, View
 from harness.report.operations import Operation
 from harness.report.rows import answered_by, end_time, steps_on
 from harness.report.suspicion import Evidence, Suspicion
-from harness.report.wrong_steps import STALE_LEADER
+from harness.report.wrong_steps import STALE_LEADER, first_sentence
 
 REPEATED = "A request that arrives twice is executed twice."
 
@@ -24,6 +27,8 @@ def from_answer(view: View, run: Evidence) -> Suspicion | None:
     wrong = None if view.wrong is None else run.operations.get(view.wrong)
     if wrong is None or wrong.complete is None or not view.answered or view.type in MISREADS:
         return None
+    if {view.kind, view.type} & {"counter-overshoot", "counter-undershoot"}:
+        return _diagnose_counter(view, run)
     found = {o.invoke.index: o for index in view.ops if (o := run.operations.get(index)) is not None}
     others = [o for o in found.values() if o is not wrong]
     value = _value_read(wrong)
@@ -52,6 +57,41 @@ def from_answer(view: View, run: Evidence) -> Suspicion | None:
             decisive=decisive | {source.invoke.index},
         )
     return _diagnose_stale_read(view, wrong, missed, run, decisive)
+
+
+def _diagnose_counter(view: View, run: Evidence) -> Suspicion:
+    """Diagnose a wrong counter value. The node that served the read is not blamed: it may only have replicated it."""
+    how = first_sentence(view.explanation[0]) if view.explanation else ""
+    extra = _unrequested_update(run)
+    if extra is None or extra.time > view.seen:
+        return Suspicion(how=how, defect="An update is lost, applied late, or counted more than once.")
+    return Suspicion(
+        how=f"At {words.seconds(extra.time)} s {extra.node} counted more updates than clients had sent it. {how}",
+        who=extra.node,
+        defect="An update is counted again, for example when a request or message arrives twice.",
+        nodes=frozenset({extra.node}),
+        step=extra,
+    )
+
+
+def _unrequested_update(run: Evidence) -> TraceEvent | None:
+    """Return the first ``update`` event by which a node has made more updates than clients requested of it."""
+    if run.case.trace is None:
+        return None
+    history = run.case.history
+    requests: dict[str | None, list[int]] = {}
+    for begin, end in zip(run.case.operations.begin.tolist(), run.case.operations.end.tolist(), strict=True):
+        if (invoke := history[begin]).f != "read" and invoke.value != 0:
+            for node in {invoke.node, history[max(begin, end)].node}:
+                requests.setdefault(node, []).append(invoke.time)
+    updates: Counter[str] = Counter()
+    for event in folder.trace(run.case.trace, frozenset({"update"}), frozenset(), []):
+        if event.data.get("value") == 0:  # the workload's setup adds 0, which the history does not record
+            continue
+        updates[event.node] += 1
+        if updates[event.node] > bisect_right(requests.get(event.node, []), event.time):
+            return event
+    return None
 
 
 def _diagnose_dirty_read(view: View, wrong: Operation, source: Operation, run: Evidence) -> Suspicion:

@@ -4,16 +4,19 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
+from itertools import pairwise
 from typing import NamedTuple
+
+import msgspec
 
 from checkers.record import TraceEvent
 from checkers.result import Anomaly
 from harness.failure_signs import worst_first
-from harness.report import words
+from harness.report import folder, words
 from harness.report.anomalies import View
 from harness.report.suspicion import Evidence, Suspicion
 
-CHARS_MAX = 260
+CHARS_MAX = 300
 """length limit for the checker's own explanation"""
 
 
@@ -52,7 +55,11 @@ def first_wrong_step(worst: View, run: Evidence) -> Suspicion | None:
     first = min(steps, key=lambda step: step.time, default=None)
     if first is None or first.time > worst.seen:
         return None
-    return (_ROOT_CAUSES | _STANDALONE)[first.anomaly.type](first, run)
+    suspicion = (_ROOT_CAUSES | _STANDALONE)[first.anomaly.type](first, run)
+    event = suspicion.step or first.events[-1]
+    # Checkers also cite role changes and other nodes' events as context. Those must not be marked as wrong.
+    is_wrong = event.node in suspicion.nodes and event.kind != "role"
+    return msgspec.structs.replace(suspicion, step=event if is_wrong else None)
 
 
 def first_sentence(text: str) -> str:
@@ -119,15 +126,30 @@ STALE_LEADER = "A leader that was replaced still answers: it does not make sure 
 def _not_durable(step: _Step, run: Evidence) -> Suspicion:
     """Diagnose a committed entry that a majority lacks: either a member lost it, or it was committed too early."""
     event = step.events[-1]
-    if "node" in step.anomaly.data:
+    if "node" in step.anomaly.data or event.kind == "truncate":
         return _as_explained("Entries that are committed are removed from a log.")(step, run)
     entry = f"entry {step.anomaly.data['index']} of the log"
     if event.kind == "started":
         how = f"{event.node} had acknowledged {entry}, and came back from its restart without it."
         defect = "An entry is acknowledged before it is safe on disk, or dropped when the log is read again."
         return _suspect(step, run, how, defect)
-    how = f"{event.node} committed {entry} when fewer than a majority of the members had it."
-    return _suspect(step, run, how, "Copies are counted that are not there, or that do not count.")
+    how = f"{event.node} committed {entry} when fewer than a majority of the members had it on disk."
+    defect = (
+        "An entry is acknowledged before it is synced to disk, or the leader counts copies that it must not."
+    )
+    return _suspect(step, run, how, defect)
+
+
+def _executed_twice(step: _Step, run: Evidence) -> Suspicion:
+    how = f"A request was retried or duplicated, and logged twice: {first_sentence(step.anomaly.explanation)}"
+    return _suspect(step, run, how, "A request that is in the log twice is executed twice.")
+
+
+def _voted_for_outdated(step: _Step, run: Evidence) -> Suspicion:
+    """Diagnose a vote for a candidate with an outdated log, quoting where each of the two logs ends."""
+    how = " ".join(first_sentence(part) for part in step.anomaly.explanation.split(". ")[:2])
+    defect = "A member votes for a candidate whose log is older than its own."
+    return _suspect(step, run, how, defect, votes=step.anomaly.data.get("term"))
 
 
 def _incomplete_leader(step: _Step, run: Evidence) -> Suspicion:
@@ -175,15 +197,43 @@ def _resurrected(step: _Step, _: Evidence) -> Suspicion:
     )
 
 
-def _falsely_dead(step: _Step, _: Evidence) -> Suspicion:
-    """Diagnose a running member that other members still consider dead."""
-    member, by = str(step.anomaly.data["member"]), [str(node) for node in step.anomaly.data["by"]]
+def _falsely_dead(step: _Step, run: Evidence) -> Suspicion:
+    """Diagnose a running member that others consider dead, by whether and how it refuted their claim."""
+    member, accusers = str(step.anomaly.data["member"]), [str(node) for node in step.anomaly.data["by"]]
+    incarnation = max(e.data.get("incarnation", 0) if e.kind == "member" else 0 for e in step.events)
+    how = f"{words.listing(accusers)} took {member} for dead in incarnation {incarnation}"
+    refutation = _refutation(member, step.time, run)
+    suspects = accusers
+    if refutation is None:
+        how += f", and {member} never refuted that."
+        defect = "A member that is held dead is not told so, and cannot refute it."
+    else:
+        answered = refutation.data.get("incarnation", 0)
+        how += f"; {member} answered that it is alive in incarnation {answered}, which changed nothing."
+        if answered <= incarnation:
+            suspects, defect = [member], "A member refutes its death without raising its incarnation."
+        else:
+            defect = "A refutation does not reach the other members, or they ignore it."
     return Suspicion(
-        how=f"{words.listing(by)} took {member} for dead, and never learned that it runs.",
-        who=words.listing(by),
-        defect="A member that is held dead is not told so, or is not believed when it answers that it runs.",
-        nodes=frozenset(by),
+        how=how, who=words.listing(suspects), defect=defect, nodes=frozenset(suspects), step=refutation
     )
+
+
+def _refutation(member: str, since: int, run: Evidence) -> TraceEvent | None:
+    """Return the member's claim to be alive with the highest incarnation after the time ``since``, or None.
+
+    The announcement that a member makes when it starts is not a refutation.
+    """
+    if run.case.trace is None:
+        return None
+    events = folder.trace(run.case.trace, frozenset({"member", "started"}), frozenset(), [])
+    own = (e for e in events if e.node == member and e.data.get("member", member) == member)
+    claims = (
+        event
+        for previous, event in pairwise(own)
+        if event.time > since and event.data.get("state") == "alive" and previous.kind != "started"
+    )
+    return max(claims, key=lambda event: event.data.get("incarnation", 0), default=None)
 
 
 _ROOT_CAUSES: dict[str, Callable[[_Step, Evidence], Suspicion]] = {
@@ -194,8 +244,8 @@ _ROOT_CAUSES: dict[str, Callable[[_Step, Evidence], Suspicion]] = {
     "CurrentTermChange": _as_explained(
         "A leader changes the members before it has committed an entry of its own term."
     ),
-    "ElectionRestriction": _as_explained("A member votes for a candidate whose log is older than its own."),
-    "ExecutedOnce": _as_explained("A request that is in the log twice is executed twice."),
+    "ElectionRestriction": _voted_for_outdated,
+    "ExecutedOnce": _executed_twice,
     "LatestConfiguration": _as_explained("A member does not go by the latest list of members in its log."),
     "LeaderAppendOnly": _as_explained("A leader removes entries from its own log."),
     "stale-leader": _stale_leader,
@@ -206,7 +256,9 @@ _ROOT_CAUSES: dict[str, Callable[[_Step, Evidence], Suspicion]] = {
     "hasty-leader": _as_explained("A new leader answers before it has committed an entry of its own term."),
     "state-divergence": _as_explained("The same log leads to different data."),
     "resurrected-element": _resurrected,
-    "uncertified": _as_explained("A member decides with fewer votes than a quorum."),
+    "uncertified": _as_explained(
+        "A member decides with fewer votes than a quorum: it asks for too few, or counts a vote more than once."
+    ),
     "unproved": _as_explained("A member believes a proposal without the votes on which it rests."),
     "forged": _as_explained("A member does not check signatures."),
     "amnesia": _as_explained("A member votes against the value on which it is locked."),

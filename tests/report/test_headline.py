@@ -9,12 +9,13 @@ import msgspec
 import pytest
 import yaml
 
-from checkers import history
+from checkers import history, registry
 from checkers.history import NEMESIS, Op
 from checkers.result import Anomaly, Result
 from harness.failure_signs import signs
 from harness.report import run_report
 from harness.report.run import run_headline
+from harness.report.verdict import promise
 from tests.report.reader import Text
 
 S = 1_000_000_000
@@ -273,8 +274,8 @@ def test_what_took_effect_twice_is_told_of_who_took_it(tmp_path):
     append = run.does(1 * S, 2 * S, "n0", "txn", [["append", 3, 5]])
     read = run.does(3 * S, 4 * S, "n1", "txn", [["r", 3, None]], [["r", 3, [5, 5]]])
     found = Anomaly("duplicate-elements", [*append, *read], data={"key": 3, "txns": [append, read]})
-    promise, *told = run.write(tmp_path, invalid("list-append", found, model="snapshot-isolation"))
-    assert promise.startswith("Promised: Snapshot isolation: a transaction reads from one state")
+    promised, *told = run.write(tmp_path, invalid("list-append", found, model="snapshot-isolation"))
+    assert promised.startswith("Promised: Snapshot isolation: a transaction reads from one state")
     assert told == [
         "On key 3, an element appears more than once in a list.",
         "No fault led to it: the run fails without any.",
@@ -400,3 +401,50 @@ def test_members_that_disagree_are_suspected_and_not_who_was_asked(tmp_path, kin
     first = run.write(tmp_path, invalid(kind, found))
     assert re.match(r"On key 7, [a-z]", next(line for line in first if "key 7" in line))
     assert "Suspect: n0 and n1" in first
+
+
+def test_every_built_in_checker_has_a_promise_and_no_other_borrows_one():
+    assert [name for name in registry.BUILT_IN if not promise(invalid(name))] == []
+    assert promise(invalid("restaurant")) == ""
+
+
+@pytest.mark.parametrize(
+    ("answer", "suspect", "defect"),
+    [(None, "n1", "not told"), (0, "n0", "without raising"), (1, "n1", "ignore")],
+)
+def test_the_refutation_decides_who_is_blamed_for_a_false_death(tmp_path, answer, suspect, defect):
+    run = Run()
+    dead = run.event(1 * S, "n1", "member", member="n0", state="dead", incarnation=0)
+    run.event(2 * S, "n0", "started")
+    run.event(2 * S, "n0", "member", member="n0", state="alive", incarnation=0)
+    if answer is not None:
+        run.event(3 * S, "n0", "member", member="n0", state="alive", incarnation=answer)
+    found = Anomaly("live-seen-dead", trace_indexes=[dead], data={"member": "n0", "by": ["n1"]})
+    lines = run.write(tmp_path, invalid("membership", found))
+    assert lines[-2] == f"Suspect: {suspect}"
+    assert defect in lines[-1]
+
+
+@pytest.mark.parametrize("twice", [True, False])
+def test_the_node_that_counted_twice_is_blamed_and_drawn_instead_of_the_reader(tmp_path, twice):
+    run = Run()
+    run.does(1 * S, 2 * S, "n0", "add", 1)
+    run.event(MS, "n2", "update", id="n2:1", f="count", value=0)
+    for node in NODES[: 1 + twice]:
+        run.event(2 * S, node, "update", id=f"{node}:1", f="count", value=1)
+    read = run.does(20 * S, 21 * S, "n2", "read", None, 2)
+    found = Anomaly("impossible-value", read, data={"kind": "counter-overshoot"})
+    lines = run.write(tmp_path, invalid("pn-counter", found))
+    assert [line for line in lines if line.startswith("Suspect")] == ["Suspect: n1"] * twice
+    assert ("took an update, n1:1: count 1" in Text(run_report(tmp_path).read_text("utf-8")).text) is twice
+
+
+def test_a_fault_that_unfinished_shrinking_left_is_named_however_early(tmp_path):
+    run = Run()
+    run.fault(0, 1 * S, "start")
+    run.fault(0, 1 * S + 120 * MS, "stop")
+    found = Anomaly("nonlinearizable", run.does(20 * S, 21 * S, "n2", "read", None, 1))
+    (tmp_path / "shrunk.json").write_text('{"sign": "", "tried": 9, "complete": false}')
+    cause = run.write(tmp_path, invalid("linearizability", found))[2]
+    assert cause.startswith("Left after shrinking, but not proved necessary: n0 was cut off")
+    assert "1.000\u20131.120 s" in cause
