@@ -6,7 +6,10 @@ import re
 
 _OBJECT = re.compile(rb'\s*\{\s*"')
 _LIST = re.compile(rb'\s*\[\s*(\{\s*("|\})|\]|$)')
-_REPORT = re.compile(rb'\s*\{\s*"(?:ClientI[dD]"\s*:\s*\d+\s*,\s*"Input"|Request"\s*:\s*\{)')
+_REPORT = re.compile(
+    rb'\s*\{\s*(?:"(?:ClientI[dD]|Call|Return|Metadata)"\s*:\s*[\w.-]+\s*,\s*)*'
+    rb'"(?:Input|Output|Request|Responses)"\s*:\s*[\[{]'
+)
 _PORCUPINE = re.compile(rb"\s*\{:process \d+, :type :(invoke|ok), :f :(get|put|append), :key ")
 _LOG = re.compile(rb"\s*(?:INFO\b|\d{4}-\d\d-\d\d[^\n]*\b(?:DEBUG|INFO|WARN|ERROR)\b)")
 _BARE = re.compile(rb"\s*(?:\[\s*)?:?[\w.-]+\s+:(?:invoke|ok|fail|info)\s+:")

@@ -4,6 +4,9 @@ The lines of a history normally stand in real-time order, and their times may de
 threads read the clock before they write. So the order of the lines is kept, unless the file consists of several
 clients' files, joined one after the other. This is assumed if the lines of some processes begin after all lines of
 others, but have earlier times.
+
+Ops are also sorted by time if invocations are directly followed by their completions although the times overlap.
+Such a recorder writes both lines when the operation has ended, so the order of its lines hides all concurrency.
 """
 
 from __future__ import annotations
@@ -26,12 +29,29 @@ def ordered(history: History, path: Path) -> History:
     if (time[1:] >= time[:-1]).all() or not _has_usable_times(history):
         return history
     _check_processes(history, path)
-    clock = _monotonic_times(history)
+    clock = time if _written_in_pairs(history) else _monotonic_times(history)
     if (clock[1:] >= clock[:-1]).all():
         return history
     merged = history.rows(_order_by_time(clock, history))
     merged.index = np.arange(len(merged))
+    merged.notes = (*history.notes, "ops are ordered by their times, not by their lines")
     return merged
+
+
+def _written_in_pairs(history: History) -> bool:
+    """Return whether invocations were written only when their operations had ended.
+
+    This is assumed if more invocations are older than the completion above them than are separated from their own
+    completion, and no client's time goes backwards.
+    """
+    client = history.process != NEMESIS
+    process, time, invoked = history.process[client], history.time[client], history.type[client] == INVOKE
+    late = invoked[1:] & ~invoked[:-1] & (time[1:] < time[:-1])
+    separated = invoked[:-1] & (process[1:] != process[:-1])
+    if late.sum() <= separated.sum():
+        return False
+    order = np.argsort(process, kind="stable")
+    return bool(((np.diff(process[order]) != 0) | (np.diff(time[order]) >= 0)).all())
 
 
 def _has_usable_times(history: History) -> bool:

@@ -33,8 +33,10 @@ CELL_CHARS_MAX = 1 << 26
 
 _INTEGER = re.compile(r"-?(0|[1-9]\d*)")
 _FLOAT = re.compile(r"-?\d+\.\d+([eE][+-]?\d+)?")
-_ROUNDED = re.compile(r"-?\d([.,]\d+)?E\+\d+")
-"""long numbers that a spreadsheet has rounded, such as ``1.2E+18``; refused"""
+_SCIENTIFIC = re.compile(r"(-?\d)(?:[.,](\d+))?E\+(\d{1,3})")
+"""A number in a spreadsheet's scientific notation. It is refused if digits are missing, as in ``1.2E+18``."""
+_WHOLE = re.compile(r"(-?\d+)\.0+")
+"""An integer with a decimal point. pandas writes integers this way in a column that has empty cells."""
 _GROUPED = re.compile(r"-?[1-9]\d{0,2}(\.\d{3})+")
 """numbers such as ``1.000``; refused, because this can mean a thousand or one"""
 _WORDS: dict[str, Any] = {"": None, "nil": None, "null": None, "none": None, "true": True, "false": False}
@@ -105,10 +107,15 @@ def _value(cell: str) -> Any:
         return _WORDS[text.lower()]
     if _INTEGER.fullmatch(text):
         return int(text)
-    if _ROUNDED.fullmatch(text):
-        raise NotAnOpError(f"{text}: a spreadsheet has rounded this number; expected all of its digits")
-    if _GROUPED.fullmatch(text):
+    if number := _SCIENTIFIC.fullmatch(text):
+        digits, exponent = number[2] or "", int(number[3])
+        if len(digits) < exponent:
+            raise NotAnOpError(f"{text}: a spreadsheet has rounded this number; expected all of its digits")
+        text = f"{number[1]}{digits[:exponent]}.{digits[exponent:]}0"
+    elif _GROUPED.fullmatch(text):
         raise NotAnOpError(f"{text}: expected {text.replace('.', '')}, or {text}0 if this is a decimal point")
+    if whole := _WHOLE.fullmatch(text):
+        return int(whole[1])
     return float(text) if _FLOAT.fullmatch(text) else text
 
 

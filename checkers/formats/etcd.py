@@ -37,6 +37,7 @@ FILES = "client-*/*.json"
 EXPECTED = "the folder of a report with client-1/operations.json, or such a file"
 PUT, DELETE, RANGE = "put-operation", "delete-operation", "range-operation"
 REVOKE = "leaseRevoke"
+REQUEST_TYPES = ("range", "txn", "leaseGrant", REVOKE, "compact", "defragment")
 INVOKED, COMPLETED = 0, 1
 
 Form = Mapping[str, Any]
@@ -190,6 +191,8 @@ class _Report:
             self._watch(form)
             return
         request, output = form["Input"], form["Output"]
+        if request["Type"] not in REQUEST_TYPES:  # skipping it could hide a write
+            raise ValueError(f"a request of type {request['Type']!r}; expected {', '.join(REQUEST_TYPES)}")
         unknown = any(output.get(name) for name in ("Error", "Persisted", "PartialResponse"))
         if output.get("ClientError") or (unknown and request["Type"] == "range"):
             return  # the request had no effect, or it was a read without an answer

@@ -51,7 +51,7 @@ def _take(source: Input, begin: int, end: int, rows: Rows) -> None:
     """Parse a line that has unusual characters between its quotes."""
     raw = bytes(source.data[begin:end])
     try:
-        found = _LINE.fullmatch(raw.decode().rstrip("\r"))
+        found = _LINE.fullmatch(raw.decode().rstrip())
     except UnicodeDecodeError as e:
         source.fail(begin + e.start, "not UTF-8 text")
     if found is None:

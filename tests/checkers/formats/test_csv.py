@@ -105,3 +105,12 @@ def test_text_that_is_not_unicode(tmp_path: Path) -> None:
     (tmp_path / "h.csv").write_bytes(TABLE.replace("worker", "größe").encode("latin-1"))
     with pytest.raises(MalformedHistoryError, match=r"not UTF-8 text: .*; save it as UTF-8"):
         formats.read(tmp_path / "h.csv")
+
+
+@pytest.mark.parametrize(
+    ("cell", "value"), [("12.0", 12), ("1.200E+03", 1200), ("-7.000E+00", -7), ("1.25E+01", 12.5)]
+)
+def test_numbers_as_pandas_and_spreadsheets_write_them(tmp_path: Path, cell: str, value: float) -> None:
+    path = tmp_path / "h.csv"
+    path.write_text(f"process,type,f,value\n0,invoke,write,{cell}\n")
+    assert repr(formats.read(path)[0].value) == repr(value)

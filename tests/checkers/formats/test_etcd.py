@@ -110,3 +110,10 @@ def test_what_is_no_report(old: str, new: str, words: str, tmp_path: Path) -> No
     (tmp_path / "empty").mkdir()
     with pytest.raises(MalformedHistoryError, match="expected the folder of a report"):
         formats.read(tmp_path / "empty")
+
+
+def test_a_request_of_an_unknown_type_is_not_skipped(tmp_path: Path) -> None:
+    path = tmp_path / "operations.json"
+    path.write_text('{"Call": 1, "ClientId": 1, "Input": {"Type": "swap"}, "Output": {}, "Return": 2}')
+    with pytest.raises(MalformedHistoryError, match="a request of type 'swap'; expected range, txn"):
+        formats.read(path)

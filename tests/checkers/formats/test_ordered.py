@@ -82,3 +82,18 @@ def test_clients_that_share_a_process_are_refused(tmp_path: Path) -> None:
         MalformedHistoryError, match=r"h: op 4: process 0 goes back in time, from 400 to 120 ns"
     ):
         formats.read_in_order(written(tmp_path / "h", lines))
+
+
+@pytest.mark.parametrize(("write_begins", "verdict"), [(120, "valid"), (145, "invalid")])
+def test_both_lines_of_an_operation_written_at_its_end(
+    tmp_path: Path, write_begins: int, verdict: str
+) -> None:
+    lines = [
+        *did(0, "read", None, 100, 110),
+        *did(1, "read", 1, 105, 140),
+        *did(0, "write", 1, write_begins, 150),
+        *did(1, "read", 1, 160, 170),
+    ]
+    path = written(tmp_path / "h", lines)
+    assert check(path, checker="linearizability").verdict == verdict
+    assert "ordered by their times" in formats.read_in_order(path).notes[-1]
