@@ -24,6 +24,7 @@ WORKLOAD_BY_FUNCTION = (
     ("insert", "adya-g2"),
     ("txn", "txn-list-append"),
     ("claim", "tasks"),
+    ("grant", "lease"),
     ("broadcast", "broadcast"),
     ("increment", "pn-counter"),
     ("decrement", "pn-counter"),
@@ -89,6 +90,19 @@ def is_unwritten(ops: History) -> bool:
     return functions(ops) == {"read"} and bool(_kinds(ops, "read", OK))
 
 
+def caveats(ops: History, model: str | None) -> tuple[str, ...]:
+    """Return notes for the user about properties of the history that can make the verdict of ``model`` misleading."""
+    if model == "mutex" and _kinds(ops, "acquire", OK) == {INT}:
+        return (
+            "acquire returns numbers, which are not checked; --workload lock checks them as fencing tokens",
+        )
+    if _kinds(ops, "write", INVOKE) == {INT} and _kinds(ops, "read", OK) == {STR}:
+        return (
+            'all writes are numbers and all reads are strings: "7" is not 7; let the client convert them',
+        )
+    return ()
+
+
 def workload_of(path: Path, ops: History) -> str:
     """Infer the workload from the names of the operations and the types of their values. Raises UsageError if it is
     unclear.
@@ -113,6 +127,11 @@ def workload_of(path: Path, ops: History) -> str:
         return workload
     if not seen:
         raise UsageError(f"{path}: no client did anything; expected a history")
+    if seen == {"push", "pop"}:
+        raise UsageError(
+            f"{path}: a stack or a queue? Give --model stack, or if push and pop are a queue's, say what they are: "
+            f"--option '{NAMES}={json.dumps({f: OTHERS[f] for f in sorted(seen)})}'"
+        )
     what = ", ".join(sorted(seen)[:8])
     known = {*dict(WORKLOAD_BY_FUNCTION), *dict(MODEL_BY_FUNCTION), *OTHERS.values()}
     named = {f: other for f in sorted(seen - known) if (other := meant(f, known))}

@@ -81,7 +81,7 @@ def judge(request: Request) -> Found:
         inference.operations(ops),
         loaded - started,
         checked - loaded,
-        ops.notes,
+        (*ops.notes, *inference.caveats(ops, model)),
         ops,
         trace,
     )
