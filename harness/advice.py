@@ -196,7 +196,7 @@ def campaign(advice: Advice) -> dict[str, Any]:
             {"name": "simulated", "matrix": matrix, "seeds": {"count": SEEDS // len(matrix["workload"])}},
             {
                 "name": "processes",
-                "defaults": {"env": "process", "transport": "tcp", "time_limit": 10},
+                "defaults": {"env": "process", "transport": "tcp", "time_limit": 20},
                 "matrix": matrix,
             },
         ],
