@@ -7,12 +7,12 @@ host performs the effects, in the order given.
 |---|---|
 | `kernel` | the types of events and effects; `Core` |
 | `host` | performs the effects of one core in a process |
-| `startup` | makes a host from settings and a folder of data |
+| `startup` | builds a host from settings and a data directory |
 | `maelstrom` | a node that speaks Maelstrom's protocol: lines over stdio or one TCP connection |
 | `tcp/` | a node with TCP links to its peers and a port for clients |
-| `__main__`, `replica` | the commands that run a node: one by the name of its protocol; one of several replicas |
+| `__main__`, `replica` | commands that run a node; `replica` derives its identity from DNS |
 | `raft/`, `gossip/`, `bft/` | the protocols |
-| `description`, `systems` | the description of a protocol; all protocols by name |
+| `description`, `systems` | protocol metadata; the protocol registry |
 | `bugs` | Raft's planted bugs re-exported for plug-ins |
 | `kv` | the replicated state machine |
 | `sessions` | the state machine's record of its clients' last requests |
@@ -21,7 +21,7 @@ host performs the effects, in the order given.
 | `files` | the files in which `wal` stores the log |
 | `power` | simulates a power loss on a node's files |
 | `bad_disk` | simulates a disk that refuses writes or is slow |
-| `clock` | a node's clocks, which may be set wrong |
+| `clock` | a node's clocks, with injectable skew |
 | `control` | fault-injection requests from the harness: clock, disk, Byzantine behaviour |
 | `liar` | Byzantine behaviours |
 | `rewriting` | alters the messages of a Byzantine node |

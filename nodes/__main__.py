@@ -1,9 +1,8 @@
-"""``python -m nodes SYSTEM --data DIR``: one node of a reference system, on stdin and stdout or a TCP port.
+"""``python -m nodes SYSTEM --data DIR``: run one node of a reference system.
 
-It speaks Maelstrom's protocol (nodes/maelstrom.py). With ``--listen HOST:PORT`` the same lines travel over the
-first TCP connection that sends any; when that connection ends, the node does. With ``--tcp`` it has links of its own
-to its peers and a port for any number of clients (nodes/tcp). Every flag has an environment variable:
-``--client-port`` is ``SPLITBRAIN_CLIENT_PORT``.
+By default the node speaks Maelstrom's protocol on stdin and stdout. With ``--listen HOST:PORT`` it uses a single TCP
+connection instead, and exits when that connection closes. With ``--tcp`` it connects directly to its peers and opens
+a port for clients. Every flag has an environment variable: ``--client-port`` is ``SPLITBRAIN_CLIENT_PORT``.
 """
 
 from __future__ import annotations
@@ -122,7 +121,7 @@ def log(line: str) -> None:
 
 
 async def serve(settings: Settings, address: tuple[str, int] | None) -> int:
-    """Run the node until its input ends or it cannot go on. Returns the exit status."""
+    """Run the node until its input ends or a fatal error occurs. Return the exit status."""
     loop = asyncio.get_running_loop()
     done: asyncio.Future[int] = loop.create_future()
 

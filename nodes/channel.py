@@ -1,6 +1,6 @@
-"""Reads and writes lines over two descriptors: pipes, a terminal, a file, or a socket. Never blocks.
+"""Non-blocking line I/O over pipes, terminals, files or sockets.
 
-Output is bounded: if its reader does not read, lines are lost, but the node goes on and its memory does not grow.
+The output buffer is bounded: if the reader stalls, further lines are dropped.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ class Channel:
             os.set_blocking(fd, False)
         try:
             self._loop.add_reader(read_fd, self._readable)
-        except PermissionError:  # a regular file: epoll does not take it, but it is always readable
+        except PermissionError:  # epoll rejects regular files, which are always readable
             self._loop.call_soon(self._read_file)
 
     def write(self, line: bytes) -> None:
@@ -63,7 +63,7 @@ class Channel:
             self._loop.call_soon(self.flush)
 
     def flush(self) -> None:
-        """Write as much of the queued output as the descriptor takes now. The rest follows when it takes more."""
+        """Write as much queued output as possible without blocking, and schedule the rest for later."""
         self._scheduled = False
         if self._closed:
             return
@@ -74,7 +74,7 @@ class Channel:
             self._loop.add_writer(self._write_fd, self._writable)
 
     def close(self) -> None:
-        """Write as much of the queued output as the descriptor takes, and restore the descriptors' flags."""
+        """Write as much queued output as possible without blocking, then restore the descriptors' original flags."""
         if self._closed:
             return
         self._closed = True
@@ -85,7 +85,7 @@ class Channel:
             os.set_blocking(fd, blocking)
 
     def _write_some(self) -> bool:
-        """Write as much of the queued output as the descriptor takes. Returns False if the other end is closed."""
+        """Write as much queued output as possible without blocking. Return False if the other end is closed."""
         if not self._out:
             return True
         self._before_flush()

@@ -42,10 +42,10 @@ class Clock:
         return self._at(time.monotonic_ns(), time.time_ns())
 
     def _at(self, real_mono: int, real_wall: int) -> Now:
-        """Compute the node's clocks from two readings of the machine's clocks.
+        """Apply the injected offset and drift to the machine's monotonic and wall-clock readings.
 
-        Each clock of the node is the machine's clock of the same kind, plus an error that the harness has set. So the
-        error stays exact if time passes between the two readings, or if somebody sets the machine's clock.
+        The two clocks are computed separately, so the injected skew stays exact even if the readings are not
+        simultaneous or the system time is changed.
         """
         gained = self._gained(real_mono)
         return Now(
@@ -61,7 +61,7 @@ class Clock:
         return delay_ns * MILLION / (MILLION + self.rate_ppm) / 1e9
 
     def reading(self) -> dict[str, int]:
-        """Read both clocks, together with the machine's clocks at that moment."""
+        """Return the node's skewed monotonic and wall-clock times, together with the machine's real ones."""
         real_mono, real_wall = time.monotonic_ns(), time.time_ns()
         now = self._at(real_mono, real_wall)
         return {
@@ -73,17 +73,17 @@ class Clock:
 
 
 def moment(tries: int = 9) -> tuple[int, int]:
-    """Return near-simultaneous (monotonic, wall) readings in ns, using the quickest of several attempts."""
+    """Read the monotonic and wall clocks (ns) as close together as possible, using the best of ``tries`` reads."""
     read = [(time.monotonic_ns(), time.time_ns(), time.monotonic_ns()) for _ in range(tries)]
     before, wall, after = min(read, key=lambda three: three[2] - three[0])
     return (before + after) // 2, wall
 
 
 def real_ns() -> int:
-    """Read the machine's CLOCK_MONOTONIC, which the traces of all its nodes share."""
+    """Return the machine's CLOCK_MONOTONIC in ns, without injected skew. Trace timestamps use this clock."""
     return time.monotonic_ns()
 
 
 def wall_ns() -> int:
-    """Read the machine's wall clock, for the lines of a log."""
+    """Return the machine's wall-clock time in ns, without injected skew, for log timestamps."""
     return time.time_ns()

@@ -50,9 +50,7 @@ class SetDisk(msgspec.Struct, tag_field="type", tag="splitbrain_disk"):
 
 
 def set_disk(trouble: Trouble | None, body: msgspec.Raw, host: Host | None) -> dict[str, Any]:
-    """Handle ``splitbrain_disk``: optionally change the disk fault, then return it with the error and sync
-    counters.
-    """
+    """Handle a ``splitbrain_disk`` request: set the disk fault if one is given, and report fault and counters."""
     if trouble is None or host is None:
         return error(NOT_SUPPORTED, "splitbrain_disk: only a node started with --power, after its init")
     try:
@@ -78,8 +76,9 @@ class SetLie(msgspec.Struct, tag_field="type", tag="splitbrain_lie"):
 
 
 def set_lie(settings: Settings, name: str, body: msgspec.Raw, host: Host | None) -> dict[str, Any]:
-    """Handle ``splitbrain_lie``: optionally change the Byzantine behaviour, then return it with the number of lies
-    told.
+    """Handle a ``splitbrain_lie`` request: set the Byzantine behaviour if one is given.
+
+    The reply reports the current behaviour and the number of messages tampered with.
     """
     if not settings.power or host is None:
         return error(NOT_SUPPORTED, "splitbrain_lie: only a node started with --power, after its init")

@@ -17,7 +17,7 @@ POLL_S = 0.01
 
 
 class Daemon(msgspec.Struct):
-    """A process by pid and start time, so that a later process with the same pid is not mistaken for it."""
+    """A process identified by pid and start time, which guards against pid reuse."""
 
     pid: int
     started: str
@@ -38,7 +38,7 @@ def start_time(pid: int) -> str:
 
 
 def start(command: Sequence[str], log: Path, environment: Mapping[str, str]) -> Daemon:
-    """Start a process in a session of its own. What it prints is added to the log."""
+    """Start a detached process in a new session, appending its output to ``log``."""
     with log.open("ab") as output:
         process = subprocess.Popen(
             command,

@@ -1,6 +1,6 @@
-"""Defines ``System``, the description of a protocol that keeps all other code protocol-independent.
+"""Defines ``System``, the metadata through which the harness runs any protocol without knowing its details.
 
-A protocol is a package ``nodes/<protocol>/`` whose ``system.py`` has its ``SYSTEM``; nodes/systems.py lists them.
+Each protocol defines a ``SYSTEM`` in ``nodes/<protocol>/system.py``; nodes/systems.py is the registry.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ C = TypeVar("C", bound=Core)
 
 
 class Draws(Protocol):
-    """A stream of random choices, which ``System.tuned`` gets from the harness."""
+    """A source of random choices, used to randomise a protocol's settings."""
 
     def between(self, low: int, high: int, /) -> int: ...
     def choice(self, items: Sequence[int], /) -> int: ...
@@ -55,7 +55,10 @@ class Bug(msgspec.Struct, frozen=True):
 
 
 class Roles(msgspec.Struct, frozen=True):
-    """The roles that members can have. Events of kind ``role`` report them: ``{"role": ..., <epoch>: number}``."""
+    """A protocol's node roles (such as leader and follower) and its name for an epoch (such as "term").
+
+    Nodes report both in ``role`` trace events: ``{"role": ..., <epoch>: number}``.
+    """
 
     leader: str | None = "leader"
     """the role of a leader; None if no member ever leads"""
@@ -74,7 +77,7 @@ class Roles(msgspec.Struct, frozen=True):
         return self.leader is not None and data.get("role") == self.leader
 
     def number(self, data: Mapping[str, Any]) -> int:
-        """Return the epoch in the data of an event of kind ``role``; 0 if it has none."""
+        """Return the epoch (such as the Raft term) from a ``role`` trace event's payload; 0 if absent."""
         value = data.get(self.epoch)
         return value if type(value) is int else 0
 
@@ -101,7 +104,7 @@ def one(n: int) -> int:
 
 
 def whole(node_ids: tuple[str, ...], config: Mapping[str, Any]) -> tuple[str, ...]:
-    """Return no cut vertices, as in a fully connected topology. The default of ``System.cuts``."""
+    """Return (): no single node's failure disconnects a full mesh. The default of ``System.cuts``."""
     del node_ids, config
     return ()
 
@@ -113,10 +116,10 @@ def no_tuning(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
 
 
 class Membership(msgspec.Struct, frozen=True):
-    """The request types with which a running cluster's membership is changed. Any member accepts them.
+    """The names of a protocol's membership-change requests. An empty name means that the request is unsupported.
 
-    A request is answered by ``<type>_ok`` once it is done, or by a Maelstrom error. After a temporary one (11)
-    another attempt may succeed. An empty name means that there is no such request.
+    Any member accepts these requests, and replies with ``<type>_ok`` on completion or with a Maelstrom error. Error
+    11 (temporarily unavailable) may be retried.
     """
 
     add: str = "add_member"
@@ -150,11 +153,11 @@ GAUGES = {"commit_index": ("commit", "index"), "apply_index": ("apply", "index")
 
 
 class System(msgspec.Struct, frozen=True):
-    """The description of a protocol.
+    """The metadata that the harness needs to run and check a protocol.
 
-    ``build(node_id, node_ids, bug, config)`` makes one member's core. ``messages`` and ``records`` are msgspec
-    unions; ``requests`` are the types of client requests that it answers. ``sessions``: whether a repeated request
-    (same client and msg_id), at any node, is executed once.
+    ``build(node_id, node_ids, bug, config)`` creates a node's state machine. ``messages`` and ``records`` are msgspec
+    unions of its network messages and log records. ``requests`` lists the supported client request types.
+    ``sessions`` is true if retries (same client and ``msg_id``) are deduplicated across the cluster.
     """
 
     name: str
@@ -224,9 +227,9 @@ class System(msgspec.Struct, frozen=True):
         bug: str | None,
         config: dict[str, Any],
     ) -> Core:
-        """Build the protocol state machine of one node, which may be a member or a spare.
+        """Build the protocol state machine for one node. ``spares`` are nodes that may join the cluster later.
 
-        Raises ValueError as ``build`` does, and for spares if the system's members cannot change.
+        Raises ValueError for an invalid ``bug`` or ``config``, or if spares are given but membership is fixed.
         """
         if not spares:
             return self.build(node_id, members, bug, config)

@@ -1,9 +1,8 @@
 """The file interface that a node's storage uses, and its implementation on a real disk.
 
 The write-ahead log is written against ``Files``. ``RealFiles`` is one directory of a real disk; the simulator has
-another implementation, whose unsynced bytes can be lost or torn. Files are named relative to the directory. Written
-data are durable only after ``fdatasync`` of the file; a created, renamed or removed *name* only after
-``sync_directory``.
+another implementation, whose unsynced bytes can be lost or torn. Files are named relative to the directory. Writes
+become durable with ``fdatasync``. Creations, renames and removals become durable with ``sync_directory``.
 """
 
 from __future__ import annotations
@@ -54,11 +53,10 @@ class DirectoryInUseError(OSError):
 
 
 class RealFiles:
-    """``Files`` in a directory of a real disk, owned by one process at a time.
+    """A ``Files`` implementation backed by a real directory, which it creates and locks against other processes.
 
-    The directory is created if need be. Descriptors stay open, one for each file written. Not thread-safe,
-    but for ``fdatasync``, which may run in another thread beside anything on other files and beside
-    ``append`` and ``pwrite`` of the same file.
+    Written files stay open. Only ``fdatasync`` may be called from another thread; while it runs, the file being
+    synced may be modified only by ``append`` and ``pwrite``.
     """
 
     def __init__(self, path: Path | str) -> None:

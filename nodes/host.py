@@ -62,7 +62,7 @@ class Draws:
 
 
 class Syncer:
-    """Group commit: a thread that syncs the log to disk, once for all writes that wait for that.
+    """A background thread for group commit: one sync of the log covers all pending writes.
 
     After a sync the event loop calls ``on_synced(token, took_ns)``, and after an error ``on_error(exception)``.
     """
@@ -152,7 +152,7 @@ class Host:
         """token of the last write that is durable, together with all earlier writes"""
         self.issued = 0
         """token of the core's last write"""
-        self._unsynced: set[int] = set()  # tokens above ``stored`` of writes that need no sync
+        self._unsynced: set[int] = set()  # tokens of no-sync writes that ``stored`` has not reached yet
         self._held: deque[Send | Reply] = deque()
         self._timers: dict[str, tuple[int, asyncio.TimerHandle]] = {}
         self._leave: dict[type, Callable[[Any], None]] = {Send: send, Reply: reply}
@@ -180,13 +180,12 @@ class Host:
         return self._core.counts if isinstance(self._core, CountingCore) else {}
 
     def syncs(self) -> tuple[int, int]:
-        """Return the number of syncs so far, and their total time in ns. A sync in progress counts for both."""
+        """Return the number of disk syncs and their total duration in ns, including any sync in progress."""
         begun = self._syncer.begun
         return self._syncs + (begun > 0), self._sync_ns + (real_ns() - begun if begun else 0)
 
     def start(self, recovered: list[Any], addresses: Mapping[str, str] | None = None) -> None:
-        # The core gets a random stream of its own. The host draws time-outs from ``self._draws``, and they must not
-        # depend on how often the core draws.
+        # Give the state machine a separate random stream, so that its draws do not affect the host's timeouts.
         self.handle(Start(tuple(recovered), Draws(self._draws.between(0, MASK)), addresses or {}))
         if self._measured:
             self._measure()

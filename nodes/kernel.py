@@ -4,11 +4,10 @@ A protocol core is a state machine, ``handle(event, now) -> effects``. It touche
 no randomness of its own, no socket, no file. The host that runs it (the simulator, a process, a container) performs
 the effects *in the order given*.
 
-Effects say what must be stored before them. ``Persist`` names a token. An effect that depends on the write carries
-``after=token``, and leaves only once that token is stored; ``Stored(token)`` tells the core. Tokens are positive,
-increase by one with every ``Persist`` of a core, and are stored in order: ``Stored(t)`` means that every token up to
-and including ``t`` is durable. A host releases the effects that waited for a token, in the order of their issue,
-*before* it hands ``Stored`` to the core. A crash loses held effects with the rest of volatile memory.
+Each ``Persist`` effect has a *token*, a sequence number that counts from 1. An effect with ``after=token`` is held
+back until that write and all earlier ones are durable. The host then releases the held effects in order, and only
+afterwards delivers ``Stored(token)`` to the core, which confirms all writes up to ``token``. Held effects are lost in
+a crash.
 """
 
 from __future__ import annotations
@@ -39,7 +38,7 @@ class Record(msgspec.Struct, frozen=True, tag_field="rec", array_like=True):
 
 
 class Choices(Protocol):
-    """A random stream, for cores that need random choices. The host draws time-outs itself."""
+    """A source of random numbers for a protocol state machine. Random timeouts use ``SetTimer`` instead."""
 
     def below(self, n: int) -> int:
         """Draw uniformly from [0, n)."""
@@ -128,7 +127,7 @@ records at "begins" the core cannot start again in this case.
 
 
 class Persist(msgspec.Struct, frozen=True, gc=False):
-    """Append ``records`` to stable storage. With ``sync`` the token counts as stored only after an fsync."""
+    """An effect that appends ``records`` to the log. With ``sync``, completion is reported only after an fsync."""
 
     token: int
     records: tuple[Any, ...]
@@ -181,9 +180,9 @@ class Core(Protocol):
 
 @runtime_checkable
 class BatchingCore(Core, Protocol):
-    """A core that can handle several events together, to write, send and sync only once for all of them.
+    """A protocol state machine that can handle a batch of events, to share writes, syncs and messages among them.
 
-    The outcome must be one that is also possible if ``handle`` is called for one event after the other.
+    The outcome must be one that handling the events one at a time could also produce.
     """
 
     def handle_all(self, events: Iterable[Event], now: Now) -> list[Effect]: ...
@@ -205,7 +204,7 @@ class RetiringCore(Core, Protocol):
 
 @runtime_checkable
 class IntroducingCore(Core, Protocol):
-    """A core of a cluster whose members can change. It learns from other members the addresses of new ones."""
+    """A protocol state machine with dynamic membership, which learns new members' addresses from its peers."""
 
     def address(self, name: str) -> str:
         """Return the address ``HOST:PORT`` of the member ``name``, or "" if the core has not learned it yet."""
@@ -222,7 +221,7 @@ class CountingCore(Core, Protocol):
 
 @runtime_checkable
 class SigningCore(Core, Protocol):
-    """A core that signs its messages. Its host gives it the keys, if there are any, before it starts."""
+    """A protocol state machine that signs its messages. Any configured keys are loaded before it starts."""
 
     def read_keys(self, folder: Path) -> None:
         """Read the keys. Raises ValueError with a one-line message."""

@@ -1,10 +1,9 @@
-"""The replicated state machine: keys and values, transactions over them, two grow-only sets, a counter, logs.
+"""The replicated state machine: a transactional key-value store, two grow-only sets, a counter and message logs.
 
 Requests and replies are bodies of Maelstrom's protocol (lin-kv, txn-list-append, txn-rw-register, g-set, g-counter,
-pn-counter, broadcast, kafka, echo). ``transfer {from, to, amount}`` between keys that hold numbers is the project's
-own; it is refused (22) if the first would be overdrawn. Requests that would make a balance or the counter exceed 64
-bits are refused, too. ``apply`` is deterministic and total: it never raises for a request that ``refuse`` has
-accepted.
+pn-counter, broadcast, kafka, echo). An additional request, ``transfer {from, to, amount}``, moves an amount between
+two keys and fails with error 22 on an overdraft. Requests that would overflow 64 bits fail too. ``apply`` is
+deterministic, and never raises for a request that passed validation.
 """
 
 from __future__ import annotations

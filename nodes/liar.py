@@ -7,17 +7,17 @@ the harness applies a ``Liar`` to their traffic (harness/live/members/router.py)
 
 | way | what the member does |
 |---|---|
-| ``equivocate`` | sends its victims other values, and negated booleans |
+| ``equivocate`` | sends its victims altered values |
 | ``withhold`` | sends its victims nothing |
 | ``delay`` | sends its messages late |
 | ``replay`` | repeats old messages, and answers new requests with old answers |
-| ``corrupt`` | gets a value wrong, anywhere in a message |
+| ``corrupt`` | alters a random value in a message |
 | ``forge`` | sends messages in the name of a victim |
-| ``amnesia`` | again and again forgets what it has said lately |
-| ``censor`` | ignores every other client, also in requests that other members pass on |
+| ``amnesia`` | periodically rolls back to an earlier state |
+| ``censor`` | ignores half of the clients, even when peers forward their requests |
 | ``twin`` | runs two instances: one talks to its victims, the other to all others |
 
-The harness chooses the victims among the members. Among the clients half are victims, the same for every liar.
+The victims are the members that the harness selects, plus a fixed half of the clients.
 """
 
 from __future__ import annotations
@@ -175,9 +175,9 @@ class Signer(Core, Protocol):
 
 
 def shelled(core: Core, name: str, ways: Mapping[str, Way], choices: Choices) -> tuple[Core, Liar]:
-    """Wrap the honest core in a ``Liar``. If it is a ``Signer``, wrap the core inside it, so that lies are signed.
+    """Wrap a state machine in a ``Liar``. Return the state machine to run from now on, and the ``Liar``.
 
-    Returns the core that the host should use from now on, and the ``Liar``.
+    If ``core`` is a signing wrapper, the ``Liar`` goes inside it, so that tampered messages get valid signatures.
     """
     if isinstance(core, Signer):
         core.core = liar = Liar(core.core, name, ways, choices)
@@ -187,7 +187,7 @@ def shelled(core: Core, name: str, ways: Mapping[str, Way], choices: Choices) ->
 
 
 def unlucky(client: str) -> bool:
-    """Return whether liars deceive this client: about half of all clients, the same ones for every liar."""
+    """Return whether Byzantine nodes target this client. They all target the same half of the clients."""
     return bool(crc32(client.encode()) & 1)
 
 
@@ -245,14 +245,17 @@ def _forge(liar: Liar, word: Word) -> list[Effect]:
 
 
 def censors(liar: Liar, client: str) -> bool:
-    """Return whether the liar ignores this client, and count a lie if so. Every second new client is ignored."""
+    """Return whether the Byzantine node censors this client, and if so increment ``liar.lies``.
+
+    Every second client is censored, in order of first appearance.
+    """
     censored: bool = liar.memory.setdefault(client, len(liar.memory) % 2 == 0)
     liar.lies += censored
     return censored
 
 
 def _censor(liar: Liar, event: Event, now: Now) -> list[Effect]:
-    """Ignore requests of censored clients, also if another member forwards them."""
+    """Drop requests from censored clients, including requests forwarded by peers."""
     message = event.message if isinstance(event, Receive) else event
     client = message.get("client") if isinstance(message, dict) else getattr(message, "client", None)
     if isinstance(client, str) and censors(liar, client):

@@ -10,11 +10,11 @@ Body = dict[str, Any]
 
 
 class Machine:
-    """A state machine. Requests and replies are bodies of Maelstrom's protocol.
+    """The base class of replicated state machines. Requests and replies are Maelstrom message bodies.
 
-    ``digest``: a checksum of everything applied. ``tables`` and ``figures`` together are the whole state: ``figures``
-    are single numbers, such as a counter. ``apply`` and ``pass_time`` are deterministic, and never raise for a
-    request that ``refuse`` accepted.
+    All state lives in ``tables`` (dictionaries) and ``figures`` (scalars). ``digest`` is a checksum of everything
+    applied. ``apply`` and ``pass_time`` must be deterministic, and must not raise for a request that passed
+    validation by ``refuse``.
     """
 
     __slots__ = ("digest", "tables")

@@ -1,15 +1,13 @@
 """A node front end that speaks Maelstrom's JSON-lines protocol.
 
-Lines are JSON objects ``{src, dest, body}``. A body from a member is one of the system's messages, anything else is a
-client's request. ``init`` recovers the log and starts the core. The core may write records as it starts; ``init`` is
-answered once they are durable. ``splitbrain_clock`` reads the node's clocks and, with ``offset_ns`` and ``rate_ppm``,
-sets them first; ``splitbrain_disk`` does the same for a bad disk (nodes/bad_disk.py), ``splitbrain_lie`` for lies
-(nodes/liar.py). The end of the input ends the node.
+Each line is a JSON object ``{src, dest, body}``: a protocol message if ``src`` is a member, else a client request.
+``init`` recovers the log and starts the protocol, and is acknowledged once the startup writes are durable. The
+requests ``splitbrain_clock``, ``splitbrain_disk`` and ``splitbrain_lie`` inject or query faults (nodes/control.py).
 
 | exit status | when |
 |---|---|
 | 0 | end of input |
-| 70 | the log is corrupt, the disk or the core failed; the last line on stderr says what |
+| 70 | corrupt log, disk error or internal error; the last line on stderr gives the reason |
 """
 
 from __future__ import annotations
@@ -46,9 +44,9 @@ class Outgoing(msgspec.Struct, gc=False):
 
 
 class MaelstromNode:
-    """A node that speaks Maelstrom's protocol. It writes to the last of ``channels``.
+    """A node that speaks Maelstrom's protocol.
 
-    ``exit_with`` is called when it cannot go on.
+    Output goes to the most recent connection in ``channels``. ``exit_with(status)`` is called on a fatal error.
     """
 
     def __init__(
@@ -175,7 +173,7 @@ class MaelstromNode:
         self._write(line)
 
     def _reply(self, effect: Reply) -> None:
-        # copy the body before adding the id, because the core may keep the body for repeated requests
+        # Pass a copy: ``_answer`` adds ``in_reply_to``, and the original may be cached for retries.
         self._answer(effect.client, effect.msg_id, {**effect.body})
 
     def _write(self, line: bytes) -> None:

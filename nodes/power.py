@@ -1,13 +1,11 @@
 """Simulates power losses for nodes that are processes.
 
-A kill cannot lose written data that were not synced, as the kernel keeps them in the page cache. A power loss can. So
-a node that may lose power records the length of each file at its last sync, in ``<name>.synced`` beside the file.
-That record is in the page cache, too, and survives the kill. ``lose_power`` then does to the files of the dead node
-what a power loss would have done: data beyond the recorded length are gone, cut short, or torn at sectors.
+Unlike a power loss, killing a process leaves its unsynced writes intact in the page cache. The node therefore records
+each file's last synced length in a sidecar file, ``<name>.synced``. After the kill, ``lose_power`` drops, truncates
+or tears the data beyond that length.
 
-In-place overwrites are never undone: the log overwrites only its synced-length marker, which never claims more
-than is synced. Directory changes count as durable immediately, because the log syncs its directory before relying
-on them.
+In-place overwrites are never undone: the write-ahead log uses them only to record a sync that has already completed.
+Directory changes count as durable immediately, because the log syncs its directory before relying on them.
 """
 
 from __future__ import annotations
@@ -48,10 +46,9 @@ class PoweredFiles(RealFiles):
         os.pwrite(sidecar, _LENGTH.pack(length), 0)
 
     def rename(self, old: str, new: str) -> None:
-        # Rename the sidecar before the file, in case the node is killed in between. The old file is then paired
-        # with the synced length of its replacement, which is either longer or lacks only a damaged tail, so
-        # ``lose_power`` cuts off no good data. In the opposite order, the replacement could be truncated to the
-        # old file's length.
+        # Rename the sidecar (which holds the synced length) first, in case the node is killed between the renames.
+        # Otherwise ``lose_power`` could truncate the new file to the replaced file's length. The opposite mismatch is
+        # harmless: the new length covers all valid data in the replaced file.
         sidecar = self._sidecar(old)
         (self.path / (old + SUFFIX)).replace(self.path / (new + SUFFIX))
         self._forget(new)
@@ -103,9 +100,9 @@ def lose_power(directory: Path, draws: Draws) -> int:
 
 
 def _lose(path: Path, synced: int, draws: Draws) -> int:
-    """Lose unsynced bytes of a file: all, the last ones, some sectors or none, each with the same probability.
+    """Simulate a power loss for the bytes after offset ``synced``. Return the number of bytes lost.
 
-    ``synced``: how many bytes from the file's start are synced. Returns the number of lost bytes.
+    Four outcomes are equally likely: losing all of them, a suffix, random sectors, or nothing.
     """
     length = path.stat().st_size
     fate = draws.between(0, 3) if length > synced else 3

@@ -1,12 +1,11 @@
-"""``python -m nodes.replica SYSTEM``: starts one of several identical replicas, which finds out which member it is.
+"""``python -m nodes.replica SYSTEM``: like ``python -m nodes``, but derives the node's identity from DNS.
 
-It is for compose and similar tools, where all members start from one description. ``SPLITBRAIN_REPLICAS`` is their
-number, and ``SPLITBRAIN_REPLICA_NAMES`` a pattern for their names on the network: ``node-{}`` for node-1, node-2, ...
-This replica is the member whose name resolves to an address of this machine. Members are n0, n1, ...; all else is as
-for ``python -m nodes``.
+This suits tools such as Docker Compose, which start all replicas with the same configuration. ``SPLITBRAIN_REPLICAS``
+is the replica count, and ``SPLITBRAIN_REPLICA_NAMES`` is a host name pattern such as ``node-{}``. Each replica looks
+for the name that resolves to its own address: node-1 becomes n0, node-2 becomes n1, and so on.
 
-Members that sign their messages make their keys themselves: the private one stays in the folder
-``SPLITBRAIN_SIGNING_KEYS``, and the public ones go to ``SPLITBRAIN_PUBLIC_KEYS``, which all of them share.
+If the protocol signs messages, each replica generates a key pair. It keeps the private key in the directory
+``SPLITBRAIN_SIGNING_KEYS`` and publishes the public key in the shared directory ``SPLITBRAIN_PUBLIC_KEYS``.
 """
 
 from __future__ import annotations
@@ -27,7 +26,7 @@ Resolve = Callable[[str], set[str]]
 
 
 def resolve(name: str) -> set[str]:
-    """Return the IP addresses of a host name; none while it does not resolve."""
+    """Return the IP addresses of a host name, or an empty set if it does not resolve."""
     try:
         return {str(info[4][0]) for info in socket.getaddrinfo(name, None, socket.AF_INET)}
     except OSError:
@@ -35,10 +34,10 @@ def resolve(name: str) -> set[str]:
 
 
 def identity(environment: Mapping[str, str], own: set[str], lookup: Resolve) -> dict[str, str] | None:
-    """Make the environment variables that tell this replica its node's name and its peers.
+    """Return this replica's ``SPLITBRAIN_NODE`` and ``SPLITBRAIN_PEERS`` environment variables.
 
-    ``own``: this machine's IP addresses. Returns None while no replica's name resolves to one of these. Raises
-    ValueError.
+    Return None if no replica's host name resolves to a local IP address (``own``) yet. Raises ValueError for invalid
+    settings.
     """
     count, pattern = (
         environment.get("SPLITBRAIN_REPLICAS", ""),
@@ -56,7 +55,7 @@ def identity(environment: Mapping[str, str], own: set[str], lookup: Resolve) -> 
 
 
 def has_keys(environment: Mapping[str, str], found: Mapping[str, str]) -> bool:
-    """Return whether this replica may start: all signing keys are there, or none are needed. Raises OSError."""
+    """Exchange public keys with the other replicas. Return True once done, or if signing is off. Raises OSError."""
     shared, own = environment.get("SPLITBRAIN_PUBLIC_KEYS"), environment.get("SPLITBRAIN_SIGNING_KEYS")
     if not shared or not own:
         return True

@@ -24,10 +24,9 @@ FIXED = frozenset({"type", "msg_id", "in_reply_to"})
 
 
 def otherwise(message: M) -> M:
-    """Change each value that a client wrote, and negate each boolean.
+    """Return a conflicting copy of the message, with client values altered and booleans negated.
 
-    The same value is always changed in the same way, so several liars tell the same lie without talking to each
-    other.
+    The change is deterministic, so Byzantine nodes collude without communicating.
     """
     return _possible(message, _contents(message, inside=False))
 
@@ -70,7 +69,7 @@ def _parts(value: Any, change: Callable[[str, Any], Any]) -> Any:
 def _contents(value: Any, *, inside: bool) -> Any:
     def change(name: str, part: Any) -> Any:
         if name == "txn" and isinstance(part, list):
-            # micro-operations [f, key, value]: the last is what was written or read
+            # In a micro-operation [f, key, value], alter only the value.
             return [[*micro[:2], *_contents(micro[2:], inside=True)] for micro in part]
         return _contents(part, inside=inside or name in CONTENT)
 

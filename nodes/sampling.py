@@ -1,8 +1,8 @@
 """A sampling profiler: records the main thread's innermost frame every ms of processor time.
 
-It is cheap enough to be left on under load, where a tracing profiler would triple the cost of small functions. The
-time of C code counts for the Python function that called it. The time of the event loop itself counts for the first
-Python function that runs after it.
+It is cheap enough to be left on under load, where a tracing profiler would triple the cost of small functions. Time
+in C code is attributed to its Python caller. Time in the event loop is attributed to the next Python function that
+runs.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 """Client sessions for a replicated state machine, so that a retried request is executed only once.
 
-A client numbers its requests and has one under way at a time, so its last reply is all that a replica remembers
-(Ongaro and Ousterhout 2014, section 8). A replica forgets that reply when the client has been silent for long. It
-measures this by the timestamps of the log's entries, so that all replicas forget the reply at the same entry
-(Ongaro's thesis, 6.3).
+Each client has one numbered request in flight, so only its last reply is cached (Raft paper section 8). Idle sessions
+expire by log timestamps, so all replicas expire them at the same entry (Raft thesis 6.3).
 """
 
 from __future__ import annotations
@@ -18,9 +16,9 @@ LASTS_MS = 3_600_000
 
 
 class Sessions(Table[str, tuple[int, dict[str, Any], int]]):
-    """The last request of each client that was executed: client -> (msg_id, reply, time in ms).
+    """A map from each client to its last executed request: (msg_id, reply, time in ms), least recent first.
 
-    The client that has been silent for longest comes first. ``now``: the time of the last entry in the log.
+    ``now`` is the timestamp of the last applied log entry.
     """
 
     __slots__ = ("_lasts_ms", "_swept", "now")

@@ -47,7 +47,7 @@ class Settings(msgspec.Struct, frozen=True):
 
 
 class CannotOpenError(Exception):
-    """The node cannot run with this disk or these settings. The message is one line."""
+    """A startup failure caused by unusable storage or invalid settings. The message is one line."""
 
 
 def open_host(

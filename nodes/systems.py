@@ -1,7 +1,7 @@
 """The registry of protocols by name, both built-in and from plug-ins.
 
-Other packages register theirs in the entry-point group ``splitbrain.systems``, as objects of type ``System``. Objects
-of another type there are adapters of foreign systems, which the harness loads.
+Plug-ins register ``System`` objects in the entry-point group ``splitbrain.systems``. That group also holds adapters
+for third-party systems, which this module leaves to the harness.
 """
 
 from __future__ import annotations
@@ -25,16 +25,16 @@ GROUP = "splitbrain.systems"
 OWN = (RAFT, GOSSIP, BFT)
 """the protocols of this package, each from its ``nodes/<protocol>/system.py``"""
 
-# Kept for plug-ins: look up a planted Raft bug by name, and the WAL class to use with that bug.
+# Public API for plug-ins: ``planted(name)`` returns a deliberate Raft bug, and ``log_of(name)`` its WAL class.
 planted = partial(description.planted, BUGS)
 log_of = RAFT.log
 
 
 def completed(system: System, known: Iterable[System] = OWN) -> System:
-    """Fill in a plug-in's ``System`` from the known protocol that it is a variant of.
+    """Fill in the unset fields of a plug-in's ``System`` from the ``known`` protocol that it extends.
 
-    A variant has the same message and record types as the original. If it names no monitors, it inherits every
-    field that it left at the default.
+    The base protocol is the one with the same message and record types. If there is none, or if ``system`` sets its
+    own ``monitors``, ``system`` is returned unchanged.
     """
     least = {name: getattr(system, name) for name in ("name", "build", "requests", "sessions")}
     silent = System(messages=system.messages, records=system.records, **least)

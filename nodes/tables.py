@@ -1,8 +1,7 @@
 """Dictionaries with copy-on-write snapshots, so that a state machine can be saved while it keeps changing.
 
-A ``Table`` is a dictionary. An ``Image`` is a snapshot of some tables, which is read piece by piece. If a value
-changes before the image has returned it, the old value is kept for the image. So the tables are not copied when an
-image is made, except for their keys.
+An ``Image`` is a snapshot of several ``Table`` dictionaries, read in chunks. Creating it copies only the keys. An old
+value is saved only if it is overwritten before the image has read it.
 """
 
 from __future__ import annotations

@@ -24,10 +24,10 @@ class TraceLine(msgspec.Struct, gc=False):
 
 
 class Tracer:
-    """Writes the trace. It collects lines until ``flush``, and calls ``touched`` when there is something to write.
+    """A buffered writer of trace events. It calls ``touched`` when it needs a ``flush``.
 
-    A node stores records and sends output only after it has flushed the trace events that belong to them. So after a
-    SIGKILL the trace lacks nothing that the node has stored or sent. Without a path nothing is kept.
+    The node flushes the trace before writing to its log or the network, so the trace is complete even after a
+    SIGKILL. If no path is given, events are discarded.
     """
 
     def __init__(self, path: Path | None, touched: Callable[[], None]) -> None:

@@ -14,9 +14,10 @@ MARK = "twin "
 
 
 class Twin:
-    """A copy of a member's core. It treats each of its writes as stored at once, without a disk, and writes no trace.
+    """An in-memory clone of a node's state machine, used for Byzantine faults.
 
-    The member's timers also fire for the twin, until the twin sets a timer of that name itself.
+    Its writes complete instantly, and it emits no trace events. It shares each of the original's timers until it sets
+    its own timer with the same name.
     """
 
     def __init__(self, core: Core, name: str) -> None:
@@ -27,9 +28,7 @@ class Twin:
         """messages that the twin has sent to itself and not received yet"""
 
     def said(self, message: Any) -> bool:
-        """Return whether this self-addressed message was sent by the twin rather than the original, ignoring
-        signatures.
-        """
+        """Return whether this clone, rather than the original node, sent the given loopback message."""
         mine = next((own for own in self._said if _becomes(own, message)), None)
         if mine is not None:
             self._said.remove(mine)
@@ -62,9 +61,7 @@ class Twin:
 
 
 def _becomes(said: Any, heard: Any) -> bool:
-    """Return whether ``heard`` equals ``said``, allowing any value (a signature) where ``said`` has an empty
-    string.
-    """
+    """Return whether ``heard`` is the message ``said`` after signing: empty strings in ``said`` match anything."""
     if said in ("", heard):
         return True
     fields = getattr(said, "__struct_fields__", ())

@@ -22,7 +22,7 @@ RARER_MAX = 10
 
 
 def usage(core: object, log_bytes: int, sent_bytes: int) -> dict[str, int | None]:
-    """Make the data of a ``usage`` event. ``sent_bytes``: sent to other members since the node last started."""
+    """Build the payload of a ``usage`` trace event. ``sent_bytes`` counts traffic to peers since the node started."""
     return {"data_bytes": data_bytes(core), "log_bytes": log_bytes, "sent_bytes": sent_bytes}
 
 

@@ -1,28 +1,15 @@
 """The write-ahead log. Its file format is described in nodes/wal_files.py.
 
-The log is one file, ``wal``, until it is compacted. Each compaction starts a new log segment and a snapshot
-(called a *summary*) of everything stored before it:
+The log starts as one segment, ``wal``. Compaction number N starts the segment ``wal.N`` and writes ``summary.N``, a
+snapshot of everything before that segment. A frame in ``wal.N`` marks the snapshot as complete. The last two
+snapshots and their segments are kept.
 
-    wal       summary.1        replaces ``wal``; it is written while the log goes on in ``wal.1``
-              wal.1            a frame in it says when summary.1 is complete
-              summary.2        replaces everything before ``wal.2``
-              wal.2
+Recovery reads the latest intact snapshot and the segments after it. If no snapshot is readable, it falls back to a
+self-contained segment, if there is one (see ``Wal.begin``).
 
-Recovery takes the latest summary that is complete and undamaged, and the log since it began. If no summary can be
-read, it takes only the last files of the log. That is possible only if ``begin`` got records: the core can then start
-without a summary.
-
-The log keeps the last two summaries, and its files since the older one. Of ``wal`` it keeps the header for ever, so
-that older versions of Splitbrain refuse to start instead of beginning a new log.
-
-Recovery reads frames from the front. If the first bad one is
-
-- before the file's marker (the offset up to which it was synced), a synced record is damaged, and the log refuses to
-  open: WalCorruptError;
-- at or after the marker, it is the tail of a write that was never confirmed, and is dropped.
-
-Whole frames beyond the marker are kept, as a power loss can keep the data and lose the marker. They are made durable
-before recovery returns them, since the core will act on them.
+Each segment's header records the offset up to which it was synced. A bad frame before that offset raises
+WalCorruptError. A bad frame at or after it is a torn write, and the segment is truncated there. Valid frames past the
+offset are kept, since a power loss may have lost only the header update. Recovery syncs them before returning.
 """
 
 from __future__ import annotations
@@ -138,7 +125,7 @@ class Wal:
 
     @property
     def size(self) -> int:
-        """How many bytes the next start would read."""
+        """The number of bytes that recovery would read."""
         return self._before + self.end
 
     # --- writing --------------------------------------------------------------------------------------------
@@ -205,7 +192,7 @@ class Wal:
         self._before, self._summary = self._summary_end, ""
 
     def compact(self, records: Sequence[Any]) -> None:
-        """Replace everything that was stored by ``records``."""
+        """Replace the log's entire contents with ``records``."""
         self.begin()
         self.add(records)
         self.finish()
@@ -251,10 +238,10 @@ class Wal:
             self._first_is_empty = True
 
     def _empty_first(self) -> None:
-        """Reduce the log's first file to its header.
+        """Truncate the first log segment to its header.
 
-        The header must stay: older versions of Splitbrain refuse to start if they find it, and would begin a new log
-        if the file was missing.
+        The header makes older Splitbrain releases refuse to start. Without the file, they would start with an empty
+        log.
         """
         name = self._name + ".tmp"
         self._files.append(name, header(VERSION, SECTOR | FOLLOWED).ljust(SECTOR, b"\0"))
@@ -287,9 +274,8 @@ class Wal:
         files, name = self._files, self._name
         for leftover in [n for n in files.list() if n.endswith(".tmp") and self._parse(n[:-4])[0]]:
             files.remove(leftover)
-        if not files.exists(name) and files.exists(
-            name + BEFORE
-        ):  # format version 2 crashed during compaction
+        # Restore the backup log if a crash interrupted a compaction in format version 2.
+        if not files.exists(name) and files.exists(name + BEFORE):
             files.rename(name + BEFORE, name)
             files.sync_directory()
         numbers = self._numbers(name)
@@ -311,7 +297,10 @@ class Wal:
         return sorted(number for k, number in map(self._parse, self._files.list()) if k == kind)
 
     def _open(self, numbers: list[int]) -> dict[int, bytes | WalCorruptError]:
-        """Read the files of the log. Leave out damaged files at its end if they were never synced."""
+        """Read the given log segments, mapping each number to its bytes or its corruption error.
+
+        Damaged trailing segments that were never synced are omitted.
+        """
         opened: dict[int, bytes | WalCorruptError] = {}
         followed = True
         for number in numbers:
@@ -384,9 +373,9 @@ class Wal:
         return self._read_frames(name, data[:length], length, SECTOR)[0]
 
     def _replaced_summary(self, found: Header, data: bytes) -> list[Any]:
-        """Return the previous log's records if this file's snapshot is corrupt, else an empty list.
+        """Return the records of the backup log if the snapshot in ``data`` is corrupt; [] if the snapshot is intact.
 
-        This applies only to format version 2, which kept the previous log as a fallback.
+        Only format version 2 has such a backup: a copy of the log from before the last compaction.
         """
         summary = data[SECTOR : found.more]
         if (
@@ -429,13 +418,13 @@ class Wal:
         return crc == crc32(frame[8:], crc32(frame[:4]))
 
     def _expects(self, at: int, marker: int) -> bool:
-        """Return whether there must be a good frame at the offset ``at``, as the file was synced up to ``marker``."""
+        """Return whether offset ``at`` must hold a valid frame, given that the file was synced up to ``marker``."""
         return at < marker
 
     def _closed_before(self, first: _Log, opened: dict[int, bytes | WalCorruptError]) -> list[_Log]:
-        """Return, as a list, the segment before ``first`` if a crash left it without its "has a successor" flag.
+        """Find a segment whose rollover to ``first`` was interrupted by a crash. Return it in a list, or [] if none.
 
-        If there is a gap between that segment and ``first``, it is deleted instead.
+        If data are missing between that segment and ``first``, delete the segment and return [].
         """
         number = first.number - 1
         data = opened.get(number)

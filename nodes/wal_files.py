@@ -1,15 +1,17 @@
-"""The files of a write-ahead log, as bytes: a header of one sector (512 bytes), then frames.
+"""The write-ahead log's file format: a header of one sector (512 bytes), then frames.
 
     header   magic 8 bytes, version u32, crc32 of both u32 | marker at 16: synced u64, crc32 of it u32
     frame    length u32, crc32 of length and payload u32, payload: msgpack array of records
 
 Integers are little-endian. The *marker* is the offset up to which the file is known to be durable; its highest bit is
-set once the log goes on in another file. It is rewritten in place after each sync, and becomes durable with the
-next one, so it needs no sync of its own.
+set once the file has a successor. It is rewritten in place after each sync, and becomes durable with the next one, so
+it needs no sync of its own.
 
-A log that was never compacted has version 1, any other file version 3. In the header of a later file, the length of
-the file before it is at offset 28 (u64, crc32 of it u32). Version 2 had the summary in the file's first frame, and
-the offset of that frame's end at 28. It kept the previous log in a file beside this one.
+The version is 1 until the log is first compacted, and 3 afterwards. From the second segment on, header offset 28
+holds the previous segment's length (u64, then its crc32).
+
+In the legacy version 2, the first frame is a snapshot, and offset 28 holds the end offset of that frame. The log from
+before the snapshot is kept in a backup file.
 """
 
 from __future__ import annotations
@@ -49,7 +51,7 @@ class WalCorruptError(Exception):
 
 
 class WalNewerError(WalCorruptError):
-    """A log that a later version of Splitbrain wrote."""
+    """The log was written by a newer Splitbrain release, in a format that this one cannot read."""
 
     def __init__(self, name: str, version: int) -> None:
         Exception.__init__(
@@ -59,7 +61,7 @@ class WalNewerError(WalCorruptError):
 
 
 class Header(NamedTuple):
-    """The header of a file. ``synced``: the offset up to which the file must be whole."""
+    """A log file's header. ``synced`` is the offset up to which the file is known to be durable."""
 
     version: int
     synced: int

@@ -27,7 +27,7 @@ class Backlog:
         self._kept[place] = m
 
     def due(self, height: int, round_: int) -> list[Statement | Proposal]:
-        """Return and remove all messages of that round and of earlier ones, in the order of arrival."""
+        """Remove and return the buffered messages up to the given height and round, in arrival order."""
         due = {
             place: m
             for place, m in self._kept.items()
@@ -38,7 +38,7 @@ class Backlog:
         return list(due.values())
 
     def round_of(self, height: int, members: int) -> int | None:
-        """Return the latest round of a height that this many members have reached; None if fewer are ahead."""
+        """Return the highest round at ``height`` reached by at least ``members`` senders in the buffer, or None."""
         rounds: dict[str, int] = {}
         for m in self._kept.values():
             said = statement_of(m)

@@ -1,6 +1,6 @@
 """Deliberately buggy variants of Tendermint, each with one check removed or weakened.
 
-Most do harm only if a member lies. The numbers are those in the table of ``splitbrain bugs``.
+Most need a Byzantine member to trigger them. ``splitbrain bugs`` lists them by number.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The parameters of a chain's members. All members of a chain have the same."""
+"""Tendermint settings, which must be identical on all members."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ Name = Annotated[str, msgspec.Meta(pattern=r"^[A-Za-z0-9._-]{1,64}$")]
 
 
 class BftConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The parameters of a member. Time-outs are in ms, and each round's are ``growth_ms`` longer than the last's."""
+    """Tendermint settings. Timeouts are in ms and grow by ``growth_ms`` with each round."""
 
     chain: Name = "splitbrain"
     """the chain's name: part of every signature, so that none is valid in another chain. Without a folder of keys the
@@ -37,7 +37,7 @@ class BftConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
     """Choose random settings that suit a link delay of ``trip_ms`` and a sync time of ``sync_ms``.
 
-    Some time-outs are too short for a message at first, but they grow with each round.
+    The initial timeouts may be too short for these delays. That is harmless, as timeouts grow with each round.
     """
     step_ms = max(1, trip_ms + sync_ms)
     settings = {
@@ -47,19 +47,19 @@ def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
         "status_ms": step_ms * draws.choice((4, 10)),
         "batch_max": draws.choice((4, 16, 64)),
     }
-    # Reject a request before its client times out. The shortest client timeout that harness/vary.py chooses is half
-    # the recovery time.
+    # Limit queueing to half the recovery time, the shortest client timeout that harness/vary.py chooses. An
+    # overloaded cluster then rejects requests before clients time out.
     patient_ms = max(1, int(500 * recovery_s(settings)))
     return {**settings, "wait_ms": patient_ms, "snapshot_heights": settings["batch_max"] // 4}
 
 
 def serves(config: Mapping[str, Any], broadcast_ms: int) -> float:
-    """Estimate the requests decided per second, assuming one full batch per four broadcasts."""
+    """Estimate the throughput in requests per second, assuming that deciding a full batch takes four broadcasts."""
     batch = int(config.get("batch_max", BftConfig().batch_max))
     return 1000 * batch / (4 * max(1, broadcast_ms))
 
 
 def recovery_s(config: Mapping[str, Any]) -> float:
-    """Compute how long a decision takes if the proposer is down: one round that times out, and the next one."""
+    """Estimate the seconds to decide when a proposer is down: one timed-out round plus one successful round."""
     settings = msgspec.convert(dict(config), BftConfig)
     return 2 * (settings.propose_ms + 2 * settings.vote_ms + settings.growth_ms) / 1000

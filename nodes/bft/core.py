@@ -1,6 +1,7 @@
-"""The Tendermint core: a state machine around the rules by which a height is decided (nodes/bft/rules.py).
+"""The Tendermint state machine.
 
-It also answers clients, keeps decisions, tells others what they missed, and asks them for what it missed itself.
+It extends the consensus rules (nodes/bft/rules.py) with client handling, persistence and catch-up for lagging
+members.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ RESTING = 10
 
 
 class Tendermint(Rules):
-    """One honest member. ``node_ids`` has every member, this one included, and is the same for all."""
+    """An honest Tendermint node. ``node_ids`` lists all members, and must be identical on every node."""
 
     state_sync = StateSync
 
@@ -67,7 +68,7 @@ class Tendermint(Rules):
         return self.handle_all((event,), now)
 
     def handle_all(self, events: Iterable[kernel.Event], now: Now) -> list[Effect]:
-        """Handle events that arrived at the same time as one group, so that one proposal has all their requests."""
+        """Handle a batch of events, so that all client requests in it can share one proposal."""
         out: list[Effect] = []
         self._now_ns = now.monotonic_ns
         self._out = out
@@ -85,7 +86,7 @@ class Tendermint(Rules):
         return out
 
     def _take(self, event: kernel.Event) -> bool:
-        """Handle one event. Returns whether a rule may apply now."""
+        """Dispatch one event. Return whether the consensus rules need to be re-evaluated."""
         match event:
             case kernel.Receive():
                 return RECEIVERS[type(event.message)](self, event.src, event.message)
@@ -152,10 +153,7 @@ class Tendermint(Rules):
         return self._take_in(m)
 
     def _keep_for_later(self, src: str, m: Statement | Proposal) -> bool:
-        """Keep a statement of a later round or height until this member gets there.
-
-        Returns whether the statement is of this member's height.
-        """
+        """Buffer a vote or proposal for a future round or height. Return whether it is for the current height."""
         said = statement_of(m)
         if said.height < self.height:
             return False
@@ -187,10 +185,10 @@ class Tendermint(Rules):
     # --- catch-up of lagging members ----------------------------------------------------------------------
 
     def _on_status(self, src: str, m: Status) -> bool:
-        """Send a member what it may have missed.
+        """Reply to a peer's status with the messages that the peer may have missed.
 
-        If it is at an earlier height, these are the decisions since then. If it is at the same height, they are the
-        proposal, this member's votes, and the latest quorum of prevotes for a value.
+        A peer at an earlier height gets the missing decisions. A peer at the same height gets the proposal, this
+        member's votes and the latest prevote quorum.
         """
         if m.height < self.height:
             self._send_decisions(src, m.height)
@@ -210,8 +208,8 @@ class Tendermint(Rules):
     def _send_decisions(self, peer: str, height: int) -> None:
         """Send a lagging peer the decisions from ``height`` on, or offer a snapshot if they have been pruned.
 
-        A peer gets each decision at most once per tick. Otherwise every status that a slow link has queued up, or
-        that a liar repeats, would be answered with the same large batches.
+        A peer gets each decision at most once per tick. Otherwise duplicate requests, from a slow link or a Byzantine
+        peer, would each trigger the same large transfer.
         """
         decisions = self.ledger.since(height)
         if not decisions:
@@ -252,9 +250,8 @@ class Tendermint(Rules):
     def _restore(self, state: Checkpoint) -> None:
         """Install a certified snapshot fetched from peers, skipping the decisions that it covers."""
         self.ledger.load(state)
-        # The write-ahead log keeps two checkpoints, and falls back to the older if the newer is damaged. A
-        # checkpoint from before this snapshot is useless, because the decisions in between are missing. So
-        # overwrite both.
+        # Write the checkpoint twice to replace the log's fallback checkpoint as well. The old fallback is useless,
+        # because the decisions between it and this snapshot are missing.
         self._persist((state,), compacts="whole")
         self._persist((state,), compacts="whole")
         self._trace("restored", {"height": state.height, "certified": state.proof.height})
@@ -276,7 +273,7 @@ class Tendermint(Rules):
         self._set_tick(resting=not busy)
 
     def _is_busy(self) -> bool:
-        """Return whether there is something to decide or to catch up with."""
+        """Return whether this member has pending consensus work or is lagging behind its peers."""
         return self._has_work() or self.asked or self.sync.fetches
 
     def _set_tick(self, *, resting: bool = False) -> None:

@@ -1,4 +1,4 @@
-"""Signatures of Ed25519 (RFC 8032). Keys and signatures are hex. The only module here that needs ``cryptography``."""
+"""Ed25519 signatures (RFC 8032), with hex-encoded keys and signatures. Requires the ``cryptography`` package."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """The keys of a chain's members and clients.
 
-In simulation a chain's keys are derived from its name, so that the same seed always gives the same run. Real keys are
-in a folder of their owner (a member, or the clients), which nobody else can read:
+In simulation a chain's keys are derived from its name, so that the same seed always gives the same run. In a real
+cluster each member has a key directory that only it can read, and all clients share another:
 
 | file | content |
 |---|---|
@@ -65,7 +65,7 @@ def read(folder: Path) -> tuple[Public, str]:
 
 
 def write(folder: Path, public: Public, private: str) -> None:
-    """Write a folder of keys. Raises OSError, and FileExistsError instead of replacing a private key."""
+    """Write a key directory. Raises OSError; FileExistsError if it already contains a private key."""
     folder.mkdir(parents=True, exist_ok=True)
     descriptor = os.open(folder / PRIVATE, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     os.write(descriptor, f"{private}\n".encode())
@@ -74,9 +74,9 @@ def write(folder: Path, public: Public, private: str) -> None:
 
 
 def make(folders: Mapping[str, Path], chain: str) -> None:
-    """Make new keys for the members, and for the clients if ``folders`` has one for them. Raises OSError.
+    """Generate a key pair for each owner in ``folders`` and write it to that owner's directory. Raises OSError.
 
-    Otherwise the clients' key is derived from the chain's name.
+    If ``folders`` has no entry for the clients, their key is derived from the chain name.
     """
     private = {CLIENTS: derived_key(chain, CLIENTS), **{owner: new_key() for owner in folders}}
     keys = {owner: public_key(key) for owner, key in private.items()}

@@ -1,13 +1,10 @@
-"""The decisions, height by height, and the state machine that executes them.
+"""The chain of decided batches, and the state machine that executes them.
 
-A *snapshot* is the state as text. Once a quorum has signed its digest (*certified* it), older decisions are deleted:
+Snapshots allow old decisions to be pruned. All honest members take a snapshot at the same height. A later proposal
+includes the snapshot's digest, which voters check, so deciding that proposal *certifies* the snapshot. The next
+snapshot is due ``interval`` heights later.
 
-    after height h    every honest member takes the same snapshot, which is then ``pending``
-    height > h        a proposal names the snapshot's digest; members reject a proposal with a wrong digest
-    decided           the quorum's signatures prove the snapshot; the next one is due ``interval`` heights later
-
-The last two certified snapshots are kept, and the decisions since the earlier one. The chain alone determines which
-heights have a snapshot, so members agree on it.
+The ledger keeps the last two certified snapshots and all decisions since the older one.
 """
 
 from __future__ import annotations
@@ -46,7 +43,7 @@ _decode = msgspec.json.Decoder(tuple[list[Any], dict[str, Session]]).decode
 
 
 class Snapshot(msgspec.Struct, frozen=True, gc=False):
-    """The state after ``height``, and the digest that members certify."""
+    """A snapshot of the state machine after ``height``, with its digest."""
 
     height: int
     chunks: tuple[str, ...]
@@ -69,12 +66,11 @@ class Ledger:
         """the last two snapshots that are certified: a later decision, signed by a quorum, has their digest"""
 
     def is_valid(self, batch: Batch, state: str, size_max: int) -> bool:
-        """Return whether the value may be decided at the next height: the paper's valid(v).
+        """Return whether a proposed value is valid at the next height: valid(v) in the Tendermint paper.
 
-        - A valid batch executes at most ``size_max`` requests, none of them a second time.
-        - It may refuse further requests for good, because too many wait. But it must then execute exactly
-          ``size_max``, so that a liar cannot refuse requests while there is room for them.
-        - If the value names the digest of a snapshot, the digest must be right.
+        ``batch`` may execute at most ``size_max`` requests, with no duplicates. Only a full batch may also reject
+        requests for overload, so a Byzantine proposer cannot reject them needlessly. ``state`` must be empty or the
+        correct snapshot digest.
         """
         last: dict[str, int] = {}
         for command in batch:
@@ -91,11 +87,10 @@ class Ledger:
         return fits_in and fits(batch) and self._is_right(state)
 
     def _is_right(self, state: str) -> bool:
-        """Return whether the next decision may name this digest of a snapshot.
+        """Return whether ``state`` is an acceptable snapshot digest for the next decision.
 
-        The digest may be empty, or that of the pending snapshot. There is a third case, after this member has fetched
-        a snapshot from others. Example: the snapshot is the state after height 500, and the decision at height 503
-        certified it. So the member goes on at height 501, and must accept that digest in the decision at height 503.
+        It must be empty or match the snapshot that awaits certification. A member that is catching up from a
+        downloaded snapshot also accepts that snapshot's digest, at the height where it was certified.
         """
         if state in ("", self.uncertified()):
             return True
@@ -129,7 +124,7 @@ class Ledger:
         return reply
 
     def _forgotten(self) -> int:
-        """Return the last height whose decision is deleted."""
+        """Return the highest height whose decision has been pruned."""
         return self.height - len(self.decisions)
 
     def _certified_at(self) -> int:
@@ -152,7 +147,10 @@ class Ledger:
         self.pending, self.certified = None, [checkpoint]
 
     def since(self, height: int) -> list[Certificate]:
-        """Return the decisions from ``height`` to the next multiple of ``CATCH_UP``; empty if some are deleted."""
+        """Return a page of decisions starting at ``height``, for a lagging peer; empty if that height was pruned.
+
+        The page ends at the next multiple of ``CATCH_UP``.
+        """
         first = max(height, 1) - 1 - self._forgotten()
         return (
             self.decisions[first : (height // CATCH_UP + 1) * CATCH_UP - self._forgotten()]
@@ -161,7 +159,7 @@ class Ledger:
         )
 
     def offer(self) -> Offer | None:
-        """Return an offer of the latest certified snapshot, with the digests of its parts; None if there is none."""
+        """Return a message that advertises the latest certified snapshot to a lagging peer; None if there is none."""
         if not self.certified:
             return None
         height, chunks, proof = self.certified[-1].height, self.certified[-1].chunks, self.certified[-1].proof
@@ -184,7 +182,10 @@ class Ledger:
 def recover(
     records: Iterable[BftRecord], interval: int
 ) -> tuple[Ledger, list[Statement], dict[str, Certificate]]:
-    """Read the write-ahead log. Returns the ledger, and this member's statements and locks in the next height."""
+    """Replay the write-ahead log.
+
+    Return the ledger, plus this member's own votes, proposals and locks at the first undecided height.
+    """
     ledger = Ledger(interval)
     said: list[Statement] = []
     locks: dict[str, Certificate] = {}

@@ -1,6 +1,6 @@
 """Byzantine behaviours specific to Tendermint: false proposals, votes and states, forgotten locks, censorship.
 
-Lies are computed from the true messages, so several liars tell the same lie without talking to each other.
+False messages are derived deterministically from the true ones, so Byzantine nodes collude without communicating.
 """
 
 from __future__ import annotations
@@ -32,32 +32,33 @@ PERSISTS = 4
 
 
 def other(batch: Batch) -> Batch:
-    """Return a conflicting but valid batch by dropping the last request. Adding one would need a client's
-    signature.
+    """Return a different valid batch to equivocate with, by dropping the last request.
+
+    Adding a request instead would need a client's signature.
     """
     return batch[:-1]
 
 
 def _stalls(height: int, round_: int) -> bool:
-    """Return whether liars delay the decision in this round, instead of proposing false values.
+    """Choose the Byzantine tactic for a round: True to stall consensus, False to propose conflicting values.
 
-    To delay it they hide quorums of prevotes from others, and send them only in later rounds. The tactic changes
-    every ``PERSISTS`` rounds. Every third height begins with delays, the others with false values.
+    Stalling means withholding prevote quorums until later rounds. The tactic alternates every ``PERSISTS`` rounds.
     """
     return (round_ // PERSISTS + (height % 3 == 0)) % 2 == 1
 
 
 def _claimed(said: Statement) -> int:
-    """Return the ``valid_round`` for a Byzantine proposal: at odd heights the previous round, without a prevote
-    quorum to justify it; at even heights none.
+    """Return the ``valid_round`` that a Byzantine proposal claims.
+
+    At odd heights it falsely claims a prevote quorum in the previous round. At even heights it claims no quorum.
     """
     return said.round - 1 if said.height % 2 else NO_ROUND
 
 
 def _false_vote(liar: Liar, said: Statement, to: str) -> Statement:
-    """Return the falsified vote to send to ``to``: for the value that ``_learn`` chose for this round.
+    """Rewrite the vote ``said`` to support the value that the Byzantine member has chosen for this round.
 
-    In rounds that the Byzantine member tries to stall, about half of the recipients get a nil vote instead.
+    If the member is trying to stall the round, about half of the recipients (``to``) get a nil vote instead.
     """
     value, valid_round = liar.memory.get((said.height, said.round), (said.value, NO_ROUND))
     if (
@@ -82,7 +83,7 @@ def _equivocate(liar: Liar, word: Word) -> list[Effect]:
 
 
 def _offer(liar: Liar, word: Send) -> list[Effect]:
-    """Send an unsolicited snapshot offer, so that a lagging member fetches its chunks from the Byzantine one."""
+    """Send an unsolicited snapshot offer, to lure a lagging peer into downloading from this Byzantine member."""
     core = liar.core
     assert isinstance(core, Tendermint)
     offer = core.ledger.offer()
@@ -114,7 +115,7 @@ def _place(message: Statement | Proposal | Certificate) -> tuple[int, int]:
 
 
 def _stall(liar: Liar, word: Send) -> list[Effect]:
-    """Delay the decision: propose the value of the oldest quorum of prevotes, not that of the latest."""
+    """Tamper with an outgoing message to stall consensus: propose a stale value, split votes or hide a quorum."""
     core = liar.core
     assert isinstance(core, Tendermint)
     match word.message:

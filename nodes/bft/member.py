@@ -1,10 +1,7 @@
-"""Wraps an honest core: verifies the messages that come in, and signs those that go out.
+"""Message authentication around the Tendermint state machine (the *core*).
 
-    host  ->  verify  ->  core          messages count only with the signature of the member that they name
-    host  <-  sign    <-  core          this member's key signs only its own statements
-
-The core's messages to itself do not pass through the host: they are signed and kept here, and the core receives them
-once they are stored.
+Incoming votes and proposals reach the core only if their claimed author signed them. The member's own are signed on
+the way out. Messages that the core sends to itself are queued here until the writes they depend on are durable.
 """
 
 from __future__ import annotations
@@ -52,7 +49,7 @@ class Member:
     testimony = Testimony
 
     def __init__(self, node_id: str, node_ids: tuple[str, ...], config: BftConfig) -> None:
-        # imported only here, as nodes of other protocols run without the package ``cryptography``
+        # Imported lazily, so that the other protocols run without the ``cryptography`` package.
         from nodes.bft import ed25519, keys  # noqa: PLC0415
 
         self._ed25519 = ed25519
@@ -131,7 +128,7 @@ class Member:
                     return False
             case Stored():
                 self._stored = event.token
-                return False  # handled here: it only releases the core's queued messages to itself
+                return False  # only this wrapper tracks durable writes; the core does not need the event
             case Timer():
                 self._tell_refused(out)
         return True
@@ -158,7 +155,7 @@ class Member:
             case Requests():
                 batch = message.batch
                 if any(command.refused for command in batch):
-                    return None  # requests are marked as refused only in proposals and certificates
+                    return None  # invalid: only a proposer may mark requests as refused
         signed = all(map(self._signed_by_member, said)) and all(
             self._signed_by_client(c.client, c.msg_id, c.body, c.signature.removeprefix(REFUSAL))
             for c in batch
@@ -230,7 +227,7 @@ class Member:
 
 
 def statements(c: Certificate) -> list[Statement]:
-    """Return the statement of each signer of a certificate."""
+    """Expand a quorum certificate into its individual signed votes."""
     return [
         Statement(by, c.kind, c.height, c.round, c.value, c.valid_round, signature)
         for by, signature in sorted(c.signatures.items())

@@ -1,10 +1,9 @@
-"""The messages and records of a Tendermint chain's members, and the exact bytes that their signatures cover.
+"""Tendermint's network messages and log records, and their encoding for signing.
 
-An honest core makes a ``Statement`` without a signature; ``Member`` (member.py) adds it before the message is sent.
-Messages are verified before the core gets them, and keep their signatures: as evidence, and for members that fell
-behind.
+The state machine emits unsigned votes and proposals, which ``Member`` (member.py) signs. Received messages keep their
+signatures, so they can serve as evidence or be relayed to lagging peers.
 
-docs/formats.md, "Signed statements", has the same bytes for those who verify them without this package.
+docs/formats.md, "Signed statements", specifies the encoding for external verifiers.
 """
 
 from __future__ import annotations
@@ -35,13 +34,12 @@ _read = msgspec.json.Decoder().decode
 
 
 class Command(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A client's request as it was signed: ``body`` has neither ``msg_id`` nor ``signature``.
+    """A signed client request. ``body`` excludes ``msg_id`` and ``signature``.
 
-    The signature covers the body's canonical JSON, so the body is replaced by what that JSON decodes to. Otherwise a
-    liar could forward the request with bytes instead of a string, or with its fields in another order: the signature
-    would still be valid, but the state would differ.
+    ``body`` is normalised by a round trip through canonical JSON, the form that is signed. Otherwise a Byzantine node
+    could make replicas diverge by reordering fields or turning strings into bytes, without breaking the signature.
 
-    In a batch, the prefix ``REFUSAL`` before the signature marks a request as refused: it is never executed.
+    A proposer marks a request as rejected by prefixing its signature with ``REFUSAL``.
     """
 
     client: str
@@ -63,7 +61,7 @@ class Command(msgspec.Struct, frozen=True, array_like=True, gc=False):
         return self.signature.startswith(REFUSAL)
 
     def refuse(self) -> Command:
-        """Return this request marked as refused, for a batch."""
+        """Return a copy of this request, marked as rejected because of overload."""
         return Command(self.client, self.msg_id, self.body, REFUSAL + self.signature)
 
 
@@ -71,7 +69,10 @@ Batch: TypeAlias = tuple[Command, ...]
 
 
 def value_of(batch: Batch, state: str = "") -> str:
-    """Compute the paper's id(v): the SHA-256, in hex, of the batch, or of batch and ``state``, as canonical JSON."""
+    """Hash a proposed value: id(v) in the Tendermint paper.
+
+    The result is the hex SHA-256 of the canonical JSON of ``batch``, together with ``state`` if that is not empty.
+    """
     return sha256(_canonical((batch, state) if state else batch)).hexdigest()
 
 
@@ -85,7 +86,7 @@ def chunk_digest(chunk: str) -> str:
 
 
 def identities(batch: Batch) -> list[str] | str:
-    """Return the form that a value has in traces: the names of its requests, or "" if there are none."""
+    """Return the ids of a batch's requests for use in trace events, or "" for an empty batch."""
     return [command.identity for command in batch] or ""
 
 
@@ -106,7 +107,7 @@ class Statement(Message, frozen=True, tag="statement", gc=False):
 
 
 class Proposal(Message, frozen=True, tag="proposal", gc=False, omit_defaults=True):
-    """The proposal of a value: ``statement.value`` is the id of ``batch`` and ``state``."""
+    """A proposed batch. ``statement`` is the signed part, and carries the hash of ``batch`` and ``state``."""
 
     statement: Statement
     batch: Batch
@@ -115,9 +116,9 @@ class Proposal(Message, frozen=True, tag="proposal", gc=False, omit_defaults=Tru
 
 
 class Certificate(Message, frozen=True, tag="certificate", gc=False, omit_defaults=True):
-    """A quorum of equal statements, with each signature: prevotes prove a lock, precommits a decision.
+    """A quorum of matching signed votes. A prevote quorum justifies a lock; a precommit quorum proves a decision.
 
-    Members send it to others that missed it. ``signatures``: member -> its signature.
+    ``signatures`` maps each voter to its signature.
     """
 
     kind: Kind
@@ -132,7 +133,10 @@ class Certificate(Message, frozen=True, tag="certificate", gc=False, omit_defaul
 
 
 class Status(Message, frozen=True, tag="status", gc=False):
-    """A member's height and round, to which peers reply with what it missed. Unsigned, as forging it is harmless."""
+    """A progress report (height and round) that prompts peers to resend missed messages.
+
+    It is unsigned, because forging it is harmless.
+    """
 
     height: int
     round: int
@@ -142,13 +146,13 @@ class Status(Message, frozen=True, tag="status", gc=False):
 
 
 class Requests(Message, frozen=True, tag="requests", gc=False):
-    """Clients' requests that have waited long at the sender, which passes them on to members that may lack them."""
+    """Long-pending client requests, forwarded to peers that may not have received them."""
 
     batch: Batch
 
 
 class Offer(Message, frozen=True, tag="offer", gc=False):
-    """Offers a snapshot, the state after ``height``, to a member that lacks decisions which the sender deleted."""
+    """An offer of the snapshot at ``height``, sent to a lagging peer that needs already pruned decisions."""
 
     height: int
     chunks: tuple[str, ...]
@@ -174,7 +178,7 @@ BftMessage: TypeAlias = Statement | Proposal | Certificate | Status | Requests |
 
 
 class Spoke(Record, frozen=True, tag="spoke", gc=False):
-    """A statement of this member, stored before it is sent: after a restart the member never contradicts it."""
+    """A log record of this member's vote or proposal, written before sending to avoid equivocating after a crash."""
 
     statement: Statement
 
@@ -195,7 +199,7 @@ class Decided(Record, frozen=True, tag="decided", gc=False):
 
 
 class Checkpoint(Record, frozen=True, tag="checkpoint", gc=False):
-    """A snapshot of the state after ``height``, with the decision that certifies it. Earlier records are void."""
+    """A log record with the snapshot at ``height`` and its quorum certificate. It supersedes all earlier records."""
 
     height: int
     chunks: tuple[str, ...]
@@ -206,8 +210,9 @@ BftRecord: TypeAlias = Spoke | Locked | Decided | Checkpoint
 
 
 def is_value(value: object) -> bool:
-    """Return whether a statement may have this value: None for nil, or 64 hex digits like the id of a batch. The
-    signed line has spaces between its fields, so other texts could make two statements look the same.
+    """Return whether ``value`` is a well-formed vote value: None (nil) or a hash of 64 hex digits.
+
+    Arbitrary strings would make the signed encoding ambiguous, since its fields are separated by spaces.
     """
     return value is None or (isinstance(value, str) and VALUE.fullmatch(value) is not None)
 

@@ -1,11 +1,12 @@
-"""Measures how fast a loaded chain decides, so that a proposer can refuse requests that would wait too long."""
+"""Estimates consensus throughput under load, so that a proposer can reject requests that would wait too long."""
 
 from __future__ import annotations
 
 
 class Pace:
-    """A moving average of the time between full batches. Samples are capped at twice the average, to dampen
-    stalls.
+    """A moving average of the time needed to decide a full batch.
+
+    Samples are capped at twice the average, so that one stall does not distort it.
     """
 
     __slots__ = ("_at_ns", "_mean_ns", "_was_full")
@@ -23,5 +24,5 @@ class Pace:
         self._at_ns, self._was_full = now_ns, full
 
     def batches(self, wait_ns: int) -> int | None:
-        """Return how many batches are decided in ``wait_ns``, at least one; None while that is unknown."""
+        """Estimate how many batches (at least 1) can be decided in ``wait_ns``; None before the first measurement."""
         return max(1, wait_ns // self._mean_ns) if self._mean_ns > 0 else None

@@ -28,7 +28,7 @@ _encode = msgspec.json.Encoder().encode
 
 
 def fits(batch: Batch) -> bool:
-    """Return whether a batch is small enough: an honest member adds requests only until it has ``BATCH_BYTES``."""
+    """Return whether a batch respects the size limit: only its last request may take it past ``BATCH_BYTES``."""
     return sum(len(_encode(command.body)) for command in batch[:-1]) < BATCH_BYTES
 
 
@@ -49,7 +49,7 @@ class Pool:
         return len(self._waiting)
 
     def ask(self, command: Command) -> dict[str, Any] | None:
-        """Take a request that a client sent to this member. Returns the answer if the request has one already."""
+        """Queue a client's request. Return the reply if one can be given immediately, else None."""
         identity = (command.client, command.msg_id)
         answer = self._sessions.answer(*identity)
         if answer is None:
@@ -60,14 +60,14 @@ class Pool:
         return answer
 
     def add(self, command: Command) -> None:
-        """Add a request, unless the pool has it already or is full, or the request can no longer be executed."""
+        """Queue a request, unless it is a duplicate, it is obsolete, or the pool is full."""
         if len(self._waiting) < POOL_MAX and not self._sessions.has_seen(command.client, command.msg_id):
             self._waiting.setdefault((command.client, command.msg_id), command)
 
     def settle(self, executed: Iterable[tuple[Command, dict[str, Any]]] = ()) -> list[Reply]:
-        """Remove requests that were ``executed``, and earlier ones of the same clients: they can never be executed.
+        """Remove the ``executed`` requests from the pool, along with older requests from the same clients.
 
-        Returns the replies to clients that sent such a request to this member.
+        Return the replies that this member owes for the removed requests.
         """
         replies = []
         for command, answer in executed:
@@ -85,7 +85,7 @@ class Pool:
         return replies
 
     def move(self, sessions: Sessions) -> list[Reply]:
-        """Replace the sessions by those of a snapshot that was fetched. Returns replies as ``settle`` does."""
+        """Adopt the client sessions from a downloaded snapshot. Return replies to the requests it resolves."""
         self._sessions = sessions
         return self.settle()
 
@@ -109,11 +109,10 @@ class Pool:
         return tuple(chosen)
 
     def _excess(self, executed: dict[str, int], waiting_max: int, room: int) -> Iterator[Command]:
-        """Refuse the requests after the first ``waiting_max``.
+        """Shed load: yield requests queued beyond position ``waiting_max``, marked as rejected, up to ``room`` bytes.
 
-        Requests of one client are settled in order: once request 6 is refused, request 5 can never be executed. So
-        request 6 is not refused while request 5 still waits among the first ``waiting_max``. ``executed``: client ->
-        its last request that the batch executes.
+        Rejecting a request also cancels its client's older requests, so clients with an older one queued are skipped.
+        ``executed`` maps each client to its highest ``msg_id`` in the batch being built.
         """
         waiting = set()
         for place, command in enumerate(self._waiting.values()):
@@ -127,10 +126,9 @@ class Pool:
                 yield command.refuse()
 
     def late(self, size: int) -> Batch:
-        """Return those of the next ``size`` requests that are due to be sent to other members again.
+        """Return up to ``size`` of the oldest requests that are due to be forwarded to peers.
 
-        A request is due at the 2nd, 3rd, 5th, 9th, ... call after it came. The growing pauses keep large requests
-        from filling the network.
+        Call this once per tick. Each request backs off exponentially, so that large ones do not flood the network.
         """
         self._ticks = {key: self._ticks.get(key, -1) + 1 for key in self._waiting}
         due = {key for key, ticks in self._ticks.items() if ticks and not ticks & (ticks - 1)}

@@ -1,22 +1,17 @@
-"""Decides one height by Algorithm 1 of Tendermint (arXiv 1807.04938), whose line numbers are given here.
+"""The consensus rules for one height: Algorithm 1 of the Tendermint paper (arXiv 1807.04938).
 
-The paper's "upon" rules are the table ``RULES``: after each event they are tried from the top until none applies. A
-member sends its votes to itself, too: they count like those of others, once they are stored.
+``RULES`` lists the paper's "upon" rules. After each event they are tried in order until none fires. A member counts
+its own votes once they are durable. Each safety check is a small method that bugs.py can override.
 
-In the paper every message is relayed to all members. Here members repeat only their own, to members that report no
-progress, and vote nil in each round that they leave without a vote.
+Differences from the paper:
 
-A member that precommits a value is *locked* on it: it may prevote another value only if a later quorum prevoted that.
-Two rules are stricter than the paper's, so that others can prove that a member has broken its lock: it has then
-signed two statements that contradict each other, and an honest member never does.
+- Messages are not relayed to everyone. Each member resends its own to peers that report no progress.
+- A member votes nil in any round that it would otherwise leave without voting.
+- A locked member prevotes a proposal only if the proposal's ``valid_round`` is at least the locked round. This
+  applies even to the locked value (lines 23 and 29).
+- Prevotes include the proposal's ``valid_round``, and a quorum must agree on it.
 
-- A locked member prevotes a value only if its proposal names a quorum at least as recent as the lock (lines 23, 29).
-  That holds even for the value on which it is locked.
-- Prevotes name the valid round of the proposal that they answer, and form a quorum only if they all name the same
-  valid round.
-
-The small methods under "guards" are the rules on which safety rests, one rule each: nodes/bft/bugs.py weakens them
-one at a time.
+The last two changes make a lock violation provable from two of the offender's signed votes.
 """
 
 from __future__ import annotations
@@ -74,7 +69,7 @@ class Rules:
         self._reset()
 
     def _reset(self) -> None:
-        """Begin a height without votes, lock or proposals (the paper's lines 3 to 9, and 53)."""
+        """Clear the votes, lock and proposals for a new height (the paper's lines 3 to 9, and 53)."""
         self.height = self.ledger.height + 1
         self.round = 0
         self.step = PROPOSE
@@ -119,13 +114,13 @@ class Rules:
         )
 
     def _is_repeated(self, new: Statement) -> bool:
-        """Return whether the sender of ``new`` has already cast its only vote of this kind in the round."""
+        """Return whether the sender of ``new`` has already cast a vote of this kind in the same round."""
         return any(s.by == new.by for s in self.tally.said(new.round, new.kind))
 
     def _shares_locks(self) -> bool:
-        """Return whether to send others the quorum of prevotes on which this member is locked.
+        """Return whether to send peers the prevote quorum that justifies this member's lock.
 
-        Members without that quorum reject a proposal that names it (line 28), so nothing might ever be decided.
+        Always true, except in a planted bug: peers need that quorum to accept a new proposal of the locked value.
         """
         return True
 
@@ -140,7 +135,7 @@ class Rules:
         return False
 
     def _skips(self) -> bool:
-        """Skip to a later round once f+1 members, hence an honest one, have reached it (the paper's lines 55, 56)."""
+        """Skip to a later round once f+1 members (so at least one honest) are in it (the paper's lines 55 and 56)."""
         later = self.backlog.round_of(self.height, self.liars_max + 1)
         if later is None:
             return False
@@ -188,7 +183,7 @@ class Rules:
         return True
 
     def _proves(self) -> bool:
-        """Keep the certificate once a quorum has prevoted a known value (the paper's lines 36, 42 and 43)."""
+        """Store a certificate once a quorum has prevoted a known value (the paper's lines 36, 42 and 43)."""
         for (round_, kind), said in self.tally.agreed.items():
             if (
                 kind == PREVOTE
@@ -201,7 +196,7 @@ class Rules:
         return False
 
     def _precommits(self) -> bool:
-        """Lock and precommit (lines 37 to 41), or precommit nil if a quorum prevoted nil (lines 44 to 46)."""
+        """Act on a prevote quorum: lock and precommit its value, or precommit nil (the paper's lines 37 to 46)."""
         if self.step != PREVOTE:
             return False
         if self.round in self.proofs:
@@ -218,7 +213,7 @@ class Rules:
         return False
 
     def _waits(self) -> bool:
-        """Set the time-out of the present step, once in a round (the paper's lines 21, 34 and 47)."""
+        """Start the current step's timeout, at most once per round (the paper's lines 21, 34 and 47)."""
         quorum, vote_ms = self.tally.quorum, self.config.vote_ms
         return (
             (self.step == PROPOSE and self._has_work() and self._time(PROPOSE, self.config.propose_ms))
@@ -280,7 +275,7 @@ class Rules:
         self._broadcast(said, self._persist((*records, Spoke(said))))
 
     def _learn(self, value: str | None, batch: Batch, state: str) -> bool:
-        """Remember the value with the id ``value`` if it is valid at this height. Returns whether it is valid."""
+        """Return whether a proposal's content is valid, and if so cache it under its hash, ``value``."""
         known = value in self.values
         if value is not None and not known and self.ledger.is_valid(batch, state, self.config.batch_max):
             self.values[value] = (batch, state)
@@ -295,7 +290,7 @@ class Rules:
     # --- helpers --------------------------------------------------------------------------------------------
 
     def _proposer(self, height: int, round_: int) -> str:
-        """Return the proposer (line 14): members take turns, and each height begins with another one."""
+        """Return the proposer, chosen round-robin by height plus round."""
         return self.members[(height + round_) % len(self.members)]
 
     def _has_work(self) -> bool:
@@ -328,7 +323,7 @@ class Rules:
         return True
 
     def _broadcast(self, message: Statement | Proposal, after: int | None = None) -> None:
-        """Send a message to all members, this one included: its own statements count like those of others."""
+        """Send a vote or proposal to all members, including this one, so that it is also counted locally."""
         self._out += [Send(member, message, after) for member in self.members]
 
     def _send_to_peers(self, message: Any) -> None:

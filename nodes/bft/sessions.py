@@ -1,7 +1,7 @@
-"""Clients' sessions, part of the state: a request is executed once, and its client can learn the outcome.
+"""Replicated client sessions, which deduplicate requests and remember their outcomes.
 
-A client numbers its requests. Once a request was executed, earlier ones of the same client never are. So a liar
-cannot keep a request back and have it executed long after the client has given up.
+Clients number their requests. Executing a request cancels all lower-numbered ones from that client, so a Byzantine
+node cannot hold one back and have it executed much later.
 """
 
 from __future__ import annotations
@@ -32,10 +32,7 @@ LONG_AGO = kernel.error(
 
 
 class Session(msgspec.Struct, array_like=True, gc=False):
-    """The session of one client.
-
-    ``last`` is the number of its last request that was executed or refused, and ``reply`` the answer to that.
-    """
+    """A client's session. ``last`` is the ``msg_id`` of its latest decided request; ``reply`` is the result."""
 
     last: int
     reply: dict[str, Any]
@@ -51,7 +48,7 @@ class Sessions(dict[str, Session]):
         return client in self and self[client].last >= msg_id
 
     def note(self, client: str, msg_id: int, reply: dict[str, Any], *, executed: bool = True) -> None:
-        """Remember that a request was executed or refused. It must be later than all earlier ones of the client."""
+        """Record a request's outcome. ``msg_id`` must exceed the client's last recorded one."""
         done = int(executed)
         if client in self:
             session = self[client]
@@ -60,10 +57,7 @@ class Sessions(dict[str, Session]):
         self[client] = Session(msg_id, reply, done)
 
     def answer(self, client: str, msg_id: int) -> dict[str, Any] | None:
-        """Return the answer to a request that was executed, refused or overtaken by a later one; else None.
-
-        All members in the same state return the same.
-        """
+        """Return the cached reply for a retry, an error for a superseded request, or None for a new request."""
         if not self.has_seen(client, msg_id):
             return None
         session = self[client]

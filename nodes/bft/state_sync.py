@@ -1,11 +1,7 @@
-"""Fetches the state from other members, after an absence longer than they keep decisions.
+"""Snapshot download for a member that lags so far that its peers have pruned the decisions it needs.
 
-    Status         ->              this member is at height 7
-                   <-  Offer       the state after 5000: its chunks' digests, and the decision that certifies them
-    ChunkRequest   ->              one at a time
-                   <-  Chunk       accepted only if it has its digest
-
-Any member with the snapshot can send a chunk. After a false chunk, or none, the next member is asked.
+A peer sends an ``Offer`` with the chunk digests and a quorum certificate. The member then requests the chunks one at
+a time and checks each against its digest. After a corrupt chunk or a timeout it switches to another peer.
 """
 
 from __future__ import annotations
@@ -33,10 +29,9 @@ class StateSync:
         return self._offer is not None
 
     def take_offer(self, src: str, offer: Offer, height: int, quorum: int) -> list[Effect]:
-        """Begin to fetch an offered snapshot if ``quorum`` members certified it.
+        """Start downloading an offered snapshot if it is certified by a quorum and not older than ``height``.
 
-        Ignores the offer if its state is before ``height``, or if another snapshot is being fetched, unless that
-        fetch has stalled and its snapshot is older.
+        A download in progress is abandoned only if it has stalled and the offered snapshot is newer.
         """
         if offer.height < height or not self._is_certified(offer, quorum):
             return []
@@ -46,7 +41,7 @@ class StateSync:
         return self._request()
 
     def take_chunk(self, src: str, chunk: Chunk) -> list[Effect]:
-        """Take a chunk and request the next one. ``fetched`` returns the state after the last."""
+        """Verify and store a snapshot chunk, then request the next one, if any."""
         offer, number = self._offer, len(self._chunks)
         if offer is None or (chunk.height, chunk.number) != (offer.height, number) or src != self._source:
             return []

@@ -1,4 +1,4 @@
-"""The description of Tendermint for the harness."""
+"""Tendermint's protocol metadata, which tells the harness how to run and check it."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from nodes.kv import FIELDS
 
 
 def liars_max(n: int) -> int:
-    """Return how many of n members may lie: the paper's f."""
+    """Return f, the number of Byzantine members that a cluster of ``n`` tolerates."""
     return (n - 1) // 3
 
 
@@ -68,7 +68,7 @@ SYSTEM = System(
     tuned=config.tuned,
     serves=config.serves,
     recovery_s=config.recovery_s,
-    # a proposer changes with each round: there is no leader
+    # There is no leader, since the proposer rotates every round.
     roles=Roles(leader=None, epoch="height", names=("validator", "proposer")),
     gauges={"apply_index": ("apply", "index")},
     may_fail=liars_max,

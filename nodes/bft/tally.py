@@ -21,8 +21,9 @@ class Tally:
         return self._said.get((round_, kind), [])
 
     def add(self, new: Statement) -> bool:
-        """Add a vote. Return whether it completes a quorum, either for one value or for any values (which starts a
-        timeout).
+        """Add a vote. Return whether it completes a quorum.
+
+        A quorum of disagreeing votes counts too, since it starts a timeout.
         """
         place = (new.round, new.kind)
         said = self._said.setdefault(place, [])
@@ -35,7 +36,7 @@ class Tally:
         return len(said) == self.quorum
 
     def certificate(self, one: Statement, batch: Batch, state: str) -> Certificate:
-        """Make a certificate with the signatures of all members that made the same statement as ``one``."""
+        """Build a quorum certificate from all votes that match the vote ``one``."""
         assert one.value is not None
         signatures = {s.by: s.signature for s in self._like(self.said(one.round, one.kind), one)}
         return Certificate(

@@ -12,7 +12,7 @@ STATEMENTS = 64
 
 
 def trace_data(said: Statement) -> dict[str, object]:
-    """Convert a statement for traces and evidence."""
+    """Convert a signed vote or proposal to the payload of a trace event."""
     return {
         "by": said.by,
         "kind": said.kind,
@@ -25,7 +25,7 @@ def trace_data(said: Statement) -> dict[str, object]:
 
 
 def lock(proof: Certificate) -> dict[str, object]:
-    """Convert a quorum of prevotes for traces and evidence."""
+    """Convert a prevote quorum certificate to the payload of a trace event."""
     return {
         "height": proof.height,
         "round": proof.round,
@@ -36,7 +36,7 @@ def lock(proof: Certificate) -> dict[str, object]:
 
 
 def decision(decided: Certificate, proposer: str) -> dict[str, object]:
-    """Convert a quorum of precommits for traces. ``id`` is the value's signed id, ``value`` lists its requests."""
+    """Convert a decision to the payload of a trace event: ``id`` is its hash, and ``value`` lists its requests."""
     return {
         "height": decided.height,
         "round": decided.round,
@@ -78,7 +78,7 @@ class Testimony:
 
     @staticmethod
     def _is_same(one: Statement, other: Statement) -> bool:
-        """Compare two statements without their signatures: a member can sign the same statement in several ways."""
+        """Compare two votes or proposals, ignoring signatures, since valid signatures are not unique."""
         return (one.kind, one.round, one.value, one.valid_round) == (
             other.kind,
             other.round,
@@ -87,7 +87,7 @@ class Testimony:
         )
 
     def _contradict(self, one: Statement, other: Statement) -> bool:
-        """Return whether these two different statements, of one member in one height, prove that it lied."""
+        """Return whether two votes or proposals by the same member at the same height prove that it is Byzantine."""
         return self._equivocate(one, other) or _forget(one, other) or _forget(other, one)
 
     def _equivocate(self, one: Statement, other: Statement) -> bool:
@@ -95,11 +95,10 @@ class Testimony:
 
 
 def _forget(lock: Statement, later: Statement) -> bool:
-    """Return whether two statements of one member prove that it has forgotten its lock.
+    """Return whether one member's precommit ``lock`` and prevote ``later`` prove that it violated its lock.
 
-    A member that precommits a value in a round is locked on it: the precommit ``lock`` proves that. It may prevote
-    another value later only if the proposal names a quorum of prevotes at least as recent as the lock. ``later`` is a
-    prevote that breaks this rule.
+    After precommitting a value, a member may prevote a different one only if the proposal cites a prevote quorum from
+    the precommit's round or later.
     """
     return (
         lock.kind == PRECOMMIT

@@ -1,4 +1,4 @@
-"""Gossip: membership and data without a leader, available on both sides of a partition, equal again after it.
+"""Gossip: leaderless membership and replication that stay available during a partition and converge afterwards.
 
 Membership is SWIM (Das, Gupta and Motivala, 2002) with Lifeguard (Dadgar, Phillips and Currey, arXiv 1707.00788);
 names and defaults are those of HashiCorp's memberlist. Data are delta-state CRDTs.
@@ -7,20 +7,20 @@ names and defaults are those of HashiCorp's memberlist. Data are delta-state CRD
 |---|---|
 | `config` | parameters |
 | `messages` | messages between members, and the records that they persist |
-| `overlay` | the neighbours of each member; the members whose loss would separate the others |
-| `members` | what one member believes of the others |
-| `membership` | which claims about members (alive, suspect, dead, left) a member believes, passes on or refutes |
+| `overlay` | the network topology and its articulation points |
+| `members` | the local membership view |
+| `membership` | accepts, gossips and refutes claims that a member is alive, suspect, dead or has left |
 | `suspicion` | how long a suspected member has to refute the suspicion |
 | `detector` | finds members that do not answer |
 | `dissemination` | the queue of claims and updates to pass on |
 | `crdt` | the data types |
-| `log` | all updates that a member may lack, and tombstones |
-| `youth` | whether a member that started without data has fetched the others' data yet |
-| `replica` | one member's copy of the data, and how two find their differences |
-| `clocks` | the time by which writes are ordered |
+| `log` | the update log, version vector and tombstones |
+| `youth` | the initial sync of a member that starts empty |
+| `replica` | one member's copy of the data, and anti-entropy |
+| `clocks` | write timestamps |
 | `requests` | the requests of clients |
-| `outbox` | collects the effects of all these |
-| `core` | the member: hands events to the parts |
-| `lies`, `bugs` | a way to lie that is specific to gossip; its planted bugs |
-| `system` | its description, for the harness |
+| `outbox` | collects outgoing messages, writes and timers |
+| `core` | dispatches events to the other modules |
+| `lies`, `bugs` | gossip-specific Byzantine behaviour; planted bugs |
+| `system` | protocol metadata for the harness |
 """

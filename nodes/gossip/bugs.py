@@ -1,7 +1,7 @@
 """Deliberately buggy variants of the gossip node, each with one check removed or weakened.
 
-They test the harness: the right checker must catch each of them, and find nothing in members without a bug. The
-numbers are those in the table of ``splitbrain bugs``.
+They test the harness: its checkers must catch every variant and pass the correct implementation. ``splitbrain bugs``
+lists the variants by number.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class RefutesInVain(Membership):
 
 
 class NeverDoubtsItself(Gossip):
-    """A member without Lifeguard: it believes every suspicion, even if the suspecting member is the slow one."""
+    """A buggy member with SWIM's Lifeguard extensions disabled: when it is slow, it declares healthy peers dead."""
 
     def __init__(self, node_id: str, node_ids: tuple[str, ...], config: GossipConfig) -> None:
         super().__init__(node_id, node_ids, msgspec.structs.replace(config, lifeguard=False))
@@ -84,7 +84,7 @@ class TrustingReplica(Replica):
 
 
 class TrustsAnswers(Gossip):
-    """A member that accepts the updates it asked for even if earlier updates of the same member are missing."""
+    """A buggy member that applies updates from anti-entropy replies without checking for sequence gaps."""
 
     replica_type = TrustingReplica
 
@@ -97,7 +97,7 @@ class TrustsAnswers(Gossip):
 
 
 class AddsAgain(Gossip):
-    """A buggy member that counts again when the network duplicates a message with counter updates."""
+    """A buggy member that increments a counter again when it receives a duplicated counter update."""
 
     def __init__(self, node_id: str, node_ids: tuple[str, ...], config: GossipConfig) -> None:
         super().__init__(node_id, node_ids, config)
@@ -110,7 +110,7 @@ class AddsAgain(Gossip):
         heard, at_ns = self._last.get(src, (None, 0))
         self._last[src] = message, now_ns
         doubled = heard == message and now_ns - at_ns < self.config.gossip_interval_ms * MS // 2
-        # At most once per sender: the extra update could itself be duplicated, causing an endless loop.
+        # Trigger the bug only once per sender. The extra increment could be duplicated too, and loop forever.
         if doubled and src not in self._added:
             self._added.add(src)
             for update in message.updates:
@@ -121,7 +121,7 @@ class AddsAgain(Gossip):
 def member(
     name: str, membership: type[Membership] = Membership, replica: type[Replica] = Replica
 ) -> type[Gossip]:
-    """Make the class of a member whose membership or replica has a planted bug."""
+    """Create a ``Gossip`` subclass that uses the given buggy membership or replica class."""
     return type(name, (Gossip,), {"membership_type": membership, "replica_type": replica})
 
 

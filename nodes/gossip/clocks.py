@@ -1,9 +1,7 @@
 """Timestamps for writes: the local wall clock, corrected if it is far from the median of the cluster's clocks.
 
-Each answer to a probe has the other member's clock reading. That was taken between the moment when the probe left and
-the moment when the answer came. So the difference between the two clocks is known, up to the time that the probe
-took. CockroachDB measures it in the same way, but there a member whose clock is far off stops. Here the member goes
-on, and uses the time of the others.
+Each probe reply carries the peer's clock reading, which gives the clock offset to within one round trip. CockroachDB
+measures offsets the same way, but stops a skewed node instead of correcting its timestamps.
 """
 
 from __future__ import annotations
@@ -18,9 +16,9 @@ ASKED_MAX = 8
 
 
 class Clocks:
-    """Estimates other members' wall clocks, as differences to this member's monotonic clock, which never jumps.
+    """Estimates of the peers' wall clocks, stored as offsets from the local monotonic clock, which never jumps.
 
-    ``alone``: whether there is no other member.
+    ``alone`` is true in a single-node cluster.
     """
 
     __slots__ = ("_alone", "_asked", "_heard", "_off_max_ns")
@@ -51,8 +49,8 @@ class Clocks:
     def off_ns(self, now: Now) -> int:
         """Return the local clock's offset from the median of all known clocks; 0 if within ``clock_off_max_ms``.
 
-        If there are only two clocks, the one that is ahead counts as wrong. Following the slower clock is safe: a
-        write always gets a later time than the writes that it replaces.
+        With two clocks, the earlier one is taken as the median. This is safe because a write's timestamp is always
+        raised above those of the writes that it overwrites.
         """
         own = now.wall_ns - now.monotonic_ns
         clocks = sorted([own, *(min(max(own, least), most) for least, most in self._heard.values())])
@@ -60,8 +58,8 @@ class Clocks:
         return off if abs(off) > self._off_max_ns else 0
 
     def read(self, now: Now) -> int:
-        """Return the corrected wall-clock time in ns.
+        """Return the wall-clock time in ns, corrected for skew against the peers.
 
-        It is 0 until another member's clock is known, as this member's own one may be off by a year.
+        Return 0 while no peer's clock has been sampled, since the local clock alone cannot be trusted.
         """
         return now.wall_ns - self.off_ns(now) if self._alone or self._heard else 0

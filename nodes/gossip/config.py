@@ -1,4 +1,4 @@
-"""The parameters of a member. Names and defaults are those of memberlist's LAN profile, where it has them."""
+"""Gossip settings. Where possible, names and defaults follow the LAN profile of HashiCorp's memberlist."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ Overlay = Literal["mesh", "ring", "star", "hierarchy", "random"]
 
 
 class GossipConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The parameters of a member, with times in ms. ``lifeguard`` enables all three parts of arXiv 1707.00788."""
+    """Gossip settings, with times in ms. ``lifeguard`` enables SWIM's Lifeguard extensions (arXiv 1707.00788)."""
 
     probe_interval_ms: Millis = 1000
     """the period of the failure detector, in which one member is probed"""
@@ -70,7 +70,7 @@ class GossipConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
     """Choose random settings that suit a link delay of ``trip_ms`` and an fsync time of ``sync_ms``.
 
-    A probe waits long enough for its answer.
+    The probe timeout always exceeds a round trip.
     """
     timeout_ms = max(5, (2 * trip_ms + sync_ms + 1) * draws.choice((2, 4)))
     interval_ms = timeout_ms * draws.choice((2, 3))
@@ -91,14 +91,12 @@ def recovery_s(config: Mapping[str, Any]) -> float:
 
 
 def standstill_s(n: int, config: Mapping[str, Any]) -> float:
-    """Return the longest pause, in seconds, that cannot make a member declare a healthy peer dead.
+    """Return how many seconds a member can be paused without wrongly declaring a healthy peer dead.
 
-    A member that wakes up may suspect others, because their answers did not come while it was paused. They refute
-    that once they hear of it. But if the member is paused again at once, it reads the refutation only after the
-    second pause. So the suspicion must outlast both pauses and the time between them: each may last a third of it.
+    A resumed member may suspect its peers, and be paused again before it reads their refutations. The result is
+    therefore a third of the maximum suspicion timeout, which must cover two pauses and the gap between them.
 
-    Suspicions last that long only with Lifeguard, in clusters of at least ``suspicion_mult`` members. Otherwise the
-    result is 0.
+    Return 0 if that maximum does not apply: without Lifeguard, or with fewer than ``suspicion_mult`` members.
     """
     settings = msgspec.convert(dict(config), GossipConfig)
     if not settings.lifeguard or n < settings.suspicion_mult:

@@ -1,14 +1,14 @@
 """The gossip node: a state machine that dispatches events to its components and returns their effects.
 
-| timer | what for |
+| timer | action |
 |---|---|
-| `probe`, `indirect`, `relay` | the failure detector (detector.py) |
-| `suspicion` | a suspect did not refute (membership.py) |
-| `gossip` | a round: news to a few random members; set only while there is news |
-| `push_pull` | an exchange of all that is known of members, with one of them |
-| `reconnect` | an attempt to reach a member that is gone, so that the halves of a healed partition meet |
+| `probe`, `indirect`, `relay` | run the failure detector (detector.py) |
+| `suspicion` | declare a suspected member dead (membership.py) |
+| `gossip` | send pending updates, if any, to a few random peers |
+| `push_pull` | exchange the full membership view with one peer |
+| `reconnect` | contact a member believed dead, in case a partition has healed |
 
-With `reconnect` a member also removes those that have been dead for long, and compacts its log.
+The `reconnect` timer also removes long-dead members and compacts the log.
 """
 
 from __future__ import annotations
@@ -155,19 +155,15 @@ class Gossip:
         self._push_pull()
 
     def _given_up(self) -> None:
-        """Rejoin with a full state exchange after other members declared this one dead or removed.
+        """Schedule a full state exchange to rejoin the cluster after being declared dead or removed.
 
-        They may have collected tombstones that this member never received, so it also asks which updates are
-        obsolete.
+        The exchange also asks which updates were deleted, since peers may have garbage-collected the tombstones.
         """
         self.joined, self.given_up = False, True
         self._tick(PUSH_PULL, self.config.probe_interval_ms * MS, first=True)
 
     def _start_empty(self) -> None:
-        """Initialize an empty replica with a fresh origin id, the name under which it numbers its updates.
-
-        A fresh id keeps a member that lost its disk from reusing sequence numbers.
-        """
+        """Initialize an empty replica with a fresh writer id, so that update ids are not reused after a disk loss."""
         born = Born(f"{self.id}/{self.choices.below(1 << 32):08x}", young=len(self.members.names) > 1)
         self.out.persist((born,))
         self.replica.begin(born.origin, young=born.young)
@@ -292,9 +288,9 @@ class Gossip:
     # --- full state exchange (push-pull) ------------------------------------------------------------------
 
     def _push_pull(self) -> None:
-        """Exchange the full state with one member: at first to join, and later to make sure that nothing was missed.
+        """Exchange the full state with a random peer, to join the cluster or as periodic anti-entropy.
 
-        This is repeated soon until a member has answered. A leaving member goes on until another one has all its
+        A joining member retries quickly until a peer replies. A leaving member retries until a peer has all its
         updates.
         """
         if self.membership.left and self.joined:
@@ -344,7 +340,7 @@ class Gossip:
 
     def _on_compare(self, src: str, message: Compare) -> None:
         if self.membership.left:
-            # this member has left and does not change its data any more, so ignore the list of replaced updates
+            # A member that has left keeps its data frozen, so ignore the peer's list of overwritten updates.
             message = replace(message, replaced=())
         self.replica.compared(src, message)
         if self.membership.left and not any(self.replica.log.missing(message.have)):

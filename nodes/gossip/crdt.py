@@ -1,16 +1,14 @@
-"""The data types: delta-state CRDTs, which all consist of *slots* with updates.
+"""Delta-state CRDTs, built on dot stores (Almeida, Shoker and Baquero, "Delta state replicated data types", 2018).
 
-When a member updates a slot, the new update replaces those that the member has seen in this slot, and lists them. If
-two members update a slot and neither has seen the other's update, both updates stay, and the type says what a read
-returns. So merging is the same for all types: a slot has the updates that arrived and were not replaced, whatever
-their order (the dot stores of Almeida, Shoker and Baquero, "Delta state replicated data types", 2018).
+Each CRDT consists of *slots* that hold updates. A new update overwrites those that its writer has seen in the same
+slot, while concurrent updates coexist. All types merge this way, and differ only in their slots and reads:
 
 | type | slots | a read returns |
 |---|---|---|
-| `or-set` | one for each element | elements with an update: a remove deletes only adds that its member has seen |
+| `or-set` | one for each element | the elements present; an add wins over a concurrent remove |
 | `pn-counter` | one for each member, with its own total | the sum of the latest totals |
-| `lww-register` | one | the value with the greatest stamp, then origin |
-| `mv-register` | one | all values |
+| `lww-register` | one | the value with the highest timestamp; the writer id breaks ties |
+| `mv-register` | one | all concurrent values |
 | `messages` | one for each message | the messages |
 """
 
@@ -61,7 +59,7 @@ def place_of(update: Update) -> tuple[str, Key, Any]:
 
 
 def order(update: Update) -> tuple[int, str]:
-    """Return an update's sort key. The greatest of concurrent writes wins: by stamp, then by the origin's name."""
+    """Return the last-writer-wins sort key of an update: its timestamp, then its writer id."""
     return update.stamp, update.origin
 
 
@@ -115,9 +113,7 @@ class Data:
         return replaced
 
     def settle(self, has: Callable[[Dot], bool]) -> None:
-        """Stop tracking updates that were overwritten before they arrived, once the version vector (``has``) covers
-        them.
-        """
+        """Clean up the set of updates to discard on arrival, removing those that ``has`` reports as received."""
         self._doomed = {dot for dot in self._doomed if not has(dot)}
 
     def drop(self, update: Update) -> None:
@@ -135,11 +131,11 @@ class Data:
         return self._cells.get((form.crdt, key), {}).get(form.slot(origin, value), {}).values()
 
     def knows(self, crdt: str, key: Key) -> bool:
-        """Return whether this member has ever applied an update of that type to the key."""
+        """Return whether an update of the CRDT type ``crdt`` was ever applied to ``key``."""
         return (crdt, key) in self._cells
 
     def keys(self, crdt: str) -> list[Key]:
-        """Return the keys to which this member has ever applied an update of that type."""
+        """Return all keys that have ever had an update of the CRDT type ``crdt``."""
         return [key for kind, key in self._cells if kind == crdt]
 
     def last(self, crdt: str, key: Key) -> Update | None:

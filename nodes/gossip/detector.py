@@ -1,8 +1,7 @@
 """The SWIM failure detector: probes one member per period, first directly, then through others (section 3.1).
 
-Each round visits every member once, in an order that is computed and not stored: places ``offset``, ``offset +
-step``, and so on, modulo the number of members. The step has no common factor with that number, and each round draws
-new numbers (section 4.3).
+Each round probes every member once, in random order (section 4.3). To avoid storing a shuffled list, it walks the
+member list from a random offset with a random stride that is coprime to the list's length.
 """
 
 from __future__ import annotations
@@ -42,7 +41,7 @@ class Probe(msgspec.Struct):
 
 
 class Relay(msgspec.Struct):
-    """A probe that another member, ``asker``, has requested. ``seq`` is the number that the asker gave it."""
+    """An indirect probe in progress on behalf of ``asker``. ``seq`` is the sequence number of the asker's request."""
 
     asker: str
     seq: int
@@ -114,7 +113,7 @@ class Detector:
             self._membership.accuse(probe.target, now_ns)
 
     def _next(self) -> str | None:
-        """Return the next neighbour to probe; None if all are known to be gone. Each has a turn in every round."""
+        """Return the next neighbour to probe, in randomised round-robin order; None if all are dead or have left."""
         near, members = self._membership.members.near, self._membership.members
         n = len(near)
         for _ in range(2 * n):
@@ -143,8 +142,9 @@ class Detector:
     # --- acks and nacks -----------------------------------------------------------------------------------
 
     def answered(self, seq: int) -> tuple[str, int] | None:
-        """Note the answer to a probe. If another member requested it, return that member, and the number that it gave
-        the probe.
+        """Record the ack for probe ``seq``.
+
+        For an indirect probe, return the requester and its sequence number, so that the ack can be forwarded.
         """
         relay = self._relays.pop(seq, None)
         if relay is not None:
@@ -174,7 +174,7 @@ class Detector:
         self._ping(target, self._seq)
 
     def give_up(self, now_ns: int) -> None:
-        """Send a nack to each member that requested a probe which got no answer in time."""
+        """Send a nack to the requester of each indirect probe that has timed out."""
         for seq, relay in list(self._relays.items()):
             if relay.due_ns <= now_ns:
                 del self._relays[seq]

@@ -1,6 +1,6 @@
 """The broadcast queue. Each item is retransmitted a number of times that depends on the cluster size.
 
-A message takes as many items as fit, the least often sent first and among those the newest (SWIM, section 4.1).
+Each message carries as many items as fit. The least-sent items go first; ties go to the newest (SWIM, section 4.1).
 """
 
 from __future__ import annotations

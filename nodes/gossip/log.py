@@ -1,19 +1,15 @@
-"""The updates that some member may still lack, by origin, and a version vector that sums them up.
+"""The log of CRDT updates, with its version vector and tombstone collection.
 
-An *origin* is one member's series of numbered updates; a member that loses its disk begins a new one. The log takes
-the updates of an origin in order, so one number for each origin says which it has. An update that arrives before
-earlier ones waits for them, and replica.py asks for lost ones.
+Each writer (*origin*) numbers its updates; a member that loses its disk becomes a new origin. Updates are appended in
+order per origin. Early arrivals are buffered, and replica.py requests the missing ones.
 
-*Tombstones* are updates without a value: they were replaced, or remove an element. Example: update 1 adds x, update 2
-removes x. Both are then tombstones. They are dropped only when every living member has them, as a member that missed
-update 2 would go on showing x.
+Removals and overwritten updates become *tombstones*. A tombstone is garbage-collected once every live member has it,
+so that no member keeps serving a deleted value. Special cases:
 
-- A member shows update 1 until update 2 arrives there. If update 2 was dropped already, update 1 is sent with the
-  mark ``gone`` instead, which says that it has no value.
-- If an origin overwrites its own update, the old one is dropped at once. So of a key that is written all the time,
-  only the last update is kept and sent.
-- A member may miss a tombstone that was dropped, because the others believed it dead, or because it lost its disk. So
-  members also tell one another which updates were replaced: those that they once had, and that have no value now.
+- If an update outlives the one that overwrote it, it is flagged ``gone``, so that receivers ignore its value.
+- An update overwritten by its own origin is dropped at once, so that a hot key does not fill the log.
+- A member that was presumed dead or lost its disk can miss a tombstone. Members therefore also exchange the ids of
+  overwritten updates.
 """
 
 from __future__ import annotations
@@ -39,10 +35,7 @@ _encode = msgspec.msgpack.Encoder().encode
 
 
 class Checksum:
-    """An incrementally maintained checksum of a version vector.
-
-    It is computed on demand, as a vector changes with every update, and members compare theirs only now and then.
-    """
+    """A checksum of a version vector, updated lazily because the vector changes more often than it is compared."""
 
     __slots__ = ("_sum", "_summed", "changed")
 
@@ -126,7 +119,7 @@ class Log:
         return self.have.get(dot[0], 0) >= dot[1]
 
     def take(self, updates: Iterable[Update]) -> Iterator[Update]:
-        """Add updates. Yields all that can be applied now: new ones, and older ones that waited for them."""
+        """Add received updates, buffering out-of-order ones. Yield each update that becomes ready to apply."""
         for origin in dict.fromkeys([self._wait(update) for update in updates]):
             yield from self._add_next(origin)
 
@@ -147,7 +140,7 @@ class Log:
         whole = 0
         for seq in sorted(early):
             if not self._is_next(early[seq], have):
-                continue  # an earlier update is missing, or this one was replaced
+                continue  # its predecessor has not arrived
             ready.append(early[seq])
             have = seq
             if not early[seq].joined:
@@ -172,7 +165,7 @@ class Log:
     def _count(self, origin: str, seq: int, sign: int) -> None:
         """Add an update to the checksum of live updates (``sign`` 1), or remove it (``sign`` -1).
 
-        It is a sum of cubes: cheap, and unlike a plain sum it tells the updates 1 and 4 from the updates 2 and 3.
+        The checksum sums cubes, which is cheap and avoids the collisions of a plain sum, such as 1 + 4 = 2 + 3.
         """
         number = self._marks.get(origin)
         if number is None:
@@ -193,7 +186,7 @@ class Log:
         return self._checksum.take()
 
     def missing(self, have: Have) -> Iterator[Update]:
-        """Yield the updates that a member with the version vector ``have`` lacks, those of each origin in order."""
+        """Yield the updates not covered by the version vector ``have``, in sequence order for each writer."""
         for origin, kept in self._kept.items():
             known = have.get(origin, 0)
             if self.have[origin] > known:
@@ -205,7 +198,7 @@ class Log:
                 yield from reversed(lacks)
 
     def lacks(self, have: Have) -> bool:
-        """Return whether this log lacks an update that a member with the version vector ``have`` has."""
+        """Return whether the version vector ``have`` covers any update that is missing from this log."""
         return any(seq > self.have.get(origin, 0) for origin, seq in have.items())
 
     def replaced(self) -> Iterator[Span]:
@@ -214,7 +207,7 @@ class Log:
             yield from self._gaps((origin, 1, last))
 
     def replaced_next(self) -> list[Span]:
-        """Return the next page of the id ranges that ``replaced`` yields, wrapping around at the end."""
+        """Return the next page of id ranges of overwritten or removed updates. Successive calls cycle through all."""
         origin, first = self._turn
         if first > self.have.get(origin, 0):
             origins = list(self.have)
@@ -254,7 +247,7 @@ class Log:
 
     @property
     def collectable(self) -> bool:
-        """Whether any tombstone is a candidate for ``collect``, which always keeps each writer's last update."""
+        """Whether any tombstone could be garbage-collected. A writer's latest update never can."""
         return any(seq < self.have[origin] for origin, seq in self._tombstones)
 
     def add_tombstone(self, update: Update) -> None:
@@ -273,12 +266,12 @@ class Log:
         return update
 
     def collect(self, others: list[Have], before: Mapping[str, int]) -> tuple[list[Update], Have]:
-        """Drop each tombstone that every member has, if every member also has the updates that it replaced.
+        """Garbage-collect each tombstone once all members have both the tombstone and the updates it overwrote.
 
-        Returns the dropped tombstones, and the version vector of what every member has now. ``before`` is the vector
-        that the last call returned. A tombstone is dropped only if both vectors cover it: a member may have joined
-        that is not known here yet, and the news of it has time to arrive between the two calls. An origin's last
-        update stays, as the next one refers to it.
+        ``others`` holds the peers' version vectors. Return the dropped tombstones and the minimum of all version
+        vectors, which the caller passes as ``before`` next time. Only tombstones covered by ``before`` are dropped;
+        this delay leaves time to learn of newly joined members. Each writer's latest update is kept, because its
+        successor will refer to it.
         """
         frontier = self._everywhere(self.have, others)
         dropped = []
@@ -310,10 +303,10 @@ class Log:
                 self.mark_gone((origin, seq))
 
     def _forget(self, gone: Update, following: int, *, joined: bool) -> None:
-        """Remove a tombstone from the list of its origin's updates, and link its two neighbours there.
+        """Unlink the tombstone ``gone`` from its writer's update chain. ``following`` is its successor's number.
 
-        ``following`` is the number of the next update. If the previous update was joined to the tombstone (must be
-        sent together with it), it is now joined to the next one, or to none if ``joined`` is false.
+        If the predecessor had to be sent atomically with the tombstone, ``joined`` says whether it must now be sent
+        atomically with the successor.
         """
         origin, kept = gone.origin, self._kept[gone.origin]
         del self._tombstones[gone.dot], kept[gone.seq]
@@ -334,11 +327,10 @@ class Log:
     # --- dropping overwritten updates ---------------------------------------------------------------------
 
     def supersede(self, update: Update) -> Update | None:
-        """Drop the update that ``update`` replaced, if both have the same origin, and return it.
+        """If ``update`` overwrites an update by the same writer, drop and return the old one; else return None.
 
-        Example: update 5 replaces update 2, which is dropped. A member that then got only updates 3 and 4 would have
-        neither the old value nor the new one. So 3, 4 and 5 are *joined*: members get all of them or none. They must
-        fit into one message, so nothing is dropped if too many updates lie between the two.
+        If update 5 overwrites update 2, a peer that received only 3 and 4 would see neither value. Updates 3 to 5 are
+        therefore marked for atomic delivery. If they do not fit into one message, update 2 is kept.
         """
         between = self._back_to_replaced(update)
         if not between:
@@ -359,7 +351,7 @@ class Log:
     def _back_to_replaced(self, update: Update) -> list[int]:
         """List the writer's sequence numbers from ``update`` back to, but excluding, the update that it overwrote.
 
-        The list is empty if it replaced none, or if more than ``JOINED_MAX`` updates lie between the two.
+        Return [] if ``update`` overwrote none of that writer's updates, or if the list would exceed ``JOINED_MAX``.
         """
         kept, last = self._kept[update.origin], dict(update.over).get(update.origin, 0)
         if not last:
@@ -387,7 +379,7 @@ class Log:
     def whole(self, updates: Iterable[Update]) -> list[Update]:
         """Return these updates plus all that must be sent atomically with them, sorted by id.
 
-        They are read from the log again, because their fields ``after``, ``over`` and ``joined`` may have changed.
+        The log's current copies are returned, because garbage collection may have changed their metadata.
         """
         found: dict[Dot, Update] = {}
         for origin, seq in [update.dot for update in updates]:

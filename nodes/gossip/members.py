@@ -1,9 +1,8 @@
 """One member's view of the cluster membership.
 
-All members start from the same list, so a table has only the members whose state has changed since: ten thousand
-members in one process share one list. Of two claims about a member the one with the greater pair (incarnation, state)
-wins, so the order of their arrival does not matter. A dead member comes back only by a claim with a greater
-incarnation, which only that member can make.
+The view stores only differences from the initial member list, so thousands of simulated members can share that list.
+When reports about a member conflict, the highest (incarnation, state) pair wins, regardless of arrival order. A
+member declared dead can return only by raising its own incarnation number.
 """
 
 from __future__ import annotations
@@ -22,9 +21,9 @@ TRIES = 8
 
 
 class Members:
-    """What the member ``me`` believes about the state of every member.
+    """The membership view of the member ``me``.
 
-    ``near``: the neighbours of ``me``; in a mesh all members, ``me`` included.
+    ``near`` lists its neighbours. In a full mesh, ``near`` is the whole member list, including ``me``.
     """
 
     __slots__ = ("_differing", "_places", "_start", "checksum", "me", "names", "near", "size")
@@ -67,7 +66,7 @@ class Members:
         return map(self.claim, self.names)
 
     def others(self) -> Iterator[str]:
-        """Yield all members except ``me`` that are believed neither dead nor to have left."""
+        """Yield the other members that are alive or suspect."""
         return (name for name in self.names if name != self.me and self.of(name)[1] not in GONE)
 
     @property

@@ -22,9 +22,9 @@ SUSPICION = "suspicion"
 
 
 class Membership:
-    """Handles the claims about members' states that one member hears and makes.
+    """The SWIM membership logic, which handles claims that a member is alive, suspect, dead or has left.
 
-    ``given_up`` is called after this member has refuted a claim that it was dead or had left.
+    The callback ``given_up`` runs after this member refutes a claim that it is dead or has left.
     """
 
     __slots__ = (
@@ -70,16 +70,14 @@ class Membership:
         return incarnation + 1
 
     def _recorded(self, claim: Claim) -> Claim:
-        """Return the record to store of a member that left or came back.
+        """Return the form of a membership claim to persist: any state other than "left" becomes "alive".
 
-        It says only "left" or "alive". A stored suspicion would never end: after a restart there is no timer for it.
+        A persisted suspicion would never expire, since its timer does not survive a restart.
         """
         return claim if claim.state == "left" else replace(claim, state="alive")
 
     def claims_for(self, member: str, claims: list[Claim]) -> list[Claim]:
-        """Return ``claims`` plus any claim that the recipient ``member`` is suspect or gone, so that it can refute
-        it.
-        """
+        """Return ``claims`` plus any accusation against the recipient ``member``, giving it a chance to refute."""
         state = self.members.of(member)[1]
         if state == "alive" or (state == "suspect" and not self._config.lifeguard):
             return claims
@@ -94,13 +92,13 @@ class Membership:
             self.health = min(max(0, self.health + change), self._config.awareness_max_multiplier - 1)
 
     def recover(self, claims: Iterable[Claim]) -> None:
-        """Recover, from stored claims, which members had left before this start and which had come back."""
+        """Restore the membership view from persisted claims after a restart."""
         for claim in claims:
             self.members.believe(claim)
             self._out.trace("member", trace_data(claim))
 
     def records(self) -> list[Claim]:
-        """Return the records that are needed after a restart."""
+        """Return the claims to persist so that the membership view can be restored after a restart."""
         return [
             self._recorded(claim) for claim in self.members.differing() if claim.member != self.members.me
         ]
@@ -117,8 +115,10 @@ class Membership:
                 self._confirm(claim, now_ns)
 
     def hear_all(self, claims: Iterable[Claim], now_ns: int) -> None:
-        """Merge a peer's full membership view. Downgrade "dead" to "suspect" for members that are not known dead
-        here, since the peer may just have been partitioned from them.
+        """Merge a peer's full membership view.
+
+        Newly reported deaths count only as suspicions, since the peer may just have been partitioned from those
+        members.
         """
         self.hear(
             [
@@ -187,7 +187,7 @@ class Membership:
             self._watch(suspicion, now_ns)
 
     def _watch(self, suspicion: Suspicion, now_ns: int) -> None:
-        """Set the timer for a suspicion, unless another one is due earlier."""
+        """Schedule a suspicion's timeout, rearming the timer if this deadline is the earliest."""
         due = (suspicion.due_ns(self.members.size, self._config), suspicion.claim.member)
         heappush(self._due, due)
         if self._due[0] is due:

@@ -1,13 +1,13 @@
-"""The messages between members, and the records that they persist.
+"""The gossip protocol's network messages and log records.
 
-News (claims about members, updates of data) travel on probes and gossip rounds. Probes also carry three checksums, by
-which two members find that they differ:
+Membership changes and data updates are gossiped, and also piggybacked on probes. Probes carry three checksums to
+detect divergence:
 
-| checksum | of | if it differs |
+| checksum | covers | action on a mismatch |
 |---|---|---|
-| ``held`` | the updates that a member has stored | they compare version vectors, and send what the other lacks |
-| ``standing`` | the updates that still have a value | if ``held`` is equal, each tells the other what was replaced |
-| ``seen`` | the beliefs about members | if neither has news of members, they exchange all beliefs |
+| ``held`` | all stored updates | compare version vectors and send the missing updates |
+| ``standing`` | live (not overwritten) updates | if ``held`` matches, exchange the ids of overwritten updates |
+| ``seen`` | the membership view | exchange full views, unless membership changes are still being gossiped |
 """
 
 from __future__ import annotations
@@ -39,16 +39,12 @@ class Claim(Record, frozen=True, tag="claim", gc=False):
 
 
 class Update(Record, frozen=True, tag="update", omit_defaults=True, gc=False):
-    """A change of the data, made by ``origin``.
+    """A CRDT update by the writer ``origin``.
 
-    - ``over`` lists the updates that this one replaces. Earlier updates of the same origins in the same slot are
-      replaced, too. If an update lists itself, it is ``gone``: it was replaced and has no value, but the update that
-      replaced it may have been dropped, so that some members never get it.
-    - ``after`` is the number of the origin's previous update. Numbers in between belong to updates that were dropped:
-      every member had them, or the origin itself has replaced them.
-    - ``joined``: whether this update must be sent together with the origin's next one. Example: update 5 replaces
-      update 2 of the same origin, which is dropped. Then 3 and 4 are joined to 5: a member that got them without 5
-      would have neither the old value nor the new one.
+    - ``over``: the ids of the updates that this one overwrites. Each id also covers its writer's earlier updates to
+      the same element or register. An update that lists its own id is a tombstone (see ``gone``).
+    - ``after``: the sequence number of the writer's previous update, skipping garbage-collected ones.
+    - ``joined``: whether this update must be delivered atomically with the writer's next one (see ``Log.supersede``).
     """
 
     origin: str
@@ -75,8 +71,8 @@ class Update(Record, frozen=True, tag="update", omit_defaults=True, gc=False):
 class Born(Record, frozen=True, tag="born", gc=False):
     """A log record that starts a replica under a new writer id, ``origin``, and invalidates all earlier records.
 
-    ``young``: whether the member still awaits its initial sync. A later ``alive`` claim about itself ends that
-    wait.
+    ``young``: whether the member still awaits its initial sync. When the sync completes, the member logs an ``alive``
+    record for itself.
     """
 
     origin: str
@@ -94,16 +90,13 @@ def mark(words: str) -> int:
 
 
 class Ping(Message, frozen=True, tag="ping", omit_defaults=True, gc=False):
-    """A probe.
+    """A failure-detector probe, with three checksums that let the receiver detect divergence from the sender.
 
-    By three checksums the receiver sees whether it differs from the sender:
+    - ``held`` covers all stored updates.
+    - ``standing`` covers the live (not overwritten) updates; it is -1 while some updates are not durable.
+    - ``seen`` covers the membership view; it is -1 while membership changes are still being gossiped.
 
-    - ``held``: of the updates that the sender has stored.
-    - ``standing``: of the updates that have a value; -1 while some are not stored.
-    - ``seen``: of the sender's beliefs about members; -1 while it still sends news of members.
-
-    ``same``: members with the same updates as the sender. It is sent only while there are tombstones: they can be
-    dropped once all members have them.
+    ``same`` lists the members known to be in sync with the sender. It is set only while tombstones await collection.
     """
 
     seq: int
@@ -118,7 +111,8 @@ class Ping(Message, frozen=True, tag="ping", omit_defaults=True, gc=False):
 class Ack(Message, frozen=True, tag="ack", omit_defaults=True, gc=False):
     """The reply to a ``Ping``. ``wall_ns``: the sender's wall clock, or 0 if it relays an indirect probe's reply.
 
-    ``held`` and ``same`` are as in a ping, and sent only while there are tombstones to drop.
+    While tombstones await collection, it also carries a checksum of the sender's updates (``held``) and the members
+    known to be in sync with the sender (``same``).
     """
 
     seq: int
@@ -157,12 +151,13 @@ class PushPull(Message, frozen=True, tag="push_pull", gc=False):
 
 
 class Compare(Message, frozen=True, tag="compare", omit_defaults=True, gc=False):
-    """The version vector of the sender, and in ``others`` the version vectors of other members that it knows.
+    """An anti-entropy request with the sender's version vector.
 
-    - ``answer``: whether the receiver should send its own version vector if it lacks something.
-    - ``replaced``: some of the updates that have no value any more.
-    - ``ask_replaced``: whether the receiver should list all its updates that have no value any more.
-    - ``young``: the sender began without data, and may lack updates that it once had.
+    - ``others``: the version vectors of other members, as far as the sender knows them.
+    - ``answer``: whether the receiver should reply with its own version vector if it is missing updates.
+    - ``replaced``: a partial list of overwritten or removed updates, as id ranges.
+    - ``ask_replaced``: whether the receiver should reply with its full list of such updates.
+    - ``young``: whether the sender started empty and still awaits its initial sync.
     """
 
     have: Have
@@ -174,13 +169,13 @@ class Compare(Message, frozen=True, tag="compare", omit_defaults=True, gc=False)
 
 
 class Missing(Message, frozen=True, tag="missing", omit_defaults=True, gc=False):
-    """Some of the updates that the receiver lacks, in the order of their origins.
+    """An anti-entropy reply with updates that the receiver is missing, in sequence order for each writer.
 
-    - ``replaced``: some of the updates that have no value any more. The receiver drops their values, too, but only
-      once it has all updates in ``have``: among them are the new values.
     - ``have``: the sender's version vector.
-    - ``bulk``: whether the receiver lacks too much for one message. It does not pass such updates on: other members
-      that lack them will find that out themselves.
+    - ``replaced``: id ranges of overwritten updates. The receiver deletes them only after catching up to ``have``, so
+      that it has the new values first.
+    - ``bulk``: whether this is part of a multi-message transfer. The receiver does not gossip bulk updates, since
+      other members fetch them through their own anti-entropy.
     """
 
     updates: tuple[Update, ...]

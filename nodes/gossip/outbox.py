@@ -12,7 +12,7 @@ MS = 1_000_000
 
 
 class Outbox:
-    """Collects effects. ``take`` returns those since its last call, in order."""
+    """A buffer of outgoing effects (messages, writes, timers). ``take`` drains it in order."""
 
     __slots__ = ("_effects", "recorded", "stored", "token")
 

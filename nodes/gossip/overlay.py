@@ -1,7 +1,6 @@
-"""The neighbours of each member, on a graph that all members compute alike from the list of names.
+"""Overlay topologies, which determine each member's neighbours from the member list alone.
 
-In all overlays but the mesh, updates and claims reach some members only through others. So the loss of a member may
-separate the rest: ``cuts`` lists those members.
+In some topologies, one member's failure can disconnect the overlay. ``cuts`` lists such members.
 """
 
 from __future__ import annotations
@@ -64,10 +63,7 @@ def neighbours(overlay: str, names: tuple[str, ...], me: str) -> tuple[str, ...]
 
 
 def cuts(overlay: str, names: tuple[str, ...]) -> tuple[str, ...]:
-    """List the members that connect the others: the overlay's articulation points (Tarjan 1972).
-
-    If one of them fails, the rest of the cluster falls into parts that are not linked.
-    """
+    """Return the overlay's articulation points: the members whose failure would disconnect it (Tarjan 1972)."""
     n = len(names)
     if overlay == "mesh" or n < 3:
         return ()

@@ -1,12 +1,10 @@
-"""One member's copy of the data: its own updates, those of others, and the repair of differences.
+"""One member's copy of the data, kept in sync by gossip and anti-entropy.
 
-An update is written to the log before it is sent to anybody. Probes carry a checksum of what a member has stored. If
-the checksums of two members differ, the members compare version vectors, and each sends what the other lacks
-(anti-entropy by digests).
+Updates are logged before they are sent. Probes carry a checksum of the stored updates. On a mismatch, the two members
+compare version vectors and send each other the missing updates.
 
-They also repair missed replacements: if an update was replaced at one of them, the other drops its value, too. For
-this, each comparison lists some of the updates without a value. It lists all of them in two cases: if two members
-have the same updates but different values, or if one of them was believed dead for a time.
+To repair missed deletions, each comparison also carries a partial list of overwritten updates. The full list is sent
+if the version vectors match but the values differ, or if a member returns after being declared dead.
 """
 
 from __future__ import annotations
@@ -91,7 +89,7 @@ class Replica:
 
     @property
     def young(self) -> bool:
-        """Whether this member began without data, and has not got the data of another member yet."""
+        """Whether this member started empty and still awaits its initial sync from a peer."""
         return self._youth.lasts
 
     def recover(self, records: Iterable[GossipRecord]) -> None:
@@ -120,7 +118,7 @@ class Replica:
         return Log()
 
     def _stamp(self, time_ns: int, seen: Sequence[Update]) -> int:
-        """Return a new update's timestamp: ``time_ns``, raised above those of the updates that it overwrites
+        """Return a new update's timestamp: at least ``time_ns``, and later than every update it overwrites
         (``seen``).
 
         Other updates are ignored, so a timestamp in the far future affects only its own key.
@@ -208,14 +206,14 @@ class Replica:
         self._agreed = 0
 
     def _supersede(self, update: Update) -> None:
-        """Drop an overwritten update, which need not be sent any more."""
+        """If ``update`` overwrites an update by the same writer, try to drop the old one so that it is not sent."""
         old = self.log.supersede(update)
         if old is not None:
             self.news.drop(old.dot)
             self._tell_forgotten(old)
 
     def take_news(self, room: int, sends_max: int, *, alone: bool) -> list[Update]:
-        """Return the updates to send with the next message; the parameters are those of ``Queue.take``."""
+        """Return queued updates to piggyback on a message with ``room`` bytes free. See ``Queue.take``."""
         return self.log.whole(self.news.take(room, sends_max, alone=alone)[0])
 
     def _all_stored(self) -> None:
@@ -223,9 +221,9 @@ class Replica:
         self._unstored.clear()
 
     def replaced(self, have: Have, spans: tuple[Span, ...]) -> None:
-        """Drop the values of updates that another member reports as replaced (``spans``).
+        """Delete the updates that a peer reports as overwritten (the id ranges ``spans``).
 
-        This waits until all updates in ``have``, the version vector of that member, have arrived here.
+        Deletion is deferred until this replica has caught up to the peer's version vector, ``have``.
         """
         if spans:
             self._waiting.append((have, spans))
@@ -277,7 +275,10 @@ class Replica:
             self._same.update((src, *same))
 
     def same_elsewhere(self) -> tuple[str, ...]:
-        """Return the members known to be in sync with this one, if tombstone collection needs that; else ()."""
+        """Return the members known to be in sync with this one, so that peers can garbage-collect tombstones.
+
+        Return () if there are no tombstones to collect, or if some updates are not durable yet.
+        """
         if self._unstored or not self.log.collectable:
             return ()
         return next(parts(sorted({*self._same, self._me}), self._room))
@@ -286,19 +287,19 @@ class Replica:
         others: tuple[tuple[str, Have], ...] = ()
         if self.log.has_tombstones:
             others = next(parts(((m, dict(have)) for m, have in self._others.items()), self._room), ())
-        for member, _ in others:  # rotate, since not all version vectors may fit into one message
+        for member, _ in others:  # move these to the back, so that the next message carries the rest
             self._others[member] = self._others.pop(member)
         replaced = tuple(self.log.replaced_next())
         have = dict(self.log.have)
         self._out.send_stored(to, Compare(have, answer, others, replaced, ask_replaced, self.young))
 
     def compared(self, src: str, message: Compare) -> None:
-        """Send ``src`` the updates that it lacks and, if it has updates that this member lacks, ask for these."""
+        """Handle a peer's version vector: send the updates that the peer lacks, and request those missing here."""
         merge(self._heard_of, message.have.items())
         self._youth.hear(src, message)
         self._finish_initial_sync()
         if self.log.has_tombstones:
-            self._others[src] = dict(message.have)  # do not merge: ``src`` may have lost updates
+            self._others[src] = dict(message.have)  # overwrite: a vector can shrink after a disk loss
             self._same.discard(src)
             for member, have in message.others:
                 merge(self._others.setdefault(member, {}), have.items())
@@ -317,7 +318,7 @@ class Replica:
             self._out.send_stored(to, Missing((), part, dict(self.log.have)))
 
     def behind(self) -> int:
-        """Count the updates that this member lacks though another one is known to have them."""
+        """Return the replication lag: the number of updates known to exist on peers but missing here."""
         have = self.log.have
         return sum(max(0, seq - have.get(origin, 0)) for origin, seq in self._heard_of.items())
 

@@ -1,13 +1,11 @@
-"""The requests of clients: Maelstrom's broadcast, g-set, counters and echo, and registers.
+"""Client request handling: Maelstrom's broadcast, g-set, counter and echo workloads, plus registers.
 
-The member that gets a request answers it, whatever has become of the others. The guarantees are:
+Each member answers from its own replica, even when partitioned. The guarantees are:
 
-| request | once it is answered |
-|---|---|
-| all that change something | it survives a crash of this member, and reaches all others once they can be reached |
-| `read` | it returned all that this member had acknowledged or returned before; others may be behind or ahead |
-| `remove` | it removed what this member had seen of the element; an `add` that it had not seen wins |
-| `write` | it wins against writes that it had seen; of two that had not seen each other the later wins |
+- An acknowledged update survives a crash and eventually reaches all members.
+- A ``read`` reflects everything that the same member has acknowledged or returned before.
+- A ``remove`` cancels only the adds that the member has seen, so a concurrent ``add`` wins.
+- A ``write`` overwrites the writes that the member has seen. Among concurrent writes, the latest timestamp wins.
 """
 
 from __future__ import annotations
@@ -115,8 +113,8 @@ class Requests:
     def _read(self, body: Body, _: int) -> Body:
         """Read a key.
 
-        A read without key and type serves Maelstrom's workloads: it returns the broadcast messages, and the unnamed
-        counter if that was ever updated, else the unnamed set.
+        Maelstrom's workloads send reads with no key or CRDT type. Such a read returns the broadcast messages, plus
+        the default counter (or the default set, if the counter is unused).
         """
         data, key, crdt = self._replica.data, body.get("key"), body.get("crdt")
         if key is None and crdt is None:

@@ -1,8 +1,8 @@
 """The suspicion timeout: how long a suspected member has to prove that it is alive.
 
-SWIM: a multiple of the probe interval that grows with the logarithm of the cluster (section 4.2). Lifeguard begins
-with a longer time, which every accuser shortens: a member that is alone with a suspicion may be slow itself (arXiv
-1707.00788, section 3.2).
+In SWIM it is a multiple of the probe interval, logarithmic in the cluster size (section 4.2). Lifeguard starts with a
+longer timeout and shortens it with each independent confirmation, since a lone accuser may itself be the slow node
+(arXiv 1707.00788, section 3.2).
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ def log10_hundredths(n: int) -> int:
 
 
 class Suspicion(msgspec.Struct):
-    """The suspicion that a member is dead. ``accusers``: who suspects it; the more, the sooner it counts as dead."""
+    """A pending suspicion that a member has failed. Each additional member in ``accusers`` shortens its timeout."""
 
     claim: Claim
     since_ns: int
@@ -46,7 +46,7 @@ class Suspicion(msgspec.Struct):
 def accusers_wanted(size: int, config: GossipConfig) -> int:
     """Return how many independent confirmations reduce the suspicion timeout to its minimum.
 
-    0: accusers do not change how long it lasts. That is so without Lifeguard, and in clusters with too few members.
+    Return 0 if the timeout is fixed, because Lifeguard is off or the cluster is too small.
     """
     wanted = config.suspicion_mult - 2
     return wanted if config.lifeguard and 0 < wanted <= size - 2 else 0

@@ -1,4 +1,4 @@
-"""The description of gossip for the harness."""
+"""The gossip protocol's metadata, which tells the harness how to run and check it."""
 
 from __future__ import annotations
 

@@ -1,8 +1,7 @@
 """The initial sync: decides how long a member that starts empty waits for its peers' data.
 
-A member is *young* while it waits. It may have lost its disk: then clients have seen data here that it does not have
-yet, and cannot remove or overwrite. In a new cluster no member has any data, so nobody needs to wait. A member
-assumes that the cluster is new if most members are young, as not so many lose their disks at once.
+A waiting member is called *young*. It waits because it may have lost its disk, and cannot remove or overwrite values
+that it has not fetched yet. If most members are young, the cluster is assumed to be new and the wait ends.
 """
 
 from __future__ import annotations
@@ -38,7 +37,7 @@ class Youth:
             self._aim = message.have
 
     def is_over(self, log: Log) -> bool:
-        """Return whether this member has all updates of another one, or the whole cluster seems to be new."""
+        """Return whether the initial sync is over: this member has caught up with a peer, or the cluster is new."""
         return len(self._young) >= self._needed or (self._aim is not None and not log.lacks(self._aim))
 
     def end(self) -> None:

@@ -1,7 +1,7 @@
 """Deliberately buggy variants of Raft, each with one safety or liveness check removed or weakened.
 
-They test the harness: the right checker must catch each of them, and find nothing in members without a bug. The
-numbers are those in the table of ``splitbrain bugs``.
+They test the harness: its checkers must catch every variant and pass the correct implementation. ``splitbrain bugs``
+lists the variants by number.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Judges whether a new member keeps up with the log, so that it may vote (thesis 4.2.1)."""
+"""Decides when a new member has caught up with the log enough to become a voter (Raft thesis 4.2.1)."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ PATIENCE = 10
 
 
 class CatchUp:
-    """The rounds in which a new member gets the log (thesis 4.2.1).
+    """A tracker of a new member's catch-up progress (Raft thesis 4.2.1).
 
-    A round ends when the member has all that the log had when the round began. The member has caught up after a round
-    that took no longer than an election time-out.
+    Each round replicates the entries that the leader had when the round began. The member has caught up once a round
+    completes within an election timeout.
     """
 
     __slots__ = ("_began_ns", "_had", "_moved_ns", "_rounds", "_target", "at")

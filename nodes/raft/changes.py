@@ -1,12 +1,11 @@
 """Membership changes on the leader: one voter at a time, with a log entry for each step (Raft thesis, chapter 4).
 
-| step | configuration | next, once it is committed |
-|---|---|---|
-| 1 | the new member is a learner | if it catches up, step 2; else the leader removes it, the client gets an error |
-| 2 | the new member votes | if it replaces another member, step 3; else the client gets its answer |
-| 3 | the other member is removed | the client gets its answer; a leader that removed itself hands over |
+1. Add the new member as a learner. If it fails to catch up, remove it and return an error.
+2. Promote the learner to a voter.
+3. Remove the old member. A leader that removes itself then transfers leadership.
 
-``add_member`` is the first two steps, ``remove_member`` the last one, ``replace_member`` all three.
+``add_member`` runs steps 1 and 2, ``remove_member`` runs step 3, and ``replace_member`` runs all three. Each step
+must commit before the next one starts or the client is answered.
 """
 
 from __future__ import annotations
@@ -99,9 +98,9 @@ class Changes(Elections):
         return kernel.error(kernel.PRECONDITION_FAILED, why)
 
     def _propose(self, members: Configuration) -> None:
-        """Append a configuration to the log, and use it.
+        """Append a membership configuration to the log and switch to it.
 
-        It is sent to the present members first, so that a member that leaves learns of its removal.
+        The entry is sent before switching, so that a removed member still learns of its removal.
         """
         self._append_own(members=members)
         self._save_own()

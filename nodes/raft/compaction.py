@@ -1,7 +1,7 @@
 """Log compaction: saving, sending and installing snapshots (Raft paper section 7, thesis chapter 5).
 
-Snapshots move in chunks, each after the previous one is durable, so the node keeps serving and the disk or peer
-provides backpressure. A peer that needs compacted entries gets a fresh snapshot, not the one on disk.
+Snapshots are written and sent one chunk at a time, so the node keeps serving. Waiting for each chunk to become
+durable provides backpressure. A peer that needs compacted entries gets a fresh snapshot, not the one on disk.
 """
 
 from __future__ import annotations
@@ -40,17 +40,16 @@ class Compaction(Membership):
             self._begin_saving()
         log, config = self.log, self.config
         upto = max(self.commit - config.log_entries_max, log.first_within(config.log_bytes_max, self.commit))
-        least = (
-            log.start + config.log_entries_max // 16
-        )  # dropping copies the log, so drop many entries at once
+        # ``log.drop`` copies the log, so wait until many entries can be dropped at once.
+        least = log.start + config.log_entries_max // 16
         if upto > least and (upto := min([upto, *self._needed()])) > least:
             log.drop(upto)
 
     def _needed(self) -> Iterator[int]:
-        """Yield the indexes after which followers still need the log.
+        """Yield, for each follower, the index beyond which the leader must retain log entries.
 
-        A follower that gets a snapshot needs the entries after that. Any other follower needs the entries that it
-        lacks, unless they have more bytes than a snapshot would have.
+        This is the follower's match index, or the index of the snapshot that it is receiving. Followers are skipped
+        if they are unresponsive, or so far behind that a snapshot would be cheaper.
         """
         enough = self.config.log_bytes_max + self.saved_bytes
         first = self.log.first_within(enough, self.commit)
@@ -63,7 +62,7 @@ class Compaction(Membership):
     # --- saving and restoring snapshots -------------------------------------------------------------------
 
     def _is_due(self) -> bool:
-        """Return whether the log has grown enough, in proportion to the state, to be worth a snapshot (5.1.3)."""
+        """Return whether the log is big enough relative to the state to justify a snapshot (Raft thesis 5.1.3)."""
         written = self.log.bytes_at(self.commit) - self.saved_at
         many = self.commit - self.saved_index >= self.config.log_entries_max
         return (many or written >= self.config.log_bytes_max) and written >= self.saved_bytes // 2
@@ -111,9 +110,9 @@ class Compaction(Membership):
             self.saving = None
 
     def _latest(self, index: int) -> tuple[RaftRecord, ...]:
-        """Return records of the last entries up to ``index``, where a snapshot ends.
+        """Return log records for the last few entries covered by the snapshot at ``index``.
 
-        They stay in the log, so that peers which lack only these entries need no snapshot.
+        Retaining these entries lets a slightly lagging follower catch up without a snapshot.
         """
         log = self.log
         first = log.first_within(self.config.snapshot_piece_bytes, index) if log.start < index else index
@@ -147,7 +146,7 @@ class Compaction(Membership):
         """
         outgoing = self.sent.get(peer)
         if not self._answers(peer):
-            # an open snapshot keeps copies of all values that change, so close it if the peer is silent
+            # Abort the transfer to an unresponsive peer: its copy-on-write snapshot would keep growing.
             self._stop_sending(peer)
             return
         if outgoing is not None and self.now_ns - outgoing.since_ns < self.config.election_ms_max * MS:
@@ -169,7 +168,7 @@ class Compaction(Membership):
         self._out.append(Send(peer, InstallSnapshot(self.term, outgoing.piece, outgoing.done)))
 
     def _on_snapshot_arrived(self, src: str, m: SnapshotArrived) -> None:
-        """Send the peer the next piece of the snapshot. If it lost earlier pieces or its state, begin a new one."""
+        """Handle a snapshot chunk acknowledgement: send the next chunk, or start over if the follower has none."""
         if self.role is not LEADER or m.term != self.term:
             return
         outgoing = self.sent.get(src)
@@ -190,8 +189,8 @@ class Compaction(Membership):
         piece = m.piece
         if self.lacks_state or not (piece.index <= self.commit or self.log.has(piece.index, piece.term)):
             if piece.index < self.log.start:
-                # This snapshot is older than the log's start. A new leader may send such a one, as it does not know
-                # yet which later entries are committed.
+                # Ignore a snapshot that ends before the local log starts. A new leader can send one while its commit
+                # index is still behind.
                 return
             if not self._add_piece(piece):
                 have = self.incoming.number if self.incoming and self.incoming.index == piece.index else 0
@@ -207,7 +206,7 @@ class Compaction(Membership):
         self._out.append(Send(src, Appended(m.term, ok=True, index=piece.index), self._durable(self.token)))
 
     def _add_piece(self, piece: Snapshot) -> bool:
-        """Add a piece to the snapshot that is arriving. Returns False if it is not the snapshot's next piece."""
+        """Add a chunk to the incoming snapshot. Return False if the chunk is out of sequence."""
         if piece.number > 1:
             return self.incoming is not None and self.incoming.take(piece)
         self._stop_saving()

@@ -21,7 +21,7 @@ SLOW_MS = 100
 class RaftConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The parameters of a member. Times are in ms.
 
-    Raft needs: broadcast time << election time-out << time between failures (5.6).
+    Raft requires broadcast time << election timeout << time between failures (Raft paper 5.6).
     """
 
     election_ms_min: Millis = 150
@@ -53,7 +53,7 @@ class RaftConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     def lease_ms(self) -> float:
         """The lease duration: how long after a heartbeat round no other leader can be elected (thesis 6.4.1).
 
-        This holds even if the leader's clock is the slowest, and the others' are the fastest.
+        It allows for the worst clock drift between the leader and its followers.
         """
         return self.election_ms_min * (1_000_000 - self.drift_ppm) / (1_000_000 + self.drift_ppm)
 
@@ -67,26 +67,26 @@ class RaftConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
     """Choose random settings that suit a link delay of ``trip_ms`` and a sync time of ``sync_ms``.
 
-    An election time-out is longer than a few broadcasts (5.6).
+    The election timeout is several times the broadcast time (Raft paper 5.6).
     """
     broadcast_ms = 2 * trip_ms + 2 * sync_ms + 1
     election_ms = max(10, broadcast_ms * draws.choice((4, 8, 20) if broadcast_ms < SLOW_MS else (3, 5)))
     return {
         "election_ms_min": election_ms,
-        # time-outs closer together than a broadcast takes lead to split votes again and again
+        # The timeout range must be wider than the broadcast time, or split votes keep recurring.
         "election_ms_max": election_ms + max(2 * broadcast_ms, election_ms * draws.choice((30, 100)) // 100),
         "heartbeat_ms": max(1, election_ms // draws.choice((3, 6))),
-        # A lagging follower gets one message per round trip, so smaller batches would never let it catch up.
+        # Scale the batch size with latency, so that a follower can catch up at one batch per round trip.
         "append_entries_max": max(broadcast_ms // 4, draws.choice((1, 2, 4, 64))),
         "log_entries_max": draws.choice((20, 100, 100_000)),
         "snapshot_piece_bytes": draws.choice((100 * broadcast_ms, 1_000_000)),
         "reads": ("round", "lease")[draws.choice((0, 1))],
-        "drift_ppm": 900_000,  # the greatest rate error that a clock fault causes
+        "drift_ppm": 900_000,  # the largest clock drift that the harness injects
     }
 
 
 def lease_s(config: Mapping[str, Any]) -> float:
-    """Compute for how long a leader that is cut off may still answer reads, in real time."""
+    """Return how many real seconds a partitioned leader may keep serving reads under its lease."""
     raft = msgspec.convert(config, RaftConfig)
     return raft.lease_ms / (1_000_000 - raft.drift_ppm) * 1_000 if raft.reads == "lease" else 0.0
 

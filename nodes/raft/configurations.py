@@ -8,7 +8,7 @@ import msgspec
 
 
 class Change(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A client's request to change the members. It is in the log, so that the next leader can complete it."""
+    """A requested membership change. It is stored in the log, so that a new leader can complete it."""
 
     client: str
     msg_id: int
@@ -23,7 +23,7 @@ class Change(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Configuration(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The members of a cluster: name -> address where other members reach it, or "" if that is not known."""
+    """A cluster's voters and learners, each as a map from name to peer address ("" if unknown)."""
 
     voters: dict[str, str]
     learners: dict[str, str] = {}
@@ -41,7 +41,7 @@ class Configuration(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Configurations:
-    """The configurations of one log, with the indexes of their entries, from the last committed one on."""
+    """The last committed membership configuration and all later ones, each with its log index."""
 
     __slots__ = ("_known",)
 
@@ -52,17 +52,14 @@ class Configurations:
         self._known.append((index, configuration))
 
     def cut(self, after: int) -> bool:
-        """Remove configurations whose log entries, those after the index ``after``, were removed.
-
-        Returns whether there were any.
-        """
+        """Drop the configurations beyond index ``after`` on log truncation. Return whether any were dropped."""
         had = len(self._known)
         while len(self._known) > 1 and self._known[-1][0] > after:
             self._known.pop()
         return len(self._known) < had
 
     def at(self, index: int) -> tuple[int, Configuration]:
-        """Return the configuration that applies at an index, and the index of its entry."""
+        """Return the configuration in effect at ``index``, as (index of its log entry, configuration)."""
         return next((found for found in reversed(self._known) if found[0] <= index), self._known[0])
 
     def committed(self, index: int) -> None:

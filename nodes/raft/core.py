@@ -1,12 +1,8 @@
-"""The Raft core: a state machine of events to effects. Section numbers are the extended paper's (2014).
+"""The Raft state machine's event dispatch. Section numbers refer to the extended Raft paper (2014).
 
-Some data must be durable before a message leaves: term and vote before a vote or a candidacy (5.1, 5.2), entries
-before they are acknowledged (5.3). Every such effect names the token of the write that it depends on. A leader sends
-its entries while it still writes them itself (thesis 10.2.1), and counts itself only once they are stored.
-
-This module handles events. A member's state, and the rules on which safety rests, are in member.py; clients in
-service.py; the configurations in membership.py; the log in replication.py; elections in elections.py; changes of
-members in changes.py.
+Messages are held back until the writes they depend on are durable. A node persists its term and vote before voting or
+campaigning (5.1, 5.2), and entries before acknowledging them (5.3). A leader replicates entries in parallel with its
+own disk write, but counts itself towards the majority only after that write (Raft thesis 10.2.1).
 """
 
 from __future__ import annotations
@@ -141,7 +137,7 @@ class Raft(Changes):
         self._reset_election_timer()
 
     def _on_timer(self, name: str) -> None:
-        # After a pause the host may deliver a timer that was cancelled. So ignore a timer that does not fit the role.
+        # Check the role, because a cancelled timer can still fire after the process was paused.
         if name == "heartbeat":
             if self.role is LEADER:
                 self._tick()
@@ -217,8 +213,7 @@ class Raft(Changes):
         elif self.role is LEADER:
             self._serve(client, msg_id, body, origin)
         elif origin is not None:
-            # The sender may have repeated this request, and the first copy may still be executed. So the error is
-            # TIMEOUT, which leaves the outcome open.
+            # Reply with TIMEOUT (outcome unknown): this may be a retry of a request that can still commit.
             refusal = kernel.error(kernel.TIMEOUT, f"{self.id} does not lead")
             self._out.append(Send(origin, Forwarded(client, msg_id, refusal)))
         elif self.leader is not None:

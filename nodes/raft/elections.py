@@ -78,8 +78,8 @@ class Elections(Replication):
     def _on_request_vote(self, src: str, m: RequestVote) -> None:
         removal = self._removal_of(src)
         if removal:
-            # A removed node normally learns of its removal from a pre-vote reply. A node that still uses the
-            # protocol version without pre-vote never asks for one, so send it the reply unprompted.
+            # Tell the candidate that it was removed. Only a pre-vote reply can carry that notice, so send one
+            # unsolicited: nodes on the old protocol version never request a pre-vote.
             self._out.append(Send(src, PreVote(self.term, m.term, granted=False, removed=removal)))
         if self._hears_a_leader() and not m.asked:
             return
@@ -148,7 +148,7 @@ class Elections(Replication):
         last = self.log.last_index
         self.next = dict.fromkeys(self.peers, last + 1)
         self.match = {**dict.fromkeys(self.peers, 0), self.id: self.match[self.id]}
-        # -1 equals no match index, so the first tick does not consider any peer stalled and resends nothing.
+        # Start at -1, so that the first tick sees every match index as progress and resends nothing.
         self.match_at_tick = dict.fromkeys(self.peers, -1)
         self._stop_sending(*self.sent)
         self.answered_ns = {}

@@ -40,7 +40,7 @@ class Log:
         return self.start <= index <= self.last_index and self.term_at(index) == term
 
     def bytes_at(self, index: int) -> int:
-        """Return the total size of the entries up to and including an index, counting those that were dropped."""
+        """Return the cumulative size in bytes of all entries through ``index``, including compacted ones."""
         return self._ends[index - self.start]
 
     def bytes_between(self, first: int, last: int) -> int:
@@ -48,7 +48,7 @@ class Log:
         return self._ends[last - self.start] - self._ends[first - self.start]
 
     def first_within(self, size: int, last: int) -> int:
-        """Return the earliest index after which the entries up to ``last`` take no more than ``size`` bytes."""
+        """Return the lowest index i such that entries i+1 to ``last`` fit into ``size`` bytes."""
         at = last - self.start
         return self.start + bisect_left(self._ends, self._ends[at] - size, hi=at)
 

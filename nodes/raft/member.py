@@ -29,7 +29,7 @@ FOLLOWER, CANDIDATE, LEADER = "follower", "candidate", "leader"
 class Member:
     """The state of a Raft node. ``node_ids``: the cluster's initial members.
 
-    Any other node is a spare: it belongs to no cluster until a leader sends it the log.
+    A node that is not in ``node_ids`` starts as a spare, and joins when a leader sends it the log.
     """
 
     machine_type: ClassVar[type[Machine]] = KeyValue
@@ -139,7 +139,7 @@ class Member:
         return sum(name in self.members.voters for name in names) >= self.quorum
 
     def _upgrade_protocol(self, edition: int) -> None:
-        """Use this version of the Raft messages from now on: every member has reported that it supports it."""
+        """Upgrade to protocol version ``edition``. Call this only once every member supports that version."""
         if edition > self.edition:
             self.edition = min(edition, EDITION)
             self.lease_after = self.rounds.number
@@ -196,25 +196,23 @@ class Member:
         return self.log.last_index
 
     def _may_change_members(self) -> bool:
-        """Return whether this leader has committed an entry in its own term (Ongaro on raft-dev, 2015).
+        """Return whether this leader may change the membership, which requires a commit in its own term.
 
-        Until then it must not begin a change, as a change that an earlier leader began may still be committed.
-        Example: the members are a, b, c, d. The earlier leader adds e, and this one removes d. Then a majority of a,
-        b, c, d, e is c, d, e, and a majority of a, b, c is a, b. They have no member in common, so both could elect a
-        leader in one term.
+        Otherwise its change could compete with an uncommitted one from an earlier leader. The two configurations
+        could have disjoint majorities and elect two leaders (Ongaro on raft-dev, 2015).
         """
         return self.commit >= self.term_start
 
     def _counted(self) -> Iterable[str]:
-        """Return the members whose copies of an entry count for its commit: not the learners (thesis 4.2.1)."""
+        """Return the members that count towards the commit quorum: voters, but not learners (Raft thesis 4.2.1)."""
         return self.members.voters
 
     def _members_at(self, index: int) -> Configuration | None:
-        """Return the configuration for a snapshot: the one that applies at its last entry (thesis 5.1)."""
+        """Return the membership configuration to store in a snapshot that ends at ``index`` (Raft thesis 5.1)."""
         return self.configurations.at(index)[1]
 
     def _may_stand(self) -> bool:
-        """Return whether this member may campaign. It still may while its removal is not committed (thesis 4.2.2)."""
+        """Return whether this node may campaign: it is a voter, or its removal is uncommitted (thesis 4.2.2)."""
         committed = self.configurations.at(self.commit)[1]
         return not self.removed and (self.id in self.members.voters or self.id in committed.voters)
 
@@ -237,7 +235,7 @@ class Member:
         return self.rounds.number
 
     def _read_quorum(self) -> int:
-        """Return how many members must confirm that this one still leads, for a read (thesis 6.4)."""
+        """Return how many members must confirm this node's leadership before it serves a read (Raft thesis 6.4)."""
         return self.quorum
 
     def _may_read(self) -> bool:
@@ -258,10 +256,7 @@ class Member:
         )
 
     def _known_committed(self, commit: int, matched: int) -> int:
-        """Return the last index up to which this follower's log is known to be committed.
-
-        The leader has committed up to ``commit``. But this log equals the leader's only up to ``matched``.
-        """
+        """Return a follower's commit index: the leader's ``commit``, capped at the last ``matched`` index."""
         return min(commit, matched)
 
     def _forget_writes(self) -> None:
@@ -287,7 +282,7 @@ class Member:
         """Return whether the unacknowledged bytes sent to ``peer`` are below ``inflight_bytes_max``."""
         log, last = self.log, self.next[peer] - 1
         if last < log.start:
-            return True  # the follower gets a snapshot, for which this limit does not count
+            return True  # the follower needs a snapshot, which is exempt from the in-flight limit
         return log.bytes_between(max(self.match[peer], log.start), last) < self.config.inflight_bytes_max
 
     def _has_capacity(self) -> bool:

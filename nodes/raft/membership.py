@@ -16,8 +16,9 @@ class Membership(Service):
     """The layer of a Raft node that applies the membership configurations in its log."""
 
     def _read_members(self, index: int, members: Configuration | None) -> None:
-        """Rebuild the list of configurations from ``members`` at ``index`` (None: the initial one) and later
-        entries.
+        """Rebuild the configuration history from a base configuration and the log entries after ``index``.
+
+        ``members`` is the configuration at ``index``; None means the cluster's initial one.
         """
         if members is None:
             index, members = 0, self.founders
@@ -64,7 +65,7 @@ class Membership(Service):
         self.rounds.change(self.members.voters, self.quorum - self.own_vote)
         # Invalidate the lease: it was granted by a majority of the old configuration.
         self.lease_after = self.rounds.number
-        self._finish_reads()  # if this member is alone now, its reads need not wait for answers
+        self._finish_reads()  # if the leader is now the only voter, pending reads can complete
 
     def _settle_members(self, index: int, members: Configuration) -> None:
         """Note that a configuration is committed, and answer the client that requested it."""
@@ -87,20 +88,22 @@ class Membership(Service):
     # --- removed members (thesis 4.2.3) -------------------------------------------------------------------
 
     def _removal_of(self, name: str) -> int:
-        """Return the index of the last committed configuration if the node ``name`` is not in it; else 0."""
+        """Return evidence that ``name`` was removed: the log index of the last committed configuration.
+
+        Return 0 if that configuration still includes ``name``.
+        """
         index, members = self.configurations.at(self.commit)
         return 0 if name in members else index
 
     def _heard_of_removal(self, index: int) -> bool:
-        """Return whether this member was removed from the cluster.
+        """Return whether to believe a peer's report that the configuration at log ``index`` excludes this node.
 
-        ``index``: that of a committed configuration without this member, which another member has reported; 0 if
-        there is none. It does not count if this member's log has a later configuration.
+        The report is ignored if the local log has a newer configuration. An ``index`` of 0 means no report.
         """
         return 0 < index >= self.configurations.at(self.log.last_index)[0]
 
     def _no_leader(self) -> dict[str, Any]:
-        """Make the error for a client that cannot be served here, with the reason."""
+        """Return an "unavailable" error that says why: this node is a spare, was removed, or knows no leader."""
         if not self.members.voters:
             why = f"{self.id} is a spare: it belongs to no cluster yet"
         elif not self._may_stand() and self.id not in self.members.learners:

@@ -44,7 +44,7 @@ class RequestVote(Message, frozen=True, tag="request_vote", gc=False):
 
 
 class TakeOver(Message, frozen=True, tag="take_over", gc=False):
-    """Asks a member that has the leader's whole log to campaign at once (thesis 3.10)."""
+    """A leadership transfer: tells an up-to-date follower to start an election at once (Raft thesis 3.10)."""
 
     term: int
 
@@ -55,7 +55,7 @@ class Vote(Message, frozen=True, tag="vote", gc=False):
 
 
 class RequestPreVote(Message, frozen=True, tag="request_pre_vote", gc=False):
-    """Asks whether the receiver would vote for the sender in ``term`` (thesis 9.6). No term changes."""
+    """Asks whether the receiver would vote for the sender in ``term``, without changing any term (thesis 9.6)."""
 
     term: int
     last_index: int
@@ -81,10 +81,10 @@ class Append(Message, frozen=True, tag="append_entries", gc=False):
 
 
 class Appended(Message, frozen=True, tag="append_entries_ok", gc=False):
-    """The answer to ``append_entries``. ``ok``: the log is durable and matches the leader's up to ``index``.
+    """The reply to AppendEntries.
 
-    If not ``ok``, the two logs are equal up to ``index`` at most, so the leader should next send the entries after
-    it.
+    If ``ok``, the follower's log is durable and matches the leader's through ``index``. Otherwise the leader should
+    retry from ``index + 1``.
     """
 
     term: int
@@ -93,9 +93,9 @@ class Appended(Message, frozen=True, tag="append_entries_ok", gc=False):
 
 
 class Snapshot(Record, frozen=True, tag="snapshot", gc=False):
-    """A piece of a snapshot: the content of the state machine and the sessions after the entry at ``index``.
+    """One chunk of a snapshot of the state machine and client sessions at log ``index``.
 
-    ``number`` counts from 1. Earlier versions wrote a snapshot as one piece, which has the number 0 and is text.
+    Chunks are numbered from 1. A ``number`` of 0 marks the legacy format: a whole snapshot in one text record.
     """
 
     index: int
@@ -123,9 +123,9 @@ class SnapshotArrived(Message, frozen=True, tag="install_snapshot_ok", gc=False)
 
 
 class Heartbeat(Message, frozen=True, tag="heartbeat", gc=False, omit_defaults=True):
-    """Keeps followers from starting an election, and tells them which entries are committed.
+    """A leader's heartbeat, which suppresses elections and carries the commit index.
 
-    The answers confirm that the sender still leads, which reads of this ``round`` wait for.
+    Pending reads are served once a majority has acknowledged their heartbeat ``round``.
     """
 
     term: int
@@ -184,7 +184,7 @@ class PendingRead(msgspec.Struct, frozen=True, gc=False):
 
 
 class HardState(Record, frozen=True, tag="hard", gc=False):
-    """currentTerm and votedFor of Figure 2, and the version of the protocol that every member supports."""
+    """Raft's persistent ``currentTerm`` and ``votedFor``, plus the protocol version that all members support."""
 
     term: int
     vote: str | None
@@ -199,9 +199,9 @@ class Entries(Record, frozen=True, tag="entries", gc=False):
 
 
 class Beginning(Record, frozen=True, tag="beginning", gc=False):
-    """A note that the entry at ``index`` is committed.
+    """A log record that marks ``index`` as committed.
 
-    If the entry itself is not among the recovered records, the log begins after it.
+    If recovery finds no entry at ``index``, the recovered log starts at ``index + 1``.
     """
 
     index: int

@@ -14,7 +14,7 @@ STAMP_MS = 1000
 
 
 class Replication(Compaction):
-    """A member that copies the leader's log or, when it leads, sends its own log to the others."""
+    """The layer of a Raft node that replicates, commits and applies log entries."""
 
     def _append_own(
         self,
@@ -40,7 +40,7 @@ class Replication(Compaction):
             self._append_own()
 
     def _save_own(self) -> None:
-        """Write the leader's new entries to disk, and send them to all peers that were sent all earlier entries."""
+        """Persist the leader's new entries and send them to every follower that has no backlog."""
         first, last = self.unsaved, self.log.last_index
         self.unsaved = 0
         entries = self.log.slice(first, last - first + 1)
@@ -65,9 +65,9 @@ class Replication(Compaction):
         self.next[peer] = first + len(entries)
 
     def _take_entries(self, src: str, m: Append) -> None:
-        """Make the log equal to the leader's, up to the last entry of the message."""
+        """Handle AppendEntries on a follower: check consistency, overwrite conflicts, append and reply."""
         log, prev = self.log, m.prev_index
-        # a snapshot has replaced these entries, so they are committed, and equal to the leader's
+        # Entries up to ``log.start`` are compacted, hence committed, so they must match the leader's.
         if prev < log.start:
             self._out.append(Send(src, Appended(m.term, ok=True, index=log.start), self._durable(self.token)))
             return
@@ -112,8 +112,7 @@ class Replication(Compaction):
                 self.match[src] = m.index
                 self._advance_commit()
             self.next[src] = max(self.next[src], self.match[src] + 1)
-            # Send two messages for each answer. So the number of messages under way to a slow follower grows, until
-            # it has caught up.
+            # Send up to two batches per acknowledgement, so that the window grows as in TCP slow start.
             for _ in range(2):
                 if self.next[src] <= self.log.last_index and self._may_send(src):
                     self._replicate(src)

@@ -1,4 +1,4 @@
-"""Rounds of heartbeats. Their answers prove that a majority followed the leader when a round began."""
+"""Numbered heartbeat rounds. A majority of acknowledgements confirms leadership as of the round's start."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class Rounds:
         self.contact_ns = now_ns
 
     def change(self, voters: Container[str], others: int) -> None:
-        """Count only the answers of these voters. The leader needs ``others`` of them for a majority."""
+        """Switch to a new set of voters. A majority now needs acknowledgements from ``others`` peers."""
         self._others = others
         self._answered = {peer: number for peer, number in self._answered.items() if peer in voters}
         self._count()
@@ -38,16 +38,13 @@ class Rounds:
         self._count()
 
     def answer(self, peer: str, number: int) -> None:
-        """Count a peer's answer to round ``number``, for all earlier rounds as well.
-
-        The answer shows that the peer still followed the leader after this round began.
-        """
+        """Record a peer's acknowledgement of heartbeat round ``number``, which also covers all earlier rounds."""
         if number > self._answered.get(peer, 0):
             self._answered[peer] = number
             self._count()
 
     def answered_by(self, others: int) -> int:
-        """Return the last round that this many peers have answered."""
+        """Return the latest heartbeat round acknowledged by at least ``others`` peers."""
         if not others:
             return self.number
         numbers = sorted(self._answered.values(), reverse=True)

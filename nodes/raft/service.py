@@ -1,4 +1,4 @@
-"""Answers clients and forwards their requests; serves reads without an entry in the log (section 8, thesis 6.4)."""
+"""Client replies, forwarding to the leader, and reads that bypass the log (Raft paper section 8, thesis 6.4)."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ MEMBERS = "members"
 
 
 class Service(Member):
-    """A member that serves its clients, and the requests that other members forward."""
+    """The layer of a Raft node that serves client requests, including those forwarded by peers."""
 
     def _answer(self, client: str, msg_id: int, reply: dict[str, Any], origin: str | None) -> None:
         if origin is None:
@@ -25,8 +25,9 @@ class Service(Member):
             self._out.append(Send(origin, Forwarded(client, msg_id, reply)))
 
     def _fail_clients(self) -> None:
-        """Fail all pending client requests after a leader change: reads definitely, writes with an unknown
-        outcome.
+        """Fail all pending client requests after a leader change.
+
+        Reads get a definite error. Writes get an "outcome unknown" error, since they may still commit.
         """
         unknown = kernel.error(kernel.TIMEOUT, f"{self.leader} leads no more; the outcome is unknown")
         for (client, msg_id), origin in self.pending.items():
@@ -77,7 +78,7 @@ class Service(Member):
             self._out.append(Send(peer, beat))
 
     def _addresses(self) -> dict[str, str]:
-        """Return the members' addresses. A new member needs them to answer, and does not have them in its log yet."""
+        """Return the known member addresses, which let a new member reply before it has received the log."""
         known = {**self.members.voters, **self.members.learners}
         return {name: address for name, address in known.items() if address}
 

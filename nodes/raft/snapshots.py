@@ -23,7 +23,7 @@ _decode_text = msgspec.json.Decoder(tuple[list[Any], dict[str, tuple[int, dict[s
 
 
 class Outgoing:
-    """A snapshot of the present state, made piece by piece while the state goes on changing."""
+    """A point-in-time snapshot that is encoded chunk by chunk while the state machine keeps running."""
 
     __slots__ = ("_figures", "_image", "_members", "bytes", "index", "piece", "since_ns", "term")
 
@@ -47,7 +47,7 @@ class Outgoing:
         return self.piece is not None and self._image.done
 
     def take(self, size: int) -> Snapshot:
-        """Make the next piece, of about ``size`` bytes."""
+        """Encode the next snapshot chunk, of about ``size`` bytes."""
         if self.piece is None:
             self.piece = Snapshot(self.index, self.term, self._figures, self._members, 1)
         else:
@@ -63,7 +63,7 @@ class Outgoing:
 class Incoming:
     """A snapshot being reassembled from chunks, read from disk or received from the leader.
 
-    ``machine`` must be new: it gets the content. ``number`` is the number of the last piece that was added.
+    The chunks are loaded into ``machine``, which must be empty. ``number`` identifies the last chunk loaded.
     """
 
     __slots__ = ("bytes", "index", "machine", "members", "number", "sessions", "term")
@@ -89,7 +89,7 @@ class Incoming:
                 self.sessions.note(client, msg_id, reply)
 
     def take(self, piece: Snapshot) -> bool:
-        """Add a piece to the state. Returns False if it is not the next piece of this snapshot."""
+        """Load a snapshot chunk. Return False if it is out of sequence or belongs to another snapshot."""
         if (piece.index, piece.term, piece.number) != (self.index, self.term, self.number + 1):
             return False
         read(piece.state, (*self.machine.tables, self.sessions))

@@ -1,4 +1,4 @@
-"""The description of Raft for the harness."""
+"""Raft's protocol metadata, which tells the harness how to run and check it."""
 
 from __future__ import annotations
 

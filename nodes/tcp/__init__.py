@@ -3,17 +3,17 @@
 | module | what |
 |---|---|
 | `frames` | splits a stream of bytes into frames |
-| `seal` | authenticates a link: handshake, keyed tags, replays; no sockets |
-| `outgoing`, `incoming` | one directed link to a peer, one from it |
+| `seal` | link authentication: handshake, MACs and replay protection |
+| `outgoing`, `incoming` | outbound and inbound peer links |
 | `clients` | the port for clients: lines of JSON |
-| `guarded` | the same for clients that must prove the cluster's key |
+| `guarded` | the client port with authentication |
 | `status` | `/metrics` and `/healthz` over HTTP |
 | `metrics` | the node's counters, and their form for Prometheus |
 | `log` | the node's log on standard error |
-| `settings` | the address book and all else that flags and the environment set |
+| `settings` | configuration from flags and environment variables |
 | `node` | connects all of these to a protocol state machine |
 | `ask` | a command that sends one request to a cluster |
 
-A link is directed: what n0 sends to n1 travels on the connection that n0 dialled, and nothing but the handshake comes
-back on it. So a proxy, a firewall rule or a counter on one connection affects exactly one direction.
+Links are one-way: after the handshake, only the node that opened a connection sends on it. So a proxy, a firewall
+rule or a counter on one connection affects exactly one direction.
 """

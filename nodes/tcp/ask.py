@@ -1,7 +1,7 @@
-"""``python -m nodes.tcp.ask SYSTEM HOST:PORT... BODY``: one request of a client to a cluster over TCP, by hand.
+"""``python -m nodes.tcp.ask SYSTEM HOST:PORT... BODY``: send one client request to a cluster over TCP.
 
-It is put to all the addresses at once, signed where the system wants that, and believed when so many members answer
-the same as the system asks for. Prints the answer; exit status 1 where there is none in time.
+The request is signed if the protocol requires it, and sent to all addresses at once. The reply is printed once enough
+members agree on it. The exit status is 1 if that does not happen before the timeout.
 """
 
 from __future__ import annotations
@@ -86,7 +86,7 @@ def main() -> int:
     system = SYSTEMS[given.system]
     try:
         body = msgspec.json.decode(given.body, type=dict[str, Any])
-        body.pop("msg_id", None)  # each call is a new client, whose only request has the number 1
+        body.pop("msg_id", None)  # always use msg_id 1, since each invocation is a new client
         client = f"c-{os.urandom(6).hex()}"
         if system.sign is not None:
             config = {"signing_keys": given.signing_keys} if given.signing_keys else {}

@@ -1,9 +1,8 @@
-"""The port for clients: bodies of Maelstrom's protocol, one JSON object a line.
+"""The client port, which speaks Maelstrom's protocol with one JSON object per line.
 
-A line is an envelope ``{"src": ..., "dest": ..., "body": {...}}``, or a body alone, whose client is the connection.
-A client may send further requests before it gets a reply. Replies have the form of their requests and come as they
-are ready; ``in_reply_to`` names the request. The node reads no more requests of a client that does not read its
-replies.
+A request is either an envelope ``{"src": ..., "dest": ..., "body": {...}}`` or a bare body, and its reply uses the
+same form. Bare bodies on one connection count as one client. Requests may be pipelined; replies can arrive out of
+order and are matched by ``in_reply_to``. If a client stops reading replies, the node stops reading its requests.
 """
 
 from __future__ import annotations
@@ -49,9 +48,9 @@ class RequestHandler(Protocol):
 
 
 class Connection(ReadingProtocol):
-    """A connection from a client. ``clients``: the names of all clients that have sent requests over it.
+    """A client connection, which several logical clients may share.
 
-    ``name``: the client name for requests that name no client.
+    ``clients`` holds their names. ``name`` is the default client name for requests without a ``src``.
     """
 
     def __init__(self, handler: RequestHandler, node: str) -> None:

@@ -1,5 +1,6 @@
-"""The log of a node over TCP, on standard error: one JSON object a line, with ``time`` (wall clock, ns), ``level``,
-``event``, ``node`` and the event's own fields.
+"""A TCP node's structured log on standard error.
+
+Each line is a JSON object with ``time`` (wall clock, ns), ``level``, ``event``, ``node`` and event-specific fields.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ _encode = msgspec.json.Encoder().encode
 
 
 class Log:
-    """The log of one node, whose name is in each line."""
+    """A JSON logger that includes the node's name in every line."""
 
     def __init__(self, node: str) -> None:
         self._node = node

@@ -39,10 +39,7 @@ class LinkCounters(msgspec.Struct):
 
 
 class Metrics:
-    """The counters of one node.
-
-    ``observe`` takes the node's trace events; ``reported`` has the latest epoch and gauges from these events.
-    """
+    """A node's metrics. ``observe`` extracts the epoch and gauges from trace events into ``reported``."""
 
     def __init__(
         self, peers: Iterable[str], roles: Roles = LED, gauges: Mapping[str, tuple[str, str]] = GAUGES

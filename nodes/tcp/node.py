@@ -49,7 +49,7 @@ POLL_S = 0.005
 class Node:
     """A node that is reached over TCP.
 
-    ``exit_with(status)`` is called once, when the node has failed or has drained (finished its open work to stop).
+    ``exit_with(status)`` is called once, after a fatal error or a graceful shutdown.
     """
 
     def __init__(
@@ -199,9 +199,8 @@ class Node:
             self.metrics.turns += 1
             self.metrics.events += len(events)
             self._host.handle_all(events)
-        self._scheduled = (
-            False  # only now: the flush below covers this turn's output, which needs no further turn
-        )
+        # Clear the flag only after handling the events, so that their output does not schedule a redundant flush.
+        self._scheduled = False
         self.flush()
 
     def flush(self) -> None:
@@ -369,7 +368,7 @@ def _same(names: object, members: Sequence[str]) -> bool:
 
 
 async def serve(config: TcpConfig, settings: Settings) -> int:
-    """Run a node over TCP until it has drained or cannot go on. Returns the exit status."""
+    """Run a TCP node until it shuts down gracefully or fails. Return the exit status."""
     loop = asyncio.get_running_loop()
     done: asyncio.Future[int] = loop.create_future()
     log = Log(config.node)

@@ -34,10 +34,10 @@ after a partition, while the old one would still wait for its next retransmissio
 
 
 class Outgoing:
-    """A link to one peer. ``make_dialler(nonce)`` makes this node's side of the handshake (seal.py).
+    """An outgoing link to one peer. ``make_dialler(nonce)`` creates the initiating side of the handshake.
 
-    ``address()`` is called before each dial, as a member may have moved. It raises ValueError if its address is
-    unknown.
+    ``address()`` is called before each connection attempt, since the peer may have moved. The callback raises
+    ValueError if the address is unknown.
     """
 
     def __init__(
@@ -170,7 +170,7 @@ class Outgoing:
 
 
 class _Wire(asyncio.Protocol):
-    """One connection of the link. ``ready`` is done when the node may send; ``ended`` when the connection is gone."""
+    """One TCP connection to a peer. The future ``ready`` resolves after the handshake, ``ended`` on disconnect."""
 
     def __init__(self, link: Outgoing, dialler: Dialler) -> None:
         loop = asyncio.get_running_loop()

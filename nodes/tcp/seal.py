@@ -1,7 +1,6 @@
-"""Authenticates the ends of a link: a handshake by challenge and response, and a tag on each frame.
+"""Link authentication: a challenge-response handshake, then a MAC (*tag*) on each frame.
 
-Both ends have the cluster's key. The dialler opens, the acceptor answers, and after that only the dialler of a link
-sends:
+Both ends hold the cluster key. The *dialler* is the end that opens the connection:
 
     dialler                                         acceptor
     Hello  version, cluster, src, dst, nonce  ->
@@ -9,13 +8,12 @@ sends:
     Proof  tag("dialler")                     ->
     sequence u64 | payload | tag(session)     ->    ...
 
-Tags are keyed BLAKE2b (RFC 7693) of 16 bytes. The tags of the handshake, and the session's key, cover the role, the
-cluster, both names and both nonces. So a tag is valid only on its own connection and in its own direction. A frame's
-tag covers its sequence number, which is accepted once: a frame that comes again is a replay. A late frame is accepted
-while it is at most ``WINDOW`` behind (as in RFC 4303, 3.4.3).
+Tags are keyed BLAKE2b (RFC 7693) of 16 bytes. The handshake tags and the session key are derived from the role,
+cluster, node names and nonces, so a tag is valid for only one connection and direction. To prevent replays, each
+sequence number is accepted once, within a sliding window of ``WINDOW`` frames (as in RFC 4303, 3.4.3).
 
-Frames are authentic, not secret; use mutual TLS for secrecy. At the port for clients the acceptor sends frames, too:
-they have a key of their own.
+Frames are not encrypted; use mutual TLS for that. On peer links only the dialler sends frames. On client connections
+the acceptor also sends, using a separate key.
 """
 
 from __future__ import annotations
@@ -97,7 +95,7 @@ class Dialler:
         return _encode(self._hello)
 
     def prove(self, body: bytes) -> tuple[bytes, Sealer]:
-        """Answer the acceptor's challenge. Returns a proof, and the sealer for later frames. Raises RefusedError."""
+        """Verify the peer's challenge. Return the response and a ``Sealer`` for sending. Raises RefusedError."""
         challenge = _step(body, Challenge)
         if not compare_digest(challenge.tag, _tag(self._key, "acceptor", self._hello, challenge.nonce)):
             raise RefusedError(f"wrong key: {self._hello.dst} does not hold the key of this cluster")

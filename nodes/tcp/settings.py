@@ -1,5 +1,7 @@
-"""The settings of a node over TCP: from flags, or from environment variables (``--client-port`` is
-``SPLITBRAIN_CLIENT_PORT``; a flag wins). The secret has no flag, as other users can read a command line.
+"""A TCP node's settings, from flags or environment variables.
+
+For example, ``--client-port`` overrides ``SPLITBRAIN_CLIENT_PORT``. The cluster secret has no flag, because other
+users can read a process's command line.
 """
 
 from __future__ import annotations
@@ -163,7 +165,7 @@ def config_of(given: argparse.Namespace, environment: Mapping[str, str]) -> TcpC
     known = tuple(sorted((given.node, *book)))
     members = tuple(sorted(filter(None, (given.members or "").split(",")))) or known
     strangers = sorted(set(members) - set(known))
-    # a spare need not know the members' addresses: it may learn them from the cluster
+    # Only initial members need every address. A node that joins later can learn them from the cluster.
     if strangers and given.node in members:
         raise ValueError(f"--members: {strangers[0]} is not in --peers")
     if own is None and given.bind not in ("0.0.0.0", "::"):  # noqa: S104  these are nowhere to dial

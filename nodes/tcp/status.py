@@ -1,4 +1,4 @@
-"""``/metrics`` and ``/healthz`` over HTTP/1.0: one request a connection, GET only."""
+"""Serves ``/metrics`` and ``/healthz`` over HTTP/1.0: GET only, one request per connection."""
 
 from __future__ import annotations
 
