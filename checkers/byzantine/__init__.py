@@ -1,14 +1,14 @@
-"""Checkers of clusters in which some members lie: what the honest ones must agree on, and proof against the liars.
+"""Checkers for Byzantine fault tolerant (BFT) clusters: honest members must agree, and liars must be exposed.
 
 | module | what |
 |---|---|
-| statement | what members sign, and which two signatures convict their signer |
+| statement | signed proposals and votes, and the pairs that prove misbehaviour |
 | signatures | verifying signatures; the only module that needs the package ``cryptography`` |
 | testimony | the base of checkers that use the traces of honest members alone |
-| agreement | one chain of decisions, each signed by a quorum, of requests that clients signed |
+| agreement | honest members must decide the same, properly signed values |
 | accountability | every fork must expose more liars than are tolerated, and no honest member may be accused |
 | rounds | a bound on the rounds that a decision takes while nothing disturbs the network |
-| evidence | a file that proves guilt by itself |
+| evidence | a self-contained file that proves misbehaviour |
 
 Formats: docs/formats.md, "Signed statements".
 """

@@ -1,20 +1,19 @@
-"""Who lied, with proof? ("accountability")
+"""Which members can be proved to have lied? ("accountability")
 
-The protocol tolerates f liars. Every fork must leave proof against more than f members, and there must never be proof
-against an honest one. Honest members keep each signed statement that they hear. A proof is a pair of statements by
-one member that an honest member would never both sign (checkers/byzantine/statement.py). The two need not have been
-heard by the same member.
+The protocol tolerates f liars. If honest members decide different values at one height (a fork), there must be proof
+against more than f members. There must never be proof against an honest member. A proof is two conflicting statements
+signed by one member (statement.py), taken from the traces of any honest members.
 
 | anomaly | what was seen |
 |---|---|
 | unaccounted | a fork, but proof against too few members to have caused it |
 | equivocation, amnesia | a member broke the rules although no fault had made it lie |
 | unproved | an honest member prevoted a value because of a quorum that never existed |
-| framed | an honest member accuses another by statements that prove nothing |
+| framed | an honest member accused another, citing statements that prove nothing |
 | forged | an honest member accepted a statement that its signer never signed |
 
-A run in which members lied and none of this happened is valid, and its ``why`` names the liars. Liars are the members
-that a fault ``byzantine`` made lie, and those in the option ``byzantine``; their traces do not count.
+Lying alone does not make a run invalid; the result then names the proven liars in ``why``. The checker ignores the
+traces of members that are targeted by a ``byzantine`` fault or listed in the option ``byzantine``.
 """
 
 from __future__ import annotations
@@ -48,7 +47,7 @@ Heard = dict[Statement, dict[str, int]]
 class Accountability(Testimony):
     """Checks that every fork leaves proof against its liars, and that no honest member is accused.
 
-    Options: ``byzantine``: members whose traces do not count, besides those that lied according to the history.
+    Options: ``byzantine``: members whose traces are ignored, in addition to the targets of Byzantine faults.
     """
 
     name = "accountability"
@@ -148,9 +147,9 @@ class Accountability(Testimony):
         return result
 
     def _authentic(self, chain: Chain, height: int, heard: Heard) -> list[Statement]:
-        """Return the statements that their signers certainly made, and report the others as forged.
+        """Return the authentic statements in ``heard``, and report the others as forged.
 
-        Proof is a valid signature, or the statement in the signer's own trace.
+        A statement is authentic if its signature is valid or it appears in its signer's own trace.
         """
         sound = []
         for stmt, by in heard.items():
@@ -216,9 +215,7 @@ class Accountability(Testimony):
         )
 
     def _examine(self, chain: Chain, event: TraceEvent, first: Statement, second: Statement) -> None:
-        """Report ``framed`` if a member's accusation rests on statements that are compatible or not validly
-        signed.
-        """
+        """Report ``framed`` if a member's accusation cites two statements that are forged or do not conflict."""
         if offence(first, second) is None and offence(second, first) is None:
             why = "which honest members may both sign"
         elif not (chain.signed(first) and chain.signed(second)):

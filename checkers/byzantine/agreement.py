@@ -1,4 +1,4 @@
-"""Do the honest members of a signed chain decide one chain, of signed requests? ("bft-agreement")
+"""Do honest members decide the same chain of client-signed requests? ("bft-agreement")
 
 | anomaly | property | what was seen |
 |---|---|---|
@@ -7,7 +7,7 @@
 | gap | integrity | a member decided a height without having decided the one before |
 | uncertified | integrity | a decision without a quorum of precommits that different members signed |
 | unproposed | validity | no honest member heard a proposal of the decided value |
-| unasked | validity | no client signed a decided request, or the quorum signed another batch |
+| unasked | validity | a decided request has no client signature, or the batch does not match the signed hash |
 """
 
 from __future__ import annotations
@@ -35,9 +35,7 @@ OWN_MAX = 4096
 
 
 class _Decision(msgspec.Struct):
-    """The data of a ``decide`` event. ``id`` is the hash that the quorum signed; it covers ``batch`` and any
-    ``state``.
-    """
+    """The payload of a ``decide`` event. The quorum signed ``id``, the hash of ``batch`` and (if set) ``state``."""
 
     height: int
     round: int
@@ -57,7 +55,7 @@ class _Known(msgspec.Struct, gc=False):
 
 
 class BftAgreement(Testimony):
-    """Checks that honest members decide the same chain, signed by a quorum, of requests that clients signed.
+    """Checks that honest members decide the same chain, with quorum-signed decisions and client-signed requests.
 
     Options: ``byzantine``: members whose traces do not count.
     """
@@ -70,7 +68,8 @@ class BftAgreement(Testimony):
         self._known: dict[int, _Known] = {}
         self._last: dict[str, int] = {}  # member -> the last height that it decided since its start
         self._proposed: dict[tuple[int, str], None] = {}
-        self._orphans: dict[tuple[int, str], TraceEvent] = {}  # decisions of values not yet proposed
+        # decisions whose proposal has not appeared in the trace yet
+        self._orphans: dict[tuple[int, str], TraceEvent] = {}
         self._members: set[str] = set()
         self._own: dict[Statement, None] = {}
         """precommits in the traces of the honest members that signed them; their signatures need no verification"""
@@ -101,7 +100,7 @@ class BftAgreement(Testimony):
             del self._proposed[next(iter(self._proposed))]
 
     def _restore(self, event: TraceEvent) -> None:
-        """Record that a member restored a snapshot of a height, so it need not decide the heights up to there."""
+        """Record the height of a restored snapshot, so that the skipped heights are not reported as a gap."""
         self._last[event.node] = integer(event, "height")
 
     def _decide(self, event: TraceEvent) -> None:
@@ -174,7 +173,7 @@ class BftAgreement(Testimony):
         return signed
 
     def _trace_back(self, event: TraceEvent, decision: _Decision) -> None:
-        """Check the first decision of a value: somebody must have proposed it, and clients signed its requests."""
+        """Check that a newly decided batch was proposed by a member and contains only client-signed requests."""
         source = decision.height, decision.id
         if source in self._proposed:
             del self._proposed[source]

@@ -1,4 +1,6 @@
-"""The file ``evidence.json``, which proves by itself that members lied: two signed texts of each, and its public key.
+"""Reading and writing ``evidence.json``, a self-contained proof that members lied.
+
+For each guilty member, the file holds its public key and two conflicting statements that it signed:
 
     {
       "evidence": 1,
@@ -43,7 +45,7 @@ class Signed(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Guilty(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A guilty member. ``signed``: the two statements that convict it, that of the earlier round first."""
+    """The evidence against one member. ``signed`` holds its two conflicting statements, ordered by round."""
 
     member: str
     key: str
@@ -104,7 +106,7 @@ def _proved(guilty: Guilty) -> Conviction:
 
 
 def read(member: str, signed: Signed) -> tuple[str, Statement]:
-    """Return the name of the chain, and the member's statement. Raises NotProvedError if the text is no statement."""
+    """Parse a text signed by ``member`` into (chain name, statement). Raises NotProvedError if it is malformed."""
     match = TEXT.fullmatch(signed.text)
     if match is None:
         raise NotProvedError(f"{signed.text!r} is no statement of a member")

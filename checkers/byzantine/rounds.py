@@ -1,9 +1,8 @@
-"""Does a signed chain decide within so many rounds once the network is calm? ("bft-progress")
+"""Does a BFT cluster decide within a bounded number of rounds on a healthy network? ("bft-progress")
 
-Two things may delay a decision. Liars may waste the rounds in which they propose. And a member that is locked on a
-value rejects other proposals, so the cluster may have to wait until it is that member's turn to propose. After that a
-round must succeed. So a height that needs more than ``rounds_max`` rounds is an anomaly, unless a fault other than
-lying was in force.
+Some rounds may fail legitimately: the proposer may be Byzantine, or a member that is locked on a value may reject all
+proposals until its own turn to propose. Both delays are bounded. A height that takes more than ``rounds_max`` rounds
+is therefore an anomaly, unless a non-Byzantine fault was active.
 """
 
 from __future__ import annotations
@@ -57,8 +56,7 @@ class BftProgress(Testimony):
         disturbed = [span(fault, self._last) for fault in faults]
         longest = 0
         for height, entered in sorted(self._entered.items()):
-            # the rounds that were entered while no fault was in force, grouped by calm period; the key of a period is
-            # the number of faults that began before it
+            # fault-free period (identified by the number of earlier faults) -> the rounds entered during it
             calm: dict[int, list[int]] = {}
             for at, (time, _) in sorted(entered.items()):
                 if not any(first <= time <= last for first, last in disturbed):

@@ -1,4 +1,4 @@
-"""Verifying the signatures in a chain: Ed25519 (RFC 8032), with keys and signatures in hex."""
+"""Verification of the Ed25519 signatures (RFC 8032) in a BFT cluster. Keys and signatures are hex strings."""
 
 from __future__ import annotations
 

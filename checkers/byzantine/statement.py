@@ -1,4 +1,4 @@
-"""The statements that members of a Byzantine cluster sign, and which two of them prove that their signer lied.
+"""Signed BFT proposals and votes ("statements"), and the rules for when two of them prove misbehaviour.
 
 The rules are Tendermint's (arXiv 1807.04938). A member that precommits a value is locked on it. The valid round of a
 proposal is the earlier round in which a quorum prevoted its value. Three changes make members accountable:
@@ -8,8 +8,8 @@ proposal is the earlier round in which a quorum prevoted its value. Three change
 - A locked member prevotes another value only if that value's valid round is the round of the lock or a later one.
 - Prevotes form a quorum only if they agree in both value and valid round.
 
-Two things follow, which tests/checkers/byzantine/test_rules.py tests. No honest member ever signs two statements that
-convict it. And after every fork more members than the protocol tolerates as liars have signed two such statements.
+As a result, an honest member never signs two conflicting statements, and in a cluster that tolerates f liars, a fork
+requires more than f members to do so. tests/checkers/byzantine/test_rules.py tests both properties.
 """
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ def line(chain: str, said: Statement) -> str:
 
 
 class Conviction(NamedTuple):
-    """Two statements that no honest member would both sign."""
+    """A proof of misbehaviour: two conflicting statements signed by the same member."""
 
     offence: Offence
     first: Statement
@@ -89,12 +89,11 @@ class Conviction(NamedTuple):
 def offence(first: Statement, second: Statement) -> Offence | None:
     """Return the offence that two statements of one member prove, or None if an honest member may sign both.
 
-    The statement of the earlier round comes first.
+    ``first`` must not be from a later round than ``second``.
 
-    - *equivocation*: two different statements of one kind in one round.
-    - *amnesia*: a precommit for one value, and a later prevote for another value that ignores the lock. The precommit
-      locked its signer until a quorum prevoted another value in the round of the lock or later. The prevote names the
-      round of that quorum, its valid round. It ignores the lock if this round is before the lock, or missing.
+    - *equivocation*: two different statements of the same kind in the same round.
+    - *amnesia*: the member precommitted a value in round r, and so was locked on that value, but later prevoted a
+      different value without citing a quorum from round r or later (``valid_round < r``).
     """
     if first.by != second.by or first.height != second.height:
         return None
@@ -110,7 +109,7 @@ def offence(first: Statement, second: Statement) -> Offence | None:
 
 
 def convictions(statements: Iterable[Statement]) -> list[Conviction]:
-    """Return the earliest pair of conflicting statements per height and signer, sorted in that order."""
+    """Return each signer's earliest pair of conflicting statements at each height, sorted by height and signer."""
     said: defaultdict[tuple[int, str], list[Statement]] = defaultdict(list)
     for statement in statements:
         said[statement.height, statement.by].append(statement)

@@ -17,8 +17,8 @@ from checkers.testimony import LYING, Witnesses
 class Testimony(Stepwise):
     """A checker that uses only the events of honest members. ``hearing`` maps each kind of event to its handler.
 
-    A member's events count from the event in its trace that describes the chain, until a fault makes the member lie.
-    Events of members in the option ``byzantine`` never count.
+    Events are ignored until a ``started`` event has supplied the cluster's public keys. A member's events are also
+    ignored once a fault makes it lie, or if it is listed in the option ``byzantine``.
     """
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:

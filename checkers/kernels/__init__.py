@@ -10,24 +10,24 @@ so it also runs uncompiled, with the same results, only slower.
 
 | module | what |
 |---|---|
-| dense | numbering equal values |
+| dense | assigning integer ids to distinct values |
 | micro, lists, registers | transactions: their micro-operations, and the versions that these read and wrote |
 | visibility | the writes that a transaction must have seen, and those that its reads missed |
 | graph, cycles | transactions: edges by source, components, the shortest cycles |
-| ordering | an order that satisfies a growing set of constraints |
+| ordering | an incremental topological order |
 | memberships | the first and last reads that had an element |
 | paired | pairing invocations with completions while a run goes on |
-| pairing, grouping | pairing them in a whole history; the operations that may have happened, by key |
+| pairing, grouping | building operations from a complete history, and grouping them by key |
 | effects | the values that a register's operations expect, and those that they write |
 | packing | Python objects to columns |
 | text, json_ops, edn_ops | JSON and EDN to columns |
 | slots, configurations, memo | shared parts of the searches |
-| pending, steps, moves, search | an order of a register's operations; each module builds on the one before |
+| pending, steps, moves, search | the linearizability search for registers; each module builds on the one before |
 | parts | parts of a register's history that can be judged alone |
-| zones | registers of which no observed value was written twice, in linear time |
-| pieces, growth, witness | an order of a string's puts, appends and reads, and the few operations that have none |
+| zones | a linear-time check for registers with unique writes |
+| pieces, growth, witness | linearizability of string puts, appends and reads, with minimal counterexamples |
 | deadlines, lifo, smallest | locks and counters, stacks, and priority queues, without a search |
-| table | the search for an order of any model's operations |
+| table | the linearizability search for arbitrary models |
 
 Terms used throughout:
 

@@ -1,23 +1,20 @@
-"""The search for the shortest cycle of one anomaly type (*kind*) in each strongly connected component of a
-transaction dependency graph.
+"""Finds the shortest cycle of one anomaly type in each strongly connected component of a dependency graph.
 
-It is a breadth-first search from each edge that may begin such a cycle, back to the source of this first edge. A
-state of the search is a node with three flags, which say what the path to it has:
+From each edge that could start such a cycle, a breadth-first search looks for a path back to the edge's source. A
+search state is a node plus three flags that describe the path so far:
 
-- SECOND: an rw edge after the first edge. Some kinds of cycles need one; for the others the flag is set from the
-  start.
-- LEVEL: an edge that this variant of the kind requires. Variants are plain, -process and -realtime
-  (checkers/txn/kinds.py). For example, a -realtime cycle needs an edge that only real time explains.
-- LAST: an rw edge as its last edge. Some kinds do not allow two rw edges in a row.
+- SECOND: the path has an rw edge after its first edge. Preset if the anomaly does not require one.
+- LEVEL: the path has the edge that the anomaly's variant requires, such as a real-time edge for ``-realtime``
+  (checkers/txn/kinds.py).
+- LAST: the path ends with an rw edge. Some anomalies forbid two rw edges in a row.
 
-The *goal* is the state in which the path has returned to the source of its first edge, with SECOND and LEVEL set.
+The search succeeds when it reaches the source with SECOND and LEVEL set.
 
-Besides transactions, the graph has auxiliary nodes called *fans* (checkers/txn/graph.py). They save edges: if each of
-5 transactions precedes the same 100 others, 5 edges into a fan and 100 out of it replace 500.
+Besides transactions, the graph has hub nodes ("fans", checkers/txn/graph.py) that save edges: if 5 transactions all
+precede the same 100, then 5 edges into a hub and 100 out of it replace 500.
 
-Real time has no edges in the graph: a transaction precedes all that were invoked after its completion. The search
-visits each of these transactions only once for each set of flags. It treats the order within a process in the same
-way.
+Real-time edges are implicit: a transaction precedes all those invoked after it completed. When following real-time or
+process order, the search visits each transaction at most once per combination of flags.
 """
 
 from __future__ import annotations
@@ -46,31 +43,29 @@ Kind: TypeAlias = tuple[int, int, int, int, int, int, int, int]
 class Search:
     """A breadth-first search for the shortest cycle of one anomaly type in each strongly connected component.
 
-    Component c has the nodes ``members[spans[c]:spans[c + 1]]``, in ascending order, and c is their ``label``.
+    The constructor takes four tuples.
 
-    ``edges`` consists of ``start``, ``to`` and ``of``, and the beginning and end of each transaction. The edges of
-    node n have the numbers from ``start[n]`` to before ``start[n + 1]``. Edge e leads to ``to[e]`` and has the type
-    ("class") ``of[e]`` (checkers/txn/graph.py).
+    ``edges`` is the graph in compressed sparse row form (offsets ``start``, targets ``to``, edge types ``of``), plus
+    each transaction's invocation and completion time.
 
-    ``parts`` describes the components by node or component:
+    ``parts`` describes the components:
 
-    - ``label``, ``members``, ``spans``: the components, as above.
-    - ``within``: a number for each node, or -1. A cycle begins only with an edge between nodes of the same number.
-    - ``skip``: 1 for each component that is not searched.
-    - ``after``: for each transaction the next one of its process in its component, or -1.
+    - ``label``: each node's component. Component c has the sorted nodes ``members[spans[c]:spans[c + 1]]``.
+    - ``within``: each node's group, or -1. The first edge of a cycle must connect two nodes of one group.
+    - ``skip``: 1 for each component to skip.
+    - ``after``: for each transaction, the next one with the same process and component, or -1.
 
-    ``kind`` describes the cycles to find:
+    ``kind`` describes the cycles to find. Sets of edge types are bit masks.
 
-    - ``first``, ``rest``: masks of the classes that the first edge and the other edges may have.
-    - ``level``: a mask of classes. A cycle must have an edge of one of them, unless the mask is 0.
-    - ``rws``: the mask of the classes of rw edges.
-    - ``second``: 1 if a cycle must have another rw edge, besides its first edge.
-    - ``apart``: 1 if no two rw edges may follow one another in a cycle (the kind G-nonadjacent).
-    - ``steps_max``, ``steps_all``: how many edges may be followed in one component, and in all together.
+    - ``first``, ``rest``: the types allowed for the first edge and for the remaining edges.
+    - ``level``: if not empty, the cycle must use one of these types.
+    - ``rws``: the types that count as rw edges.
+    - ``second``: 1 if the cycle needs an rw edge besides its first edge.
+    - ``apart``: 1 if rw edges must not be adjacent.
+    - ``steps_max``, ``steps_all``: the maximum number of edges to follow, per component and in total.
 
-    ``room`` is working memory for each state (``visited``, ``parent``, ``via``, ``expanded``, ``queue``, ``fans``),
-    each node (``walked``, ``path``) and each set of flags (``passed``). ``visited``, ``expanded`` and ``walked`` must
-    be 0.
+    ``room`` holds scratch arrays, indexed by search state except for ``walked`` and ``path`` (by node) and ``passed``
+    (by path flags). ``visited``, ``expanded`` and ``walked`` must be zeroed.
     """
 
     def __init__(self, edges: Edges, parts: Parts, kind: Kind, room: Sequence[MutableSequence[int]]) -> None:
@@ -194,8 +189,8 @@ class Search:
     def visit(self, state: int, parent: int, via: int) -> None:
         """Mark a search state as reached from ``parent`` by an edge of type ``via``, and enqueue it.
 
-        Auxiliary (non-transaction) nodes go to a separate stack that is drained first, so they add nothing to the
-        path length.
+        Hub nodes, which only bundle edges between transactions, go on a separate stack that is drained first, so that
+        they do not add to the path length.
         """
         self.visited[state] = self.stamp
         self.parent[state] = parent
@@ -208,8 +203,9 @@ class Search:
             self.tail += 1
 
     def leave_fans(self) -> int:
-        """Expand all pending auxiliary (non-transaction) nodes. Return the search state that closes the cycle, or
-        -1.
+        """Follow the outgoing edges of all queued hub nodes ("fans"), which bundle edges between transactions.
+
+        Returns the search state that closes the cycle, or -1.
         """
         goal = -1
         while self.held > 0:
@@ -262,9 +258,7 @@ class Search:
         return -1
 
     def arrive(self, flags: int, state: int, via: int) -> int:
-        """Record the edge that leads from ``state`` back to the starting transaction, and return the final search
-        state.
-        """
+        """Close the cycle with an edge of type ``via`` from ``state``, and return the final search state."""
         goal = self.source * FLAGS + flags
         self.parent[goal] = state
         self.via[goal] = via
@@ -319,8 +313,9 @@ class Search:
         return -1
 
     def walk_back(self, goal: int) -> None:
-        """Reconstruct a cycle by following parent links from ``goal``, skipping auxiliary nodes. Keep it if it is
-        simple and the shortest so far.
+        """Collect a cycle's transactions by following parent links from the final search state ``goal``.
+
+        The cycle is kept if it is the shortest so far and visits no transaction twice.
         """
         length = 0
         simple = 1

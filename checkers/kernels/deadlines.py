@@ -53,7 +53,9 @@ def alternate(
     bad: MutableSequence[int],
     late: int,
 ) -> int:
-    """Check that each lock's acquires and releases can be linearized alternately. Return the number of invalid keys.
+    """Check that each lock has a linearization in which acquires and releases alternate.
+
+    Returns the number of locks (keys) that have none.
 
     - ``start``, ``begin``, ``end``: the offset of each key's operations, and their invocation and completion times.
     - ``releases``: 1 for a release, 0 for an acquire.

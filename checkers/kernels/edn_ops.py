@@ -26,8 +26,9 @@ class EdnParser(Parser):
     """A single-pass parser that turns EDN ops into columns."""
 
     def space(self) -> int:
-        """Skip whitespace, commas and comments, and return the next byte. Stop at a comment that the buffer cuts
-        off.
+        """Skip whitespace, commas and comments, and return the next byte.
+
+        A comment that runs past the end of the buffer is not skipped.
         """
         while True:
             c = self.data[self.at]
@@ -44,8 +45,9 @@ class EdnParser(Parser):
                 return c
 
     def token(self, start: int) -> None:
-        """Scan the token at ``start``. Set ``token_end``, ``token_hash`` and ``token_high``, the bitwise OR of its
-        bytes (used to detect non-ASCII).
+        """Scan the token at ``start``, and set ``token_end`` and ``token_hash``.
+
+        Also sets ``token_high`` to the bitwise OR of the token's bytes, to detect non-ASCII text.
         """
         i = start
         hashed = FNV
@@ -301,8 +303,9 @@ class EdnParser(Parser):
                 return status
 
     def extent(self, begin: int) -> int:
-        """Return where the form that begins at ``begin`` ends, or -1 if the buffer ends inside of it. A discarded
-        form, such as ``#_ x``, ends with x.
+        """Return the end offset of the EDN form at ``begin``, or -1 if the form runs past the end of the buffer.
+
+        The discard marker ``#_`` and the form after it count as one form.
         """
         depth = 0
         dropped = 0

@@ -38,9 +38,9 @@ def collect(
 ) -> None:
     """Extract the value that each register operation expects and the value that it writes.
 
-    For operation i they go to entries 2i and 2i + 1 of ``kinds`` (type tags) and ``words`` (payloads).
-    ``roles[f[i]]`` says whether it is a read, a write or a cas. For a failed cas (MISMATCH), entry 2i is the value
-    that the register did *not* have. ``found`` receives summary statistics.
+    The two values of operation i are stored in entries 2i and 2i + 1 of ``kinds`` (type tags) and ``words``
+    (payloads). ``roles[f[i]]`` says whether it is a read, a write or a cas. For a failed cas (MISMATCH), entry 2i is
+    the value that the register did *not* have. ``found`` receives summary statistics.
     """
     low = 0
     high = -1
@@ -114,11 +114,11 @@ def number(
     need: MutableSequence[int],
     put: MutableSequence[int],
 ) -> None:
-    """Convert the values extracted by ``collect`` to ids: ``need[i]`` for what operation i expects, ``put[i]`` for
-    what it writes.
+    """Assign integer ids to the values that register operations expect (output ``need``) and write (output ``put``).
 
-    If ``codes`` is not empty, it supplies the ids in order. Otherwise nil, false and true are 0, 1 and 2, the integer
-    n is ``n + integers``, and the j-th string is ``j + texts``. ``initial`` is the id of the initial value.
+    The ids are taken in order from ``codes``. If ``codes`` is empty, they are computed: 0, 1 and 2 for nil, false and
+    true, ``n + integers`` for the integer n, and ``j + texts`` for the j-th interned string. ``initial`` is the id of
+    the register's initial value.
     """
     given = len(codes) > 0
     met = 0

@@ -55,15 +55,13 @@ def components(
 
     Only nodes marked in ``inside`` and edges whose type ``of[e]`` has its bit set in ``mask`` are considered.
 
-    Real time would need an edge from each completion to every later invocation. A chain of further nodes, *barriers*,
-    saves most of these edges. A transaction leads to the first barrier after its completion. Barrier b leads to
-    barrier b + 1, and to the transactions ``spans[b]:spans[b + 1]``, which were invoked between the two. So a
-    transaction reaches all later ones. ``barrier`` has the barrier of each transaction, or -1; it is empty if real
-    time does not count. Barriers are numbered after the nodes of the graph.
+    To avoid a quadratic number of real-time edges, points in time are represented by *barrier* nodes, numbered after
+    the graph's own nodes. Transaction t has an edge to ``barrier[t]``, the first barrier after its completion (-1 if
+    none). Barrier b has edges to barrier b + 1 and to the transactions invoked in between, ``spans[b]:spans[b + 1]``.
+    Pass an empty ``barrier`` to ignore real time.
 
-    ``rindex`` must be 0 for all nodes and barriers. Afterwards the nodes of a component have equal numbers there, and
-    nodes that are not inside have 0. ``stack``, ``calls``, ``nexts`` and ``roots`` are working memory of the same
-    length.
+    ``rindex`` (zeroed, one entry per node and barrier) receives each node's component id, or 0 for an excluded node.
+    ``stack``, ``calls``, ``nexts`` and ``roots`` are scratch arrays of the same length.
     """
     nodes = len(start) - 1
     timed = len(barrier)

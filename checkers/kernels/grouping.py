@@ -36,13 +36,13 @@ def sift(
 
     - ``f``: the function id of each op in the history.
     - ``reads``: for each function, whether it is read-only.
-    - ``renamed``: empty, or for each operation a new function id or -1. A failure with a new id, such as a cas
-      mismatch, reveals state and is selected under that id.
+    - ``renamed``: may be empty. A failure that reveals state, such as a cas mismatch, is selected too, under the
+      function id given here. The entries of other operations are -1.
 
     Outputs:
 
-    - ``begins``, ``ends`` (CRASHED if the outcome is unknown), ``dones`` (the position of any completion) and
-      ``functions``: the selected operations.
+    - ``begins``, ``ends`` (CRASHED if the outcome is unknown), ``dones`` (the completion's position, whatever its
+      type) and ``functions``: the selected operations.
     - ``counted``: the invocation positions of the selected and the failed operations; ``kept`` marks the selected.
     - ``present``: for each function, whether a selected operation uses it.
     - ``tally``: operation counts by outcome.
@@ -112,11 +112,10 @@ def deal(
     dones_by_key: MutableSequence[int],
     functions_by_key: MutableSequence[int],
 ) -> int:
-    """Group the operations selected by ``sift`` by key, with a stable counting sort. Return the number of non-empty
-    keys.
+    """Group operations by key with a stable counting sort, and return the number of non-empty keys.
 
-    ``codes`` holds key ids, and ``kept`` marks those of selected operations. The ``*by_key`` arrays receive the
-    sorted columns, and ``start`` the offset of each key. ``place`` is zeroed scratch space, one entry per key.
+    ``codes`` holds each operation's key id, and ``kept`` marks the operations to include. The ``*by_key`` arrays
+    receive the sorted columns, and ``start`` each key's offset. ``place`` is zeroed scratch space, one entry per key.
     """
     for i in range(len(codes)):
         if kept[i]:

@@ -1,27 +1,20 @@
 """Linearizability of a string that supports put, append and reads of the whole value.
 
-A put replaces the string, and an append extends it. So the texts that were read between two puts are prefixes of the
-longest of them, and this one shows the order of the appends. The put, these appends and the reads are a *block*.
-Nothing else can happen within a block. An example: "a" is put, "b" is appended, and reads return "a" and "ab". This
-block has four *stages*, which must happen one after the other: the put, the reads of "a", the append, the reads of
-"ab". One block has no put, because it begins with the initial state. A put or append that no read shows is a block of
-its own: its effect was overwritten, or nobody read it.
+A put replaces the string, and an append extends it. All values read between two puts are therefore prefixes of the
+longest one, which reveals the order of the appends. A put with these appends and reads forms a *block*, which must be
+linearized contiguously. For example, put "a", read "a", append "b", read "ab" is a block with four consecutive
+*stages*. The initial state acts as a put before the history. An unobserved write is a block by itself.
 
-A block is possible if none of its operations ended before one of an earlier stage began. Whether the blocks can
-happen one after the other depends on two moments of each: ``low``, at which the first of its operations ended, and
-``high``, at which the last one began.
+Within a block, no operation may complete before an operation of an earlier stage is invoked. To order the blocks, let
+``low`` be a block's earliest completion and ``high`` its latest invocation:
 
-- If low < high, the block was under way at least from low to high. It is a *forward* block. For example, if the put
-  of "a" ended at 3 and a read of "a" began at 7, no other put can have happened between 3 and 7.
-- Otherwise all its operations were open from high to low, and the block can happen at any moment between.
+- If low < high, the block must span at least [low, high]. It is called a *forward* block.
+- Otherwise the whole block can take effect at any instant in [high, low].
 
-So two forward blocks must not overlap, and no other block may have all its possible moments within a forward one. If
-both hold, the blocks have an order (Gibbons, Korach, SIAM J. Comput. 26(4), 1997, section 3). The low of the block
-without a put lies before everything.
+The blocks can be ordered if forward intervals do not overlap and none contains another block's interval (Gibbons and
+Korach, SIAM J. Comput. 26(4), 1997, section 3).
 
-If the same piece was put or appended more than once, a read may show any of these operations that fits: it began
-before all later stages ended, and ended after all earlier ones began. If several fit, they are tried one after the
-other.
+If several operations wrote the same text, the check backtracks over those that real time allows.
 """
 
 from __future__ import annotations
@@ -53,8 +46,8 @@ class Growth(Pieces):
     """A linearizability check of the puts, appends and reads on one string key.
 
     ``members`` lists the operations to check in invocation order; ``since`` and ``until`` hold their intervals. A
-    *block* is a put with the appends and reads that build on it, identified by the index of its put or only
-    operation.
+    *block* is a put with the appends and reads that build on it; its id is the put's index. An append that no read
+    saw forms its own block.
     """
 
     def __init__(
@@ -72,34 +65,34 @@ class Growth(Pieces):
         super().__init__(begin, end, f, parts, kind, word, strings, nil, empty)
         count = len(begin) + 2
         self.looker = len(begin)  # index of a synthetic read, used to probe which values were possible
-        self.start = len(begin) + 1  # id of the block that starts from the initial state, not from a put
+        self.start = len(begin) + 1  # index of a virtual put that stands for the initial state
         room = numbers(16 * count + CLASH_MAX)
         self.since = room[0:count]
         self.until = room[count : 2 * count]
         self.members = room[2 * count : 3 * count]
         self.ended = room[3 * count : 4 * count]  # operations sorted by completion time
         self.block_of = room[4 * count : 5 * count]
-        # for each append that a read saw: its 1-based index among the fragments of the string
+        # for each append that a read saw: its 1-based position among the writes that built the string
         self.level = room[5 * count : 6 * count]
         # for each append: the last linearization attempt (``trial``) in which it was matched to a read
         self.taken = room[6 * count : 7 * count]
-        # for each operation: the next one in the linked list of its block's reads or appends, or NONE
+        # linked lists of the reads, or the appends, that build on one put: each operation's successor, or NONE
         self.beside = room[7 * count : 8 * count]
         # The next six arrays are indexed by block (a put with the appends and reads that build on it).
-        self.met = room[8 * count : 9 * count]  # the last attempt in which a read was assigned to the block
+        self.met = room[8 * count : 9 * count]  # the last attempt (``trial``) that gave this block a read
         self.longest = room[9 * count : 10 * count]  # the block's read that returned the longest text
-        # the heads of two linked lists, which ``beside`` continues: the block's reads, and its appends that were read
+        # for each put: the heads of the linked lists of the reads and of the observed appends that build on it
         self.readers = room[10 * count : 11 * count]
         self.writers = room[11 * count : 12 * count]
         self.low = room[12 * count : 13 * count]  # the block's operation that ended first
         self.high = room[13 * count : 14 * count]  # the block's operation that began last
-        self.blocks = room[14 * count : 15 * count]  # the blocks that have reads
+        self.blocks = room[14 * count : 15 * count]  # the puts that some read observed
         self.clash = room[15 * count : 16 * count + CLASH_MAX]  # operations that contradict one another
         # for each trie node: equal to ``mark`` if its string is a prefix of the longest read being checked
         self.marked = room[0:0]
-        # for each step in the order that the reads imply: its first operation to end, and its last to begin
+        # for each write, or group of reads with one result: the first operation to complete and the last to begin
         self.soonest = self.latest = room[0:0]
-        # (block, trie node) of each fragment that was read and that several appends could have written
+        # (put, trie node) of each observed substring that several appends could have written
         self.places: list[tuple[int, int]] = []
         self.count = 0
         self.block_count = 0
@@ -137,7 +130,7 @@ class Growth(Pieces):
                     position[key] = self.latest_end()
 
     def latest_end(self) -> int:
-        """Return the latest completion among the conflicting operations, or among all if no conflict was recorded."""
+        """Return the latest completion time of the conflicting operations, or of all operations if none conflict."""
         found = NONE
         for k in range(self.clashes or self.count):
             until = self.until[self.clash[k] if self.clashes else self.members[k]]
@@ -146,8 +139,9 @@ class Growth(Pieces):
         return found
 
     def know(self, first: int, last: int, position: int) -> None:
-        """Select the operations in ``first:last`` invoked by ``position``; those still pending get an unknown
-        outcome.
+        """Load operations ``first:last`` as if the history ended at ``position``.
+
+        Later invocations are dropped, and operations that are still pending get an unknown outcome.
         """
         self.count = 0
         for i in range(first, last):
@@ -191,7 +185,7 @@ class Growth(Pieces):
         return DECLINED
 
     def choice(self, options: list[tuple[int, int]]) -> int:
-        """Pick one of several duplicate writes, given as (end, index). Backtracking tries them by earliest end."""
+        """Pick this backtracking attempt's write from (completion time, index) pairs, trying the earliest first."""
         if len(options) == 1:
             return options[0][1]
         options.sort()
@@ -228,7 +222,10 @@ class Growth(Pieces):
         return self.apart()
 
     def source(self, reader: int) -> int:
-        """Return the put that a read's value starts with, ``self.start`` if it needs no put, or NONE if none fits."""
+        """Return the put that wrote the beginning of the string that ``reader`` read.
+
+        Returns ``self.start`` if the string was built from the initial state, or NONE if no put matches.
+        """
         node = self.node[reader]
         if node == NONE:
             self.against(reader, NONE)
@@ -263,7 +260,7 @@ class Growth(Pieces):
         return False
 
     def from_start(self, piece: int, reader: int) -> bool:
-        """Return whether a read's first fragment, ``piece``, could have been appended to the initial empty string."""
+        """Return whether the string that ``reader`` saw could have started as "" plus an append of ``piece``."""
         for k in range(self.count):
             i = self.members[k]
             if self.part[i] == PUT and self.until[i] < self.since[reader]:
@@ -290,9 +287,7 @@ class Growth(Pieces):
         self.readers[block] = reader
 
     def chained(self, block: int) -> bool:
-        """Return whether the reads that follow one put are prefixes of the longest, and an append wrote each
-        fragment.
-        """
+        """Return whether the reads that build on the put ``block`` agree on a single sequence of actual appends."""
         longest = self.longest[block]
         node = self.node[longest]
         least = 0 if block == self.start else 1
@@ -321,7 +316,7 @@ class Growth(Pieces):
         return True
 
     def take(self, writer: int, block: int, node: int) -> None:
-        """Record that the append ``writer`` produced the string at trie node ``node`` in ``block``."""
+        """Assign the append ``writer`` to the put ``block`` that it builds on; ``node`` is the result's trie node."""
         self.taken[writer] = self.trial
         self.block_of[writer] = block
         self.level[writer] = self.depth[node]
@@ -329,8 +324,9 @@ class Growth(Pieces):
         self.writers[block] = writer
 
     def chosen(self) -> bool:
-        """Match duplicate appends to the fragments that were read, most constrained first. Return False if one has no
-        match.
+        """Choose a writer for each observed substring that several appends could have written.
+
+        Substrings with the fewest candidates go first. Returns False if a substring has no candidate left.
         """
         count = len(self.places)
         after = numbers(count)
@@ -365,8 +361,8 @@ class Growth(Pieces):
         return True
 
     def window(self, block: int, stage: int) -> tuple[int, int]:
-        """Return the interval in which step ``stage`` of a put/append/read chain must take effect: after all earlier
-        steps were invoked, and before any later one completed.
+        """Return the time interval in which step ``stage`` must take effect, in the sequence of writes and reads that
+        starts with the put ``block``: after all earlier steps were invoked, and before any later step completed.
         """
         after = NONE
         before = CRASHED
@@ -380,9 +376,9 @@ class Growth(Pieces):
         return after, before
 
     def line_up(self, block: int) -> None:
-        """For each step of a put/append/read chain, find its first operation to complete and its last to be invoked.
+        """For each step from the put ``block`` on, find the first operation to complete and the last to begin.
 
-        Step 2n is the n-th write, and step 2n + 1 consists of the reads of its result.
+        Step 2n is the n-th write (the put, then its appends), and step 2n + 1 is all reads of that write's result.
         """
         for stage in range(2 * self.depth[self.node[self.longest[block]]] + 2):
             self.soonest[stage] = NONE
@@ -408,7 +404,7 @@ class Growth(Pieces):
             self.latest[stage] = i
 
     def staged(self, block: int) -> bool:
-        """Return whether the order that reads imply for one put and its appends is consistent with real time."""
+        """Return whether the observed order of the put ``block``, its appends and its reads respects real time."""
         self.line_up(block)
         low = NONE
         high = NONE
@@ -435,7 +431,7 @@ class Growth(Pieces):
         interleaving.
         """
         done = self.line_of_ends()
-        # the latest block that must span an interval, because one of its operations ended before another began
+        # the latest group (a put with its appends and reads) that cannot take effect at a single instant
         forward = self.start if self.met[self.start] == self.trial else NONE
         begun = 0
         for k in range(done):
@@ -480,8 +476,9 @@ class Growth(Pieces):
         return done
 
     def within(self, block: int, forward: int) -> bool:
-        """Return whether ``block`` can only take effect inside the interval that the block ``forward`` must
-        occupy.
+        """Return whether real time forces the operation group ``block`` into the middle of the group ``forward``.
+
+        Each group is a put with its appends and reads, so such an interleaving is a violation.
         """
         if forward == NONE or block == forward:  # noqa: PLR1714 (the inner loop)
             return False

@@ -309,7 +309,10 @@ class JsonParser(Parser):
             self.comma = 1
 
     def extent(self, begin: int) -> int:
-        """Return where the object at ``begin`` ends, by brackets and quotes; -1 if the buffer ends inside of it."""
+        """Return the end offset of the JSON object at ``begin``, or -1 if it runs past the end of the buffer.
+
+        Only brackets and quotes are examined.
+        """
         depth = 0
         i = begin
         while i < self.size:

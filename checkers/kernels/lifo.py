@@ -1,25 +1,19 @@
 """Linearizability of stacks with unique elements (Lee, Mathur, arXiv 2410.04581).
 
-An element certainly was in the stack from the end of its push to the beginning of its pop. If there is a moment
-without any such element, what came before it and what came after it can be decided apart. Otherwise one element must
-have been at the bottom: its push may have come before the rest, and its pop after the rest. Such an element does not
-constrain the others, so it is left out, and the rest is decided in the same way. If no element can have been at the
-bottom, the history is not linearizable.
+An element is certainly on the stack from the end of its push to the start of its pop. The check is recursive:
 
-Elements that can be pushed and popped in one moment must have been left out before.
+- If the stack may be empty at some moment, split the history there and check both parts separately.
+- Otherwise find an element that can be at the bottom, pushed first and popped last. Remove it and check the rest.
+- If no such element exists, the history is not linearizable.
 
-Events are the ends of pushes and the beginnings of pops, in order. So n elements have 2n events. Gap i lies between
-event i and the next one. An element covers the gaps from the end of its push to the beginning of its pop.
+The caller must first remove the elements whose push and pop overlap.
 
-There are three segment trees over the events. Below node i are nodes 2i and 2i + 1, and the leaves begin at ``size``.
+Push ends and pop starts, sorted by time, are the *events*. Three range-minimum segment trees are indexed by event.
+Node i has the children 2i and 2i + 1, and the leaves start at ``size``.
 
-- The first tree finds the push that began first, which may have come before the rest.
-- The second tree finds the pop that ended last, which may have come after the rest. It holds negated ends, so that
-  this is a minimum, too.
-- The third tree counts how many elements cover each gap: ``least[i]`` is the minimum below node i, and ``more[i]`` is
-  a number that was added to all gaps below node i.
-
-A push or pop that was found is removed from its tree.
+- ``pushes`` holds push start times, and ``pops`` holds negated pop end times. They yield the candidates for the
+  bottom element; an entry is removed once it is found.
+- ``least``, with the lazy increments ``more``, counts the elements certainly on the stack after each event.
 """
 
 from __future__ import annotations
@@ -72,7 +66,7 @@ def uncovered(
     high: int,
     above: int,
 ) -> int:
-    """Return the first leaf in ``low:high`` of a segment tree whose count is zero (the stack may be empty), or -1.
+    """Return the first leaf in ``low:high`` whose value is zero in the range-minimum segment tree ``least``, or -1.
 
     ``node`` spans the leaves ``node_low:node_high``, and ``above`` is the sum of its ancestors' lazy increments.
     """
@@ -164,18 +158,16 @@ def tangles(
 
     Each of the n elements has two *events*, the end of its push and the start of its pop. Events are sorted by time.
 
-    - ``position``: the position of each event.
-    - ``order``: the element of each event, plus n for a pop.
-    - ``rank``: entries i and n + i are the two events of element i.
-    - ``failed``: filled with the last event of each group.
+    - ``position``: each event's position in the history.
+    - ``order``: for each event, i if it is the push of element i, or n + i if it is the pop. ``rank`` is the inverse.
+    - ``failed``: output; the last event of each violating group.
 
-    The rest is working memory, which must be 0:
+    The other mutable arrays are zeroed scratch space:
 
-    - ``pushes``, ``pops``, ``least``, ``more``: the trees.
-    - ``state``: for each element the sum of 1 if its push may have come before the rest, 2 if its pop may have come
-      after the rest, and 4 if it is left out.
-    - ``parts`` (2n + 4 entries): the first and last event of each group that is still to be decided.
-    - ``ready`` (n + 1 entries): the elements that can be left out next.
+    - ``pushes``, ``pops``, ``least``, ``more``: segment trees over the events.
+    - ``state``: flags per element: 1 if it can be pushed first, 2 if it can be popped last, 4 once it is removed.
+    - ``parts`` (2n + 4 entries): the event ranges that remain to be checked.
+    - ``ready`` (n + 1 entries): the bottom elements to remove next.
     """
     n = len(push_begin)
     size = len(pushes) >> 1

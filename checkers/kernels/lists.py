@@ -1,7 +1,8 @@
 """Inner loops of the list-append checker: validating reads, ordering appends and building dependency edges.
 
-Most arrays are indexed by micro-operation m, a single read or append. An append adds the element ``words[m]``. With
-``p = places[m]``, a read returned the ``pool_word[p]`` elements from ``elements[p + 1]`` on.
+Most arrays are indexed by micro-operation m, a single read or append. An append adds the element ``words[m]``. A
+read's result is stored at ``p = places[m]``: its length is ``pool_word[p]``, and its first item is
+``elements[p + 1]``.
 """
 
 from __future__ import annotations
@@ -56,27 +57,22 @@ def observe(
     previous: MutableSequence[int],
     top: MutableSequence[int],
 ) -> None:
-    """Compare each transaction's reads and appends with one another.
+    """Check that each transaction's reads are consistent with its own earlier reads and appends.
 
-    Filled for reads:
+    Outputs per read:
 
-    - ``base``: for the transaction's first read of the key, the length of the list without the transaction's own
-      appends. All other entries are negative codes:
-      - FURTHER: a later read of the same key.
-      - CONTRADICTS: a read that does not fit the transaction's other operations.
-      - NOTHING: a read with an unknown result, or an append.
-
+    - ``base``: the length of the list, excluding the transaction's own appends, or a negative code: FURTHER for a
+      repeated read of the key, CONTRADICTS for an inconsistent read, NOTHING for an unknown result or an append.
     - ``updated``: whether the transaction appended to the key after this read.
 
-    Filled for appends:
+    Outputs per append:
 
     - ``later``: whether the transaction appends to the key again.
-    - ``previous``: the transaction's append to the key before this one, or -1.
-    - ``updates``: the transaction's read of the key before its first append, or -1.
+    - ``previous``: the transaction's previous append to the key, or -1.
+    - ``updates``: the read that preceded the transaction's first append to the key, or -1.
 
-    Filled for keys: ``top``, the longest read, or -1.
-
-    The arrays from ``stamp`` to ``update`` are working memory for each key. ``stamp`` and ``top`` must be -1.
+    ``top`` receives each key's longest read. The parameters ``stamp`` through ``update`` are per-key scratch arrays.
+    ``stamp`` and ``top`` must be initialized to -1.
     """
     for m in range(len(fs)):
         key = keys[m]
@@ -215,10 +211,10 @@ def order(
     writers: MutableSequence[int],
     position: MutableSequence[int],
 ) -> None:
-    """Find the append behind each element of each key's longest read, ``top[key]``.
+    """Derive the order of each key's appends from its longest read, ``top[key]``.
 
-    They are stored in ``writers`` from ``offsets[key]`` on, with GARBAGE for an element that was never appended and
-    TWICE for a duplicate. ``position``, initially -1, receives each append's index in ``writers``.
+    ``writers[offsets[key] + i]`` receives the append that wrote the i-th element, GARBAGE if there is none, or TWICE
+    if the element is a duplicate. ``position``, initially -1, receives each append's index in ``writers``.
     """
     for key in range(len(top)):
         low = offsets[key]
@@ -251,10 +247,10 @@ def inspect(
 ) -> None:
     """Diagnose the ``reads`` that are not a prefix of their key's longest read.
 
-    - ``found``: filled for each of the reads with bits: 1 if an element is there twice, 2 if nobody appended an
-      element, 4 if the append of an element is among the ``failed`` ones.
-    - ``met``: filled for each append with the last of the reads that shows its element. It must be -1 before.
-    - ``strange``: filled for each append with the number of these reads that show its element. It must be 0 before.
+    - ``found`` receives flags per read: 1 for a duplicate element, 2 for an element that was never appended, 4 for an
+      element whose append failed.
+    - ``met`` (initially -1) receives, per append, the last of these reads that contains its element.
+    - ``strange`` (initially 0) receives, per append, how many of these reads contain its element.
     """
     for number in range(len(reads)):
         m = reads[number]
@@ -309,9 +305,9 @@ def around(
     before: MutableSequence[int],
     after: MutableSequence[int],
 ) -> None:
-    """Find for each gap between elements the nearest committed appends before and after it, or -1.
+    """For each point at which a key's list can be split, find the nearest committed append on each side, or -1.
 
-    A key with n elements has n + 1 gaps, with those at both ends of the list. They begin at ``offsets[key] + key``.
+    A list of n elements has n + 1 such points. Their results start at ``offsets[key] + key`` in both outputs.
     """
     for key in range(len(offsets) - 1):
         low = offsets[key]
@@ -339,9 +335,9 @@ class Connection:
     ``micro`` has arrays with an entry for each micro-operation:
 
     - ``txns``, ``fs``, ``keys``: its transaction, function and key.
-    - ``base``, ``later``, ``updates``, ``updated``: as the function ``observe`` fills them.
+    - ``base``, ``later``, ``updates``, ``updated``: how it relates to the rest of its transaction (see ``observe``).
     - ``span``: the length of the list that a read saw, or -1 for a read without edges.
-    - ``strange``: whether a read is no prefix of its key's longest read.
+    - ``strange``: whether a read is not a prefix of its key's longest read.
     - ``position``: the position of an append's element, or -1 if the longest read lacks it.
 
     The other arguments:
@@ -349,11 +345,9 @@ class Connection:
     - ``closed``: 1 for keys whose reads contradict one another. Their unread appends get no edges. A key to which an
       element was appended twice has no edges at all.
     - ``committed``: whether each transaction committed.
-    - ``around``: ``offsets``, and the nearest committed appends ``before`` and ``after`` each gap between elements,
-      as the function ``around`` finds them.
-    - ``room``: working memory: ``readers`` and ``unread`` for each key, all -1, and ``following`` for each
-      micro-operation.
-    - ``nodes``: the next free id for auxiliary (non-transaction) nodes.
+    - ``around``: each key's offset, and the nearest committed appends before and after each list position.
+    - ``room``: scratch arrays: ``readers`` and ``unread`` (per key, all -1), ``following`` (per micro-operation).
+    - ``nodes``: the next free id for hub nodes, which bundle many-to-many edges.
 
     An rw edge leads from a read to an append that it did not see. It is left out if another anomaly reports the case:
 
@@ -379,7 +373,7 @@ class Connection:
         self.edges = 0
 
     def run(self, src: MutableSequence[int], dst: MutableSequence[int], cls: MutableSequence[int]) -> None:
-        """Write all edges to ``src``, ``dst`` and ``cls`` as far as they fit, and count them in ``self.edges``."""
+        """Write the edges to ``src``, ``dst`` and ``cls`` until these are full; ``self.edges`` counts all edges."""
         self.src, self.dst, self.cls = src, dst, cls
         for at in range(1, len(self.before)):
             one = self.before[at - 1]
@@ -409,9 +403,9 @@ class Connection:
         self.edges += 1
 
     def read(self, m: int, key: int) -> None:
-        """Add a wr edge from the last append that read ``m`` saw, and an rw edge to the first one it missed.
+        """Add the edges of the read ``m``: wr from the last append that it saw, and rw to the next append.
 
-        A read that saw every observed append is queued for ``overwrite``, which handles the unobserved ones.
+        If no next append is known, the read is queued so that ``overwrite`` can link it to the appends nobody read.
         """
         low = self.offsets[key]
         if self.span[m] < 0 or self.strange[m] or self.span[m] > self.offsets[key + 1] - low:
@@ -428,7 +422,10 @@ class Connection:
             self.join(self.txns[m], self.txns[two], RW)
 
     def overwrite(self, key: int) -> None:
-        """Add edges to the appends that no read saw: ww from the last observed append, rw from reads that saw it."""
+        """Add the incoming edges of the appends to ``key`` that were never read.
+
+        Each gets a ww edge from the writer of the last known element, and rw edges from that element's readers.
+        """
         one = self.before[self.offsets[key + 1] + key]
         reading = 0
         writing = 0
@@ -451,12 +448,10 @@ class Connection:
             m = self.following[m]
 
     def spread(self, key: int) -> int:
-        """Add two auxiliary nodes that replace the quadratic number of rw edges from a key's longest reads to its
-        unobserved appends. Return the id of the first.
+        """Add two hub nodes, so that linking readers to the unread appends of ``key`` takes a linear number of edges.
 
-        The second node leads to all these writers. The first leads only to *blind* ones, which had not read the
-        longest list. Readers that also appended use the first, as their conflicts with each other are reported as
-        lost updates.
+        Returns the first hub's id, h. Hub h + 1 leads to all these appends. Hub h is for readers that also appended:
+        it omits transactions that had read the longest list, since those conflicts are reported as lost updates.
         """
         fan = self.nodes
         self.nodes += 2
@@ -468,9 +463,9 @@ class Connection:
         return fan
 
     def miss(self, m: int, one: int, key: int, fan: int) -> None:
-        """Add rw edges from read ``m`` to the appends to ``key`` that no read saw.
+        """Add rw edges from the read ``m`` to all appends to ``key`` that were never read.
 
-        ``one`` is the last append that it saw, and ``fan`` an auxiliary node to route them through; either may be -1.
+        ``one`` is the last append that ``m`` saw, or -1. ``fan`` is a hub node leading to those appends, or -1.
         """
         txn = self.txns[m]
         low = self.offsets[key]
@@ -481,9 +476,9 @@ class Connection:
             and self.position[one] == low + self.span[m] - 1
         )
         if fan >= 0 and self.base[m] >= 0 and not middle and (not self.updated[m] or self.grouped(m, key)):
-            # Avoid a self-edge: a transaction that appended after this read links to ``fan``, which leads only to
-            # writers that had not read the full list. ``fan + 1`` leads to all writers. Internally inconsistent reads
-            # (negative ``base``) get individual edges below.
+            # One edge to a hub node replaces an edge to each writer. Hub ``fan + 1`` leads to all writers. A reader
+            # that also appended would reach itself that way, so it uses hub ``fan``, which omits such readers.
+            # Internally inconsistent reads (negative ``base``) get individual edges below.
             self.join(txn, fan if self.updated[m] else fan + 1, RW)
             return
         two = self.unread[key]
@@ -497,8 +492,8 @@ class Connection:
         return m >= 0 and self.span[m] == self.offsets[key + 1] - self.offsets[key] and not self.strange[m]
 
     def excused(self, m: int, one: int, two: int, low: int) -> bool:
-        """Return whether to omit the rw edge from read ``m`` to append ``two``, as it is already reported as an
-        intermediate read or a lost update. ``one`` is the last append that the read saw, or -1.
+        """Return whether the rw edge from the read ``m`` to the append ``two`` would only duplicate a reported
+        intermediate read or lost update. ``one`` is the last append that ``m`` saw, or -1.
         """
         same = one >= 0 and self.txns[one] == self.txns[two]
         if same and self.later[one] and self.position[one] == low + self.span[m] - 1:

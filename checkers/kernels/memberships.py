@@ -19,19 +19,18 @@ def place(
     first: MutableSequence[int],
     twice: MutableSequence[int],
 ) -> None:
-    """Find for every element the reads that had it first and last, and the last read that lacked it.
+    """For each set element, find the first and last reads that contained it, and the last read that did not.
 
-    Reads are in the order of their invocations. Read r of set ``read_key[r]`` returned the elements
-    ``items[start[r]:start[r + 1]]``, and ended at position ``read_end[r]``. Each set numbers its own elements:
-    element e belongs to set ``item_key[e]``.
+    Reads are sorted by invocation. Read r of the set ``read_key[r]`` returned ``items[start[r]:start[r + 1]]`` and
+    completed at ``read_end[r]``. Element e belongs only to the set ``item_key[e]``.
 
-    The other arrays are filled. They must begin with the value in brackets:
+    Outputs (initialize ``count`` and ``twice`` to 0, and the others to -1):
 
-    - ``count`` (0) and ``last`` (-1), for each set: how many reads it has, and the last one.
-    - ``present``, ``absent`` (-1), for each element: the last invoked read that had it, and that lacked it.
-    - ``first`` (-1), for each element: the read with it that ended first.
-    - ``twice`` (0), for each read: whether it has an element twice.
-    - ``rank`` (-1), for each element: working memory.
+    - ``count``, ``last``: each set's number of reads, and its last read.
+    - ``present``, ``absent``: for each element, the last-invoked read with and without it.
+    - ``first``: for each element, the earliest-completed read that contained it.
+    - ``twice``: for each read, whether it contains a duplicate.
+    - ``rank``: scratch space, one entry per element.
     """
     for read in range(len(read_key)):
         key = read_key[read]

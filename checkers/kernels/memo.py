@@ -13,9 +13,7 @@ AT_FIRST = 1024
 
 
 class Memo:
-    """A cache for ``step(state id, operation id)``, which returns the next state's id or -1 if the model rejects
-    it.
-    """
+    """A cache of a model's transitions: (state id, operation id) -> next state id, or -1 for an illegal operation."""
 
     def __init__(self, step: Callable[[int, int], int]) -> None:
         self.step = step

@@ -34,7 +34,7 @@ def extract(
     value_words: MutableSequence[int],
     problem: MutableSequence[int],
 ) -> int:
-    """Flatten transactions into the output arrays ``txns`` to ``value_words``, one entry per read or write.
+    """Flatten transactions into parallel output arrays, with one entry per read or write.
 
     Returns a bit mask of the element types in the lists that were read.
 
@@ -44,8 +44,8 @@ def extract(
     - ``names``: the string ids of "r", "append" and "w", or -1 for one that is absent or not allowed.
     - ``lists``: whether reads must return a list or nil.
     - ``offsets``: where each transaction starts in the output arrays.
-    - ``problem``: receives [error code, transaction, micro-operation] for the first malformed one, which ends the
-      pass.
+    - ``problem``: receives [error code, transaction, micro-operation] for the first malformed input; extraction stops
+      there.
     """
     mask = 0
     for txn in range(len(words)):

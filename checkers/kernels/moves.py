@@ -20,8 +20,7 @@ ALLOWANCE = 4
 class Moves(Steps):
     """The layer of the register search that enumerates the ways to linearize a completing operation.
 
-    A write may take effect now, or retroactively just before the last write, which then overwrote it. search.py calls
-    that point the last write's *shadow*.
+    A write can be linearized now, or inserted just before the most recent write, which immediately overwrites it.
     """
 
     def completes(self, slot: int) -> bool:
@@ -98,8 +97,9 @@ class Moves(Steps):
         return 0
 
     def write(self, slot: int) -> int:
-        """Try both ways to linearize a completing write: now, or retroactively just before the last write, which then
-        overwrote it. The search state to extend is at the start of ``tmp``.
+        """Linearize the completing write in ``slot`` both after and, if possible, just before the most recent write.
+
+        The search state to extend is at the start of ``tmp``.
         """
         masks = self.masks
         value = self.put[slot]
@@ -119,8 +119,9 @@ class Moves(Steps):
         return 0
 
     def demand(self) -> int:
-        """Try all ways to give a completing read or cas the value that it expects, from the search state at the start
-        of ``tmp``.
+        """Try every way to make the register hold the value that the completing read or compare-and-set expects.
+
+        The search state to extend is at the start of ``tmp``.
         """
         slot = self.target
         state = self.tmp[0]
@@ -144,17 +145,15 @@ class Moves(Steps):
         return 0
 
     def leave(self, at: int, slot: int, value: int, base: int, depth: int) -> int:
-        """Linearize a write of ``value``, either at once or after a chain of compare-and-sets on the current value.
+        """Linearize a write of ``value``, trying every chain of pending compare-and-sets that could run before it.
 
-        An example: the state is 1, and a compare-and-set from 1 to 2 is pending. Then 3 may be written at once, or
-        after the state has become 2. Every possible path of such states is tried.
+        For example, if the register holds 1 and cas(1, 2) is pending, the write may overwrite either 1 or 2.
 
-        The operation in ``slot`` writes the value. If ``slot`` is NONE, the value is written because the completing
-        operation, ``target``, needs it, perhaps through further compare-and-sets. Then the write of this value that
-        ends first is taken.
+        ``slot`` identifies the write. If it is NONE, the earliest-completing write of ``value`` is used, and the
+        search goes on to linearize ``self.target``, the read or cas that depends on that write.
 
-        ``depth`` is the number of states on the path so far. ``path[base:depth]`` holds those visited since an
-        operation with a known outcome was last linearized; returning to one of them would be a useless loop.
+        ``path[:depth]`` lists the register's values along the chain. To avoid loops, operations with an unknown
+        outcome may not return to a value in ``path[base:depth]``.
         """
         state = self.tmp[at]
         if self.may_leave(at):
@@ -220,8 +219,10 @@ class Moves(Steps):
         return 0
 
     def backward(self, at: int, value: int, base: int, depth: int) -> int:
-        """Try to linearize the completing operation retroactively, just before the last write, after a chain of
-        compare-and-sets from ``value`` to the value that it expects.
+        """Try to insert the completing read or cas just before the most recent write.
+
+        ``value`` is the register's value at the insertion point. Every chain of compare-and-sets that leads from it
+        to the expected value is tried.
 
         ``at`` is the search state's offset in ``tmp``. ``path[base:depth]`` holds recent values, to avoid loops.
         """
@@ -249,8 +250,8 @@ class Moves(Steps):
         return 0
 
     def trail(self, at: int, value: int, base: int, depth: int) -> int:
-        """Output the search state at ``tmp[at]``, and each variant in which more compare-and-sets, starting from
-        ``value``, took effect just before the last write.
+        """Emit the search state at ``tmp[at]``, then recursively try inserting further compare-and-sets just before
+        the most recent write. ``value`` is the register's value at the insertion point.
 
         ``path[base:depth]`` holds recent values, to avoid loops.
         """

@@ -1,7 +1,7 @@
 """An incrementally maintained topological order, with cycle detection.
 
-Pearce and Kelly, A dynamic topological sort algorithm for directed acyclic graphs (JEA 11, 2006). A constraint that
-agrees with the present order costs nothing; any other rearranges only what lies between the two members.
+Pearce and Kelly, A dynamic topological sort algorithm for directed acyclic graphs (JEA 11, 2006). Adding an edge that
+agrees with the current order moves nothing. Any other edge reorders only the nodes between its endpoints.
 """
 
 from __future__ import annotations
@@ -18,17 +18,13 @@ ROOM = 64
 
 
 class Order:
-    """A topological order of nodes ("members") that is updated as edges ("constraints") are added.
+    """A topological order that is updated as edges are added.
 
-    Members are small numbers. A member is placed last at its first constraint. Constraints are numbered from 1, and 0
-    means none.
+    Nodes are small integers, and a new node starts at the end of the order. Edge ids start at 1; 0 means no edge.
+    Each node has two linked lists of edges:
 
-    Each member has two linked lists of constraints:
-
-    - those in which the member comes first: ``out[member]`` is the last of them, and ``next_out`` leads from each to
-      the next one, and from the last to the first;
-    - those in which the member comes second: ``into[member]`` is the last of them, and ``past_into`` leads from each
-      to the one before.
+    - outgoing: a circular list whose newest edge is ``out[node]``, linked forward by ``next_out``;
+    - incoming: a list whose newest edge is ``into[node]``, linked backward by ``past_into``.
     """
 
     def __init__(self) -> None:

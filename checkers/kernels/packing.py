@@ -43,8 +43,9 @@ def more_kinds(old: MutableSequence[int], count: int) -> MutableSequence[int]:
 class Packing:
     """An encoder that appends ops to growable arrays.
 
-    For each of the ``rows`` ops, ``fixed`` holds the integer fields, and ``kinds`` and ``words`` hold the type tags
-    and payloads of key, value and error. The ``pool_*`` arrays hold the items of lists and maps, in ``used`` entries.
+    ``rows`` counts the ops. ``fixed`` holds their integer fields. ``kinds`` and ``words`` hold the type tags and
+    payloads of their keys, values and errors. The first ``used`` entries of the ``pool_*`` arrays hold the items of
+    lists and maps.
     """
 
     def __init__(self) -> None:
@@ -161,7 +162,8 @@ class Packing:
         self.top = at + 1
 
     def close(self, kind: int, size: int, base: int) -> int:
-        """Finish a list or map: move the stack items from ``base`` up to permanent storage, behind a length header.
+        """Finish encoding a list or map: store a length header, followed by the items popped off the stack down to
+        height ``base``.
 
         Returns ``kind``, and stores the header's offset in ``self.word``.
         """

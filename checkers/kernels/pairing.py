@@ -35,17 +35,16 @@ def pair(
 ) -> int:
     """Match invocations with completions, and return the number of operations.
 
-    - ``process``: for each op a number up to ``high``, or a number below NEMESIS for a process with a name.
-    - ``current``: an entry for each process. ``packed``: an entry for each operation. Both are working memory. In
-      large histories 32 bits for each are faster than 64, because accesses are scattered.
-    - ``shift``: all numbers of functions are below 2 ** ``shift``.
-    - ``begin``, ``end``, ``outcome``: filled for each operation, in the order of invocation. Without a completion
-      ``end`` is -1, and ``outcome`` is INFO.
-    - ``problem``: filled with three numbers. The first op that does not fit ends the pairing: the first number says
-      what is wrong with it (FINE if all fit), and the second one is its position. The third number counts completions
-      whose key is written differently from the invocation's.
+    - ``process``: each op's process id, at most ``high``. Named processes have negative ids below NEMESIS.
+    - ``shift``: the number of bits needed for a function id in ``f``.
+    - ``current`` (per process), ``packed`` (per operation): scratch arrays. Access is random, so 32-bit entries are
+      faster than 64-bit ones on large histories.
+    - ``begin``, ``end``, ``outcome``: outputs, in invocation order. An operation that never completed has the ``end``
+      -1 and the ``outcome`` INFO.
+    - ``problem``: receives [error code or FINE, position of the error, number of completions whose encoded key
+      differs from the invocation's]. Pairing stops at the first error.
 
-    An ``info`` of a process without an open operation is only a log entry, as in Jepsen, and completes nothing.
+    As in Jepsen, an ``info`` op without a pending invocation is only a log entry.
     """
     count = 0
     mask = (1 << shift) - 1
@@ -89,6 +88,7 @@ def pair(
             return count
     for number in range(count):
         held = packed[number]
-        outcome[number] = held & INFO  # without a completion ``held`` is -1, which gives INFO
+        # ``held`` is -1 (all bits set) for an operation that never completed, so its outcome becomes INFO
+        outcome[number] = held & INFO
         end[number] = held >> KIND
     return count

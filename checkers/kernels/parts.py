@@ -1,8 +1,8 @@
 """Sub-histories of a register that can be checked alone: if one is not linearizable, neither is the full history.
 
-A sub-history contains some chosen operations and every write that they could have observed: a write of the expected
-value that began before the operation ended and was not certainly overwritten before it began. If it was overwritten,
-the overwriting write is included as proof.
+A sub-history contains some chosen operations and every write that they could have observed. An operation could have
+observed a write of its expected value unless the write began too late or had certainly been overwritten. In the
+latter case, the overwriting write is included as proof.
 
 A compare-and-set that is included only for the value it wrote is treated as a plain write.
 """
@@ -30,10 +30,11 @@ class Parts:
         latest: MutableSequence[int],
         room: MutableSequence[int],
     ) -> None:
-        """Load the operations invoked before ``position``; those still pending get an unknown outcome.
+        """Load a register's operations as if the history ended at ``position``; pending ones get an unknown outcome.
 
-        ``need`` and ``put`` are the ids, below ``size``, of the values that they expect and write. The scratch array
-        ``latest`` has ``position + 1`` zeros, and ``room`` has five entries per operation plus four per value.
+        Operation i expects the value ``need[i]`` and writes ``put[i]``; value ids are below ``size``. Two scratch
+        arrays are needed: ``latest`` with ``position + 1`` zeros, and ``room`` with five entries per operation plus
+        four per value.
         """
         count = 0
         while count < len(begin) and begin[count] < position:
@@ -46,13 +47,13 @@ class Parts:
         self.put = room[2 * count : 3 * count]
         # for each operation: the latest-invoked write that completed before it began, or NONE
         self.replacer = room[3 * count : 4 * count]
-        # for each operation: 0 if excluded, 1 if included only as a write, 2 if included with its precondition
+        # each operation's role in the sub-history: 0 = omitted, 1 = only its write is kept, 2 = kept in full
         self.kept = room[4 * count : 5 * count]
         at = 5 * count
-        # for each value: a write of it may have been seen if it began before ``until`` and ended after ``since``
+        # for each value: the time window that a write must overlap for the selected operations to observe it
         self.until = room[at : at + size]
         self.since = room[at + size : at + 2 * size]
-        # for each value: whether a write of it may have been seen
+        # for each value: whether a selected operation could have observed a write of that value
         self.seen = room[at + 2 * size : at + 3 * size]
         # for each value: its last write that was certainly overwritten before any selected operation began
         self.lost = room[at + 3 * size : at + 4 * size]
@@ -80,8 +81,9 @@ class Parts:
         needs: MutableSequence[int],
         puts: MutableSequence[int],
     ) -> int:
-        """Extract the operations ``some`` and the writes they depend on into the four output arrays. Return the
-        count.
+        """Extract a sub-history: the operations listed in ``some``, plus the writes that they could have observed.
+
+        Writes its columns to the four output arrays, and returns its length.
         """
         for i in range(self.count):
             self.kept[i] = 0

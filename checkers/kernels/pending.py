@@ -23,10 +23,10 @@ class Pending(Slots):
     A search state is a row of ``stride`` 64-bit integers:
 
     - the register's value;
-    - a bit set of the pending operations already linearized (L in search.py; ``masks`` integers);
-    - a bit set of the others that were already pending at the last write (M; the same size);
-    - one counter per *class*, a group of identical operations with an unknown outcome. It counts the unused ones: in
-      the low 32 bits those invoked before the last write, in the high 32 bits the rest.
+    - a bit set (``masks`` integers) of the pending operations that are already linearized;
+    - a bit set of the remaining operations that could still be placed before the most recent write;
+    - for each group of identical operations with an unknown outcome, how many are not yet linearized. The low 32 bits
+      count those invoked before the most recent write, and the high 32 bits count the rest.
     """
 
     def __init__(self, look: Callable[[int, int], int]) -> None:
@@ -91,13 +91,14 @@ class Pending(Slots):
         self.reached = 0
         self.stride = 3
         self.count = 0
-        self.earlier = 0  # number of search states before the last completion; they remain in ``out``
+        # number of search states before the latest completion was processed (``out`` still holds these states)
+        self.earlier = 0
         self.found = 0
         self.marks = 0
         self.target = 0
         self.exact = False
         self.endless = False  # relaxation: an operation with an unknown outcome may take effect repeatedly
-        self.usable = 0  # how many groups of identical unknown-outcome operations the current step may use
+        self.usable = 0  # number of distinct unknown-outcome operations that the current step may linearize
         self.width = UNBOUNDED
         self.useful_until = 0  # earliest completion time of any write not yet invoked
 

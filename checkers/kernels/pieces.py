@@ -60,8 +60,7 @@ class Pieces:
         self.node = room[2 * count : 3 * count]
         # for each put or append: the previous operation of the same type that wrote the same string, or NONE
         self.same = room[3 * count : 4 * count]
-        # The next four arrays are indexed by fragment (a distinct written string); there is at most one per
-        # operation.
+        # The next four arrays have one entry per fragment (a distinct string written by a put or append).
         self.appended = room[4 * count : 5 * count]  # the last operation that appended this fragment
         self.put = room[5 * count : 6 * count]
         self.root = room[6 * count : 7 * count]  # the trie node for this fragment alone
@@ -85,9 +84,9 @@ class Pieces:
         self.sizes: list[int] = []
 
     def cut(self, first: int, last: int) -> int:
-        """Split the read results among operations ``first:last`` into the fragments that were written.
+        """Split each string read by operations ``first:last`` into the fragments that puts and appends wrote.
 
-        Returns FINE, or an error code if the key is not supported.
+        Returns FINE, or a reason code if this algorithm cannot check these operations.
         """
         self.names = {}
         self.recent = NONE

@@ -44,8 +44,9 @@ def number(
 ) -> int:
     """Fill ``version`` with an id for each micro-operation's (key, value) pair, and return the number of ids.
 
-    A value marked in ``initial`` gets the id of its key, and other ids start at ``count``, the number of keys. Reads
-    of unsuccessful transactions get -1. ``table`` is a scratch hash table, all -1, whose length is a power of two.
+    Ids below ``count``, the number of keys, stand for each key's initial value; ``initial`` marks the
+    micro-operations with that value. Reads in unsuccessful transactions get -1. ``table`` is a scratch hash table
+    filled with -1, whose length is a power of two.
     """
     mask = len(table) - 1
     for m in range(len(fs)):
@@ -90,23 +91,23 @@ def observe(
     writer: MutableSequence[int],
     ambiguous: MutableSequence[int],
 ) -> None:
-    """Compare each transaction's reads and writes with one another, and find the writer of each version.
+    """Check each transaction's internal consistency, and find the writer of each version (key-value pair).
 
-    Filled for known reads:
+    Outputs per read with a known result:
 
     - ``role``: EXTERNAL for the transaction's first operation on the key, which shows what others wrote; INNER if the
       read returned what the transaction itself had read or written last; CONTRADICTS if it returned something else.
     - ``updated``: whether the transaction wrote the key afterwards.
 
-    Filled for writes:
+    Outputs per write:
 
     - ``later``: whether the transaction writes the key again.
     - ``updates``: the transaction's external read of the key before its first write, or -1.
-    - ``future``: whether that read returned this write's value, though the write came only after the read.
+    - ``future``: whether the transaction read this value before writing it.
 
-    ``writer`` is filled for each version, with -1 for none. ``ambiguous`` is filled for each key with a write of a
-    value that another transaction also wrote, or -1. If a value was written twice, an aborted write does not count.
-    The arrays from ``stamp`` (which must be -1) to ``wrote`` are working memory for each key.
+    ``writer`` receives each version's write, or -1; a non-aborted write takes precedence. ``ambiguous`` receives, per
+    key, a write that duplicates another non-aborted transaction's value, or -1. The parameters ``stamp`` (initially
+    -1) through ``wrote`` are per-key scratch arrays.
     """
     for m in range(len(fs)):
         key = keys[m]
@@ -223,7 +224,9 @@ def frontier(
     earlier: MutableSequence[int],
     later: MutableSequence[int],
 ) -> int:
-    """Find the version pairs that real time orders, omitting transitively implied ones, and return their count.
+    """Infer the order of each key's versions from real time, and return the number of (earlier, later) pairs.
+
+    Pairs that follow by transitivity are omitted.
 
     The input has one entry per key and transaction, grouped by key (``offsets``) and sorted by ``begin``. It gives
     the ``first`` and ``last`` version accessed, and an ``end`` of -1 if the outcome is unknown. Pairs are written to
@@ -235,8 +238,8 @@ def frontier(
         fronts = 0
         waiting = 0
         for touch in range(offsets[key], offsets[key + 1]):
-            # Move the transactions that completed before this one began from ``pending`` to ``front``, its immediate
-            # real-time predecessors. Each evicts its own predecessors, whose order follows by transitivity.
+            # Update ``front``, the immediate real-time predecessors of this transaction: add the ``pending``
+            # transactions that completed before it began, and drop entries that precede an added one.
             kept = 0
             for nth in range(waiting):
                 other = pending[nth]
@@ -260,7 +263,7 @@ def frontier(
                         later[count] = first[touch]
                     count += 1
             if end[touch] >= 0:
-                # insert it so that ``pending`` stays sorted by end
+                # insertion sort: keep ``pending`` ordered by completion time
                 place = waiting
                 while place > 0 and end[pending[place - 1]] > end[touch]:
                     pending[place] = pending[place - 1]
@@ -347,8 +350,8 @@ def beginnings(
             continue
         fan = -1
         if reading * writing > 2 * (reading + writing) + 16:
-            # Avoid readers x writers edges by routing through two auxiliary nodes. ``fan`` leads to the writers that
-            # had not read the initial state; ``fan + 1`` leads to the other writers and to ``fan``.
+            # Route through two hub nodes instead of linking every reader to every writer. ``fan + 1`` reaches all
+            # writers, and ``fan`` only those that had not read the initial state.
             fan = nodes
             nodes += 2
             if edges < room:

@@ -1,41 +1,31 @@
 """The linearizability search for registers, by just-in-time linearization (Lowe 2017): each operation takes effect as
 late as possible.
 
-Operations *need* a value (reads, compare-and-sets; NONE: any) and *put* one (NONE: it stays). Values are numbered by
-key, and the initial one is 0. A configuration stands for a set of linearizations of the ops so far:
+An operation may expect a value (``need``) and may write one (``put``). Values are numbered per key, starting with 0
+for the initial value. A *crashed* operation has an unknown outcome. Below, W is the most recently linearized
+unconditional write. A search state ("configuration") consists of:
 
-- ``state``: the present value, or DEAD for any value that no operation will observe;
-- ``L``: the pending operations that have been linearized, a bit each;
-- ``M``: the pending operations that were already pending at the last unconditional write, a bit each (only these can
-  have happened before that write);
-- for each *class* of identical operations with an unknown outcome (*crashed* ones), how many are still unused,
-  counted separately for those invoked before and after that write.
+- the register's value, or DEAD if no operation can observe it;
+- L: the pending operations that are already linearized;
+- M: the other pending operations that were invoked before W took effect;
+- for each group of identical crashed operations, how many are unused, counted separately before and after W.
 
-**Shadows.** The *shadow* of an unconditional write is the moment immediately before it. Another unconditional write
-may happen there, followed by operations that need its value: nobody sees their result afterwards, because it is
-replaced at once. For example, while 1 and 2 are being written, a read returns 1 and a later one 2: the write of 1 and
-its read may have happened in the shadow of the write of 2. Only operations in M can happen in the shadow of the last
-write, as the others began later.
+Four techniques keep the number of states small.
 
-- A write in M that completes may always have happened there, whatever the state is now.
-- An operation in M that completes may have found its value there, written by another operation in M. That write is in
-  L from then on, though it completes only later.
+**Shadows.** A write and the operations that observe it can be inserted just before W, in its *shadow*, without
+changing the current value. Pending operations qualify only if they are in M. The search postpones this choice until
+one of them completes. A write inserted for the sake of a completing read or compare-and-set joins L.
 
-The search decides what happened in a shadow only when such an operation completes. This keeps configurations few.
+**Demand.** Outside shadows, a write is linearized only when it completes, or when a completing operation needs its
+value, directly or through a chain of compare-and-sets. Reads of the current value are linearized at once. Identical
+pending operations are linearized in completion order, except that both orders are tried if only one is in M.
 
-**Demand.** Otherwise a write is linearized only when it completes, or immediately before a completing operation that
-needs its value, directly or through a chain of pending compare-and-sets. Crashed writes are only used in the second
-way. A read of the present state is linearized at once. Of pending operations with equal need and put, the one that
-ends first goes first. If only one of two such operations is in M, both are tried, because only that one can be used
-in a shadow later.
+**Lookahead.** A value becomes DEAD if it must be overwritten before any operation expects it. A value is never
+overwritten if it must still be observed and cannot be written again. ``exact`` disables lookahead, so that the search
+fails precisely at the first completion that cannot be linearized.
 
-**Foresight.** The search knows the future operations. A state is DEAD if no pending operation needs it, and no
-operation that needs it begins before a future write has completed. A state is not replaced if an operation must still
-observe it, and no operation can write it again. Without foresight (``exact``), the completion at which no
-configuration is left is the first at which the ops so far are not linearizable.
-
-**Dominance.** Configurations that are worse than another one with the same state are dropped. A better one has fewer
-writes, the same compare-and-sets and more reads in L, more in M, and more unused crashed operations.
+**Dominance.** A state is dropped if another state with the same value is at least as good: its L has the same
+compare-and-sets, no extra writes and no missing reads, and it lacks no member of M and no unused crashed operation.
 """
 
 from __future__ import annotations
@@ -77,7 +67,8 @@ class Search(Moves):
         room = numbers(3 * codes + 4 * longest + 1)
         self.local = room[0:codes]  # global value id -> id within the current key
         self.codes = room[codes : 2 * codes]  # id within the current key -> global value id
-        self.stamp = room[2 * codes : 3 * codes]  # global value id -> 1 + the key that last set ``local``
+        # marks which entries of ``local`` are current: they have the stamp ``key + 1``
+        self.stamp = room[2 * codes : 3 * codes]
         at = 3 * codes
         self.needs = room[at : at + longest]
         at += longest
@@ -86,14 +77,15 @@ class Search(Moves):
         # for each operation: the invocation time of the next one that expects the same value
         self.next_alike = room[at : at + longest]
         at += longest
-        # for each operation: when the first unconditional write ends, among this operation and all that begin later
+        # for each operation i: the earliest completion time of any unconditional write with index i or higher
         self.first_end = room[at : at + longest + 1]
 
     def number(
         self, key: int, first: int, last: int, need: Sequence[int], put: Sequence[int], initial: int
     ) -> int:
-        """Renumber the values of operations ``first:last`` densely, with the initial value as 0. Return their
-        count.
+        """Assign consecutive ids to the values in operations ``first:last``, and return the number of ids.
+
+        The initial value gets id 0.
         """
         stamp = key + 1
         self.local[initial] = 0
@@ -117,8 +109,9 @@ class Search(Moves):
         return self.local[code]
 
     def foresee(self, first: int, last: int) -> None:
-        """Build the lookahead tables used for pruning: how many of the operations ``first:last`` expect and write
-        each value, and when.
+        """Build the lookahead tables for operations ``first:last``, which the search uses for pruning.
+
+        For each value, they record how many operations expect it, how many write it, and when it is next expected.
         """
         soonest = CRASHED
         self.first_end[last - first] = CRASHED
@@ -218,9 +211,9 @@ class Search(Moves):
         return endless or not self.narrowed
 
     def first_impossible(self, first: int, last: int, values: int, effort: int) -> int:
-        """Return the position of an invalid key's first completion that cannot be linearized.
+        """Return the position of the first failing completion in the non-linearizable operations ``first:last``.
 
-        Falls back to its last completion if that takes more than ``effort`` search states.
+        If the search exceeds ``effort`` states, returns the position of the last completion instead.
         """
         self.limit = self.explored + effort
         try:
@@ -239,9 +232,11 @@ class Search(Moves):
     ) -> int:
         """Search for a linearization of operations ``first:last``, keeping at most ``width`` states at a time.
 
-        Returns the position of the completion at which no state survives, or NONE on success. ``exact`` disables
-        lookahead pruning. Operations with an unknown outcome are used sparingly with ``thrift``, and may take effect
-        repeatedly with ``endless``.
+        Returns the position of the completion at which no state survives, or NONE on success.
+
+        - ``exact``: disable lookahead pruning.
+        - ``thrift``: use as few operations with an unknown outcome as possible (a heuristic).
+        - ``endless``: let operations with an unknown outcome take effect repeatedly (a relaxation).
         """
         self.reset(values, exact)
         self.width = width
@@ -289,10 +284,11 @@ class Search(Moves):
         positions: MutableSequence[int],
         states: MutableSequence[int],
     ) -> int:
-        """Find several violations on one key by continuing after each, and return their count. Call ``number`` first.
+        """Search one key for several violations, and return how many were found. Call ``self.number`` first.
 
-        ``positions`` receives the completions that cannot be linearized, until it is full or ``effort`` states were
-        explored. ``states`` receives the ``self.state_count`` values that were possible before the first of them.
+        ``positions`` receives the completions that cannot be linearized. The search stops when that array is full or
+        after ``effort`` search states. ``states[:self.state_count]`` receives the values that the register could have
+        held just before the first violation.
         """
         self.failures = 0
         self.state_count = 0
@@ -312,7 +308,7 @@ class Search(Moves):
     def failed(self, slot: int) -> bool:
         """Record that the operation in ``slot`` cannot be linearized, and return whether to look for more violations.
 
-        To continue, a read is dropped and a compare-and-set is treated as a plain write.
+        So that the search can continue, the offending read is dropped, or the offending cas becomes a plain write.
         """
         if not self.dissecting:
             return False

@@ -38,8 +38,7 @@ class EffortError(Exception):
 
 
 class Slots:
-    """The base class of the linearizability searches. It gives each pending operation a *slot*, its index in bit
-    sets.
+    """The base class of the linearizability searches. It tracks each pending operation by a small index, its *slot*.
 
     A search state has bit sets of ``masks`` 64-bit integers, and ``room`` counters for operations with an unknown
     outcome.
@@ -53,7 +52,7 @@ class Slots:
         self.fuel = look(0, 0)
         self.explored = 0
         self.limit = UNBOUNDED
-        self.current = 0  # the key that is being decided
+        self.current = 0  # index of the key being checked
         self.proved = NONE
         self.verdict = NONE
         self.at = NONE  # the position in the history that the search has reached

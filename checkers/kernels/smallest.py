@@ -1,8 +1,8 @@
 """Linearizability of priority queues with unique elements (Lee, Mathur, arXiv 2410.04581).
 
-The history is linearizable if every dequeue spans a moment at which no smaller element was certainly in the queue (no
-element at all, if it found the queue empty). Time is divided into the *gaps* between events, and an element *covers*
-the gaps in which it was certainly present.
+The history is linearizable if, at some moment during each dequeue, the queue may have held no smaller element. A
+dequeue that returned nothing needs a moment at which the queue may have been empty. Time is divided into the *gaps*
+between events, and an element *covers* the gaps in which it was certainly in the queue.
 """
 
 from __future__ import annotations
@@ -26,7 +26,9 @@ def blocked(
     parent: MutableSequence[int],
     bad: MutableSequence[int],
 ) -> int:
-    """Mark in ``bad`` the dequeues throughout which a smaller element was certainly present. Return their count.
+    """Find priority queue violations: dequeues that skipped a smaller element that was present the whole time.
+
+    Marks them in ``bad`` and returns their count.
 
     Entries are sorted by element, smallest first, followed by the dequeues that found the queue empty. Dequeue i
     spans the time slots ``start[i]`` to ``stop[i]`` (-1 if the element was never dequeued), and its element is

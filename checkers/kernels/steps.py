@@ -18,9 +18,9 @@ SCANNED = 192
 class Steps(Pending):
     """The layer of the register search that applies single operations to a search state.
 
-    ``tmp`` is the backtracking stack of states, and the parameter ``at`` is an offset into it. Each entry has one
-    extra counter, of the unknown-outcome operations used so far for the current completion. States in which the
-    completing operation is linearized are collected in ``out``.
+    ``tmp`` is the backtracking stack of search states; methods address a state by its offset ``at``. Each entry also
+    counts the unknown-outcome operations linearized while handling the current completion. Finished successor states
+    are collected in ``out``.
     """
 
     def deeper(self, at: int) -> int:
@@ -46,8 +46,8 @@ class Steps(Pending):
     def hop(self, base: int, depth: int, value: int) -> bool:
         """Return whether a chain of compare-and-sets with unknown outcomes should be extended to ``value``.
 
-        It should not if ``value`` is already in the chain, ``path[base:depth]``. If such operations may repeat
-        (``endless``), it also should not if another chain from the same start has reached ``value``.
+        Returns False if the chain, ``path[base:depth]``, already contains ``value``. When operations are reusable
+        (``self.endless``), also returns False if another chain with the same start has reached ``value``.
         """
         for i in range(base, depth):
             if self.path[i] == value:
@@ -77,7 +77,7 @@ class Steps(Pending):
         return 0
 
     def glimpse_now(self, at: int, value: int) -> bool:
-        """Linearize all pending reads of the present value. Returns whether there were any."""
+        """Linearize all pending reads of ``value``, the register's current value. Return whether there were any."""
         gained = False
         for k in range(self.masks):
             more = self.reads[value * self.masks + k] & ~self.tmp[at + 1 + k]
@@ -88,9 +88,9 @@ class Steps(Pending):
         return gained
 
     def glimpse(self, at: int, value: int) -> bool:
-        """Retroactively linearize reads of ``value`` just before the last write, if they were already pending then.
+        """Linearize the pending reads of ``value`` just before the most recent write.
 
-        Returns whether there were any.
+        Only reads that were invoked before that write took effect qualify. Returns whether there were any.
         """
         gained = False
         for k in range(self.masks):
@@ -119,7 +119,8 @@ class Steps(Pending):
         """Linearize a write of ``value``: the pending one that completes first, or else one with an unknown outcome.
         Return False if there is none.
 
-        With ``shadow``, it is placed just before the last write, so it must have been invoked by then.
+        If ``shadow`` is true, the write is inserted just before the most recently linearized write, so only
+        candidates that were already invoked at that time qualify.
         """
         for i in range(self.pending):
             slot = self.queue[i]
@@ -137,10 +138,10 @@ class Steps(Pending):
         return False
 
     def take_crashed(self, at: int, place: int, shadow: bool) -> bool:
-        """Consume one unknown-outcome operation from the counter ``tmp[place]``. Return False if none is left or the
-        limit per completion is reached.
+        """Use up one operation with an unknown outcome, by decrementing the counter ``tmp[place]``.
 
-        With ``shadow``, only operations invoked before the last write qualify.
+        Returns False if none is available, or too many were already used for the current completion. If ``shadow`` is
+        true, only operations invoked before the most recent write are available.
         """
         unused = self.tmp[place]
         fresh = not shadow and unused >= HALF
@@ -156,11 +157,11 @@ class Steps(Pending):
         return True
 
     def change(self, at: int, which: int, state: int, shadow: bool) -> int:
-        """Linearize a compare-and-set that expects ``state``, in a new copy of the search state at ``tmp[at]``.
+        """Apply a compare-and-set to the register value ``state``, in a copy of the search state at ``tmp[at]``.
 
-        Returns the value written, or NONE if it does not apply or an identical operation should go first. ``which``
-        indexes the pending operations, followed by the groups of identical unknown-outcome operations. With
-        ``shadow``, the operation is placed just before the last write.
+        Returns the new value, or NONE if the operation does not apply or an identical one should go first. ``which``
+        selects a pending operation if below ``self.pending``, and otherwise one with an unknown outcome. If
+        ``shadow`` is true, the operation is inserted just before the most recent write.
         """
         masks = self.masks
         put = NONE
@@ -214,8 +215,9 @@ class Steps(Pending):
         return put
 
     def may_leave(self, at: int) -> bool:
-        """Return whether the register's value may be overwritten: nothing must still observe it, or it can be
-        rewritten.
+        """Return whether the register's current value may be overwritten.
+
+        Returns False if some operation must still observe the value and no remaining write can restore it.
         """
         state = self.tmp[at]
         if self.exact or state == self.values:

@@ -1,24 +1,20 @@
 """The linearizability search for arbitrary models, by just-in-time linearization (Lowe 2017).
 
-Model states are integer ids. Identical operations share an id, their *class*. A *crashed* operation has an unknown
-outcome, and a *configuration* is a state of the search.
+Model states are integer ids. Identical operations share an id, their *class*. The memoized ``step(state, class)``
+returns the next state, or NONE if the operation is illegal. A *crashed* operation has an unknown outcome.
 
-A configuration is a row of words: the state, the pending operations that have been linearized (a bit each, in
-``masks`` words), and how many crashed operations of each class are unused. When an operation completes, it must be
-linearized in every configuration. A configuration in which it is not is replaced by all those that linearize it,
-perhaps after other pending operations.
+A search state ("configuration") holds the model state, a bit set of the pending operations already linearized, and
+the number of unused crashed operations per class. When an operation completes, each search state that has not yet
+linearized it must do so now. Every sequence of other pending operations that could come first is tried.
 
-``step(state, class)`` returns the next state, or NONE if the model forbids the operation. It is called once for each
-pair.
+These rules prune the search:
 
-- A read that the present state allows is linearized at once.
-- Of the pending operations of one class, the one that ends first goes first. Crashed operations of a class are only
-  counted.
-- Of configurations with the same state and mask, those with more unused crashed operations are kept.
-- A crashed operation that would not change the state is not used.
+- A read that matches the current state is linearized at once.
+- Identical pending operations are linearized in completion order.
+- If two search states are otherwise equal, the one with more unused crashed operations is kept.
+- A crashed operation is not used if it would leave the state unchanged.
 
-The search looks at the future only for the order in which pending operations end. So the completion at which no
-configuration is left is the earliest violation: the history before it is linearizable.
+The only lookahead is the completion order of pending operations, so the search fails at the earliest violation.
 """
 
 from __future__ import annotations
@@ -67,7 +63,7 @@ class Table(Slots):
         self.now = Configurations()
         self.seen = Configurations()
         self.out = Configurations()
-        # for each state in ``seen``: the unknown-outcome operations used to reach it
+        # for each search state in ``seen``: how many unknown-outcome operations were linearized to reach it
         self.spent = numbers(64)
         self.tmp = words(64)
         self.reads: Sequence[int] = bytes(1)
@@ -199,8 +195,9 @@ class Table(Slots):
         return 0
 
     def arrive(self, word: int, bit: int, spent: int) -> int:
-        """Add the search state in ``tmp`` to the results (``out``) if it has linearized the completing operation, and
-        to the work list (``seen``) otherwise. ``tmp[word] & bit`` is that operation's flag.
+        """Add the search state ``tmp`` to the results (``out``) if finished, or else to the work list (``seen``).
+
+        A state is finished once the completing operation is linearized, which ``tmp[word] & bit`` indicates.
         """
         self.allow_reads()
         if self.tmp[word] & bit:
@@ -243,10 +240,10 @@ class Table(Slots):
     def follow(
         self, row: int, state: int, place: int, done: int, crashed: int, word: int, bit: int, spent: int
     ) -> int:
-        """Add the successor of search state ``row`` in which one more operation has led to the model state ``state``.
+        """Add a successor of search state ``row`` by linearizing one operation; ``state`` is the new model state.
 
-        For a pending operation, the bit ``done`` is set at index ``place``. For one with an unknown outcome, the
-        counter at index ``crashed`` is decremented.
+        If that operation is pending, the successor gets the bit ``done`` set in its entry ``place``. If its outcome
+        is unknown, the count of unused operations in entry ``crashed`` is decremented instead.
         """
         stride = self.stride
         for k in range(stride):
@@ -260,8 +257,9 @@ class Table(Slots):
         return 0
 
     def first_of_class(self, row: int, place: int) -> bool:
-        """Return whether the pending operation ``queue[place]`` may be linearized next: it has not been yet, and all
-        identical operations that complete earlier have.
+        """Return whether the pending operation ``queue[place]`` may be linearized next in the search state ``row``.
+
+        Each operation is linearized only once, and identical operations go in completion order.
         """
         slot = self.queue[place]
         if self.seen.rows[row + 1 + (slot >> 6)] & (ONE << (slot & 63)):
@@ -336,9 +334,10 @@ class Table(Slots):
         thrift: bool,
         effort: int,
     ) -> bool:
-        """Search for at most ``effort`` states, heuristically if ``thrift``, and return whether that was conclusive.
+        """Check operations ``first:last`` within ``effort`` search states. Return whether a verdict was reached.
 
-        If so, ``self.verdict`` is the position of the violation, or NONE if the key is linearizable.
+        If so, ``self.verdict`` is the position of the violation, or NONE if they are linearizable. ``thrift`` enables
+        a heuristic that uses operations with an unknown outcome sparingly.
         """
         self.limit = UNBOUNDED if effort == UNBOUNDED else self.explored + effort
         self.thrift = thrift

@@ -1,14 +1,13 @@
 # ruff: noqa: SIM102, SIM110 (loops and comparisons that C compilers like best)
 """Parsing histories from bytes into columns: the shared part of JSON (json_ops) and EDN (edn_ops).
 
-This parser is fast, and knows only simple values: plain strings, integers of 64 bits (except the greatest), null,
-booleans, and lists and maps of these. At anything else it stops before the op with ``SLOW``. Then the caller parses
-this op with a complete parser, which alone decides what is valid.
+This fast path handles only plain strings, integers safely within 64 bits, null, booleans, and lists and maps of
+these. If an op contains anything else, the parser stops before it and returns ``SLOW``. The caller then passes the op
+to a full fallback parser, which decides whether it is valid.
 
-Equal strings are stored once. A hash table with open addressing finds them, by FNV-1a hashes of 32 bits, and
-``arena`` has their bytes one after the other. Maps are sorted by key. The items of lists and maps go to the
-``pool_*`` arrays, innermost first (checkers/columns.py). After the text the buffer has a byte 0, so no loop needs to
-check the length.
+Strings are interned in an open-addressing hash table (32-bit FNV-1a), with their bytes stored in ``arena``. Maps are
+sorted by key. The items of lists and maps go to the ``pool_*`` arrays, innermost first (checkers/columns.py). The
+input ends with a zero byte, so loops need no bounds checks.
 """
 
 from __future__ import annotations
@@ -54,11 +53,11 @@ class Parser:
     - ``rows``, ``pool_used``: how many ops and list entries have been written.
     - ``row_base``, ``pool_base``: the same counts for all previous chunks.
     - ``close``: the bracket that ends the current list of ops, or 0.
-    - ``default_f``: the code of the function that ops without one have. If it is negative, ops must have an index, a
-      time, a process and a function; the caller parses all others.
-    - ``met``: a bit for each known field that an op had.
-    - ``passed``: the codes of the names of fields to skip.
-    - ``by_hand``: 1 if the caller must parse every op, because names of fields have other meanings in this file.
+    - ``default_f``: the function id for ops without an ``f`` field. If it is negative, an op that lacks ``index``,
+      ``time``, ``process`` or ``f`` is left to the caller's fallback parser.
+    - ``met``: a bit mask of the standard fields seen so far.
+    - ``passed``: the interned names of the fields to skip.
+    - ``by_hand``: 1 if every op needs the fallback parser, because the input uses field names in a nonstandard way.
     """
 
     def __init__(self) -> None:
@@ -150,8 +149,9 @@ class Parser:
             slots[place] = code + 1
 
     def pass_over(self, passed: Sequence[int], count: int) -> None:
-        """Set the fields to ignore, as ``count`` interned names. Any other unknown field needs the fallback
-        parser.
+        """Set the op fields to skip: ``passed[:count]`` holds their interned names.
+
+        An op with any other unknown field is left to the fallback parser.
         """
         self.passed = passed
         self.passed_count = count
@@ -252,7 +252,7 @@ class Parser:
         return True
 
     def field(self, start: int, size: int) -> int:
-        """Return the field that ``data[start : start + size]`` names."""
+        """Return the id of the op field named ``data[start : start + size]``, or UNKNOWN_FIELD."""
         c = self.data[start]
         if c == 105:  # 'i': index
             found, name, length = 0, 0, 5
@@ -329,9 +329,9 @@ class Parser:
         self.top += 1
 
     def fold(self, start: int, is_map: int) -> int:
-        """Pop the stack values from ``start`` up and store them as one list or map, with its offset in ``self.word``.
+        """Pop the value stack down to height ``start``, and store the popped values as one list or map.
 
-        Returns LIST or MAP, or SLOW for a map that needs the fallback parser.
+        Sets ``self.word`` to its offset. Returns LIST or MAP, or SLOW for a map that needs the fallback parser.
         """
         size = self.top - start
         if is_map:

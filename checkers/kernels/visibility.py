@@ -1,16 +1,14 @@
-"""Which writes a transaction must have seen, and which of these its reads missed.
+"""Finds reads that missed a write which their transaction should have seen.
 
-A transaction must have seen the writes of all transactions in its past: those from which it read, the earlier ones of
-its process, and the past of all these.
+A transaction must see all writes in its causal past: the transactions that it read from, the earlier transactions of
+its process, and so on transitively. Only a transaction's last write to each key counts.
 
-Reads are numbered by transaction, from ``starts[txn]`` on. Read r shows writes of the transactions
-``by[low[r]:high[r]]``. The last of them wrote the version that the read returned. There are none if the read returned
-the initial state. Of a transaction's writes of a key only the last one counts.
+The reads of transaction t are numbered from ``starts[t]``. Read r observed the writes of the transactions
+``by[low[r]:high[r]]``; the last of these wrote the returned version. The slice is empty for the initial state.
 
-The versions of a key may have a known order, as those of a list. Then ``rank`` is the position of each write in it,
-from 0 on, and ``shows`` is how many of the first versions a read shows. So the read misses the writes whose ``rank``
-is ``shows`` or more. If the order is unknown, ``rank`` and ``shows`` are 0 everywhere, and a read misses all writes
-except the one that it returned.
+If a key's version order is known, as for a list, ``rank`` is each write's 0-based position in that order and
+``shows`` is the number of versions that each read observed. A read missed a write if ``rank >= shows``. If the order
+is unknown, both are 0, so a read counts as missing every write except the one that it returned.
 """
 
 from __future__ import annotations
@@ -73,10 +71,10 @@ def know(
     reads: MutableSequence[int],
     places: MutableSequence[int],
 ) -> None:
-    """Compute vector clocks: ``clock[txn * width + p]`` is how many transactions of process p are in the past of a
-    transaction.
+    """Compute a vector clock for each transaction.
 
-    The transaction itself counts too. Reads and process order must have no cycle.
+    ``clock[t * width + p]`` counts the transactions of process p in the causal past of t, including t itself. The
+    graph of reads-from and process order must be acyclic.
 
     - ``before``: the previous transaction of the process, or -1.
     - ``slot``: the process, or -1 for a transaction that did not happen.
@@ -151,11 +149,11 @@ def lacking(
 ) -> int:
     """Find reads that missed a write from their transaction's causal past, using the vector clocks in ``clock``.
 
-    Returns the number of pairs (writer, read), and stores as many as fit in ``writer`` and ``read``. Of each process
-    only the last such write counts.
+    Returns the number of pairs (writer, read), and stores as many as fit in ``writer`` and ``read``. For each read,
+    only the last missed write per process is reported.
 
     ``wrote`` has the writers, grouped by key and process, each group in process order. Group g is
-    ``wrote[groups[g]:groups[g + 1]]``, and key k has the groups from ``spans[k]`` to before ``spans[k + 1]``.
+    ``wrote[groups[g]:groups[g + 1]]``, and key k has the groups ``spans[k]:spans[k + 1]``.
     """
     room = len(writer)
     count = 0

@@ -32,8 +32,9 @@ class Witness(Growth):
         return self.judge()
 
     def earliest(self, position: int) -> int:
-        """Binary-search for the first completion that cannot be linearized. ``position`` is the expected upper
-        bound.
+        """Return the position of the first completion that cannot be linearized, by binary search.
+
+        ``position`` is a hint: the answer is probably at or before it.
         """
         last = len(self.begin)
         ends = sorted([end for end in self.end if end != CRASHED])
@@ -55,7 +56,9 @@ class Witness(Growth):
         return found
 
     def fewest(self, position: int) -> None:
-        """Store in ``kept`` a minimal set of operations that is non-linearizable regardless of the others.
+        """Shrink the violation at ``position`` to a minimal set of conflicting operations, and store it in ``kept``.
+
+        The set is non-linearizable no matter when, or whether, the other operations take effect.
 
         If the budget callback raises, ``kept`` may not be minimal.
         """
@@ -104,7 +107,7 @@ class Witness(Growth):
     def held(self, position: int, most: int) -> list[str]:
         """Return up to ``most`` values that the string may have had just before the first violation, at ``position``.
 
-        They contain everything that had been appended by then, and perhaps one of the open appends.
+        Each candidate consists of the writes completed by then, plus at most one pending append.
         """
         self.know(0, len(self.begin), position - 1)
         self.tried()
@@ -150,7 +153,8 @@ class Witness(Growth):
         return [self.text(each) for each in found]
 
     def deepest(self, block: int, node: int) -> int:
-        """Return the trie node of the longest string read on top of the put ``block``, or ``node`` if none was
-        read.
+        """Return the trie node of the longest string that was read from the put ``block`` and its subsequent appends.
+
+        Returns the default ``node`` if no read observed that put.
         """
         return self.node[self.longest[block]] if self.met[block] == self.trial else node

@@ -1,40 +1,25 @@
 """Linear-time linearizability of registers with unique writes (Gibbons and Korach 1997, extended to compare-and-set).
 
-- An operation *needs* a value (a read, a cas) and *puts* one (a write, a cas).
-- The *source* of an observed value is the one operation that can have put it.
-- A *cluster* is an operation that puts a value, with the reads of that value. The reads of the initial value have
-  their own cluster, which began and ended before all others.
-- A cas must directly follow the cluster of the value that it needs. A *block* is a whole chain of such clusters, so
-  no other operation comes between its operations.
-- ``low`` is the first end of a block's operations, and ``high`` is the last beginning.
+A *cluster* is a write or cas together with the reads of its value. The initial value counts as a write before the
+history. A cas must directly follow the cluster whose value it expects, so clusters form chains, called *blocks*, that
+must be linearized contiguously. A block's ``low`` is its earliest completion, and ``high`` its latest invocation.
 
-A block A must come before a block B exactly if ``low(A) < high(B)``: some operation of A ended before some operation
-of B began. An order exists exactly if two conditions hold:
+Block A must precede block B if and only if ``low(A) < high(B)``. The history is linearizable if and only if:
 
-1. Inside each block nothing runs backward: no read ends before its source begins, no operation of a later cluster
-   ends before one of an earlier cluster begins, no two cas follow one cluster, and chains have no circles.
-2. There are no two blocks of which each must come before the other.
+1. Each block is a simple chain, without branches or cycles, whose order agrees with real time. 2. No two blocks must
+each precede the other.
 
-These conditions suffice. Blocks have an order unless there is a cycle of blocks of which each must come before the
-next. Suppose that the shortest cycle has more than two blocks:
+Longer cycles need no check. Take B -> A -> C in a cycle where C has the smallest ``low``. Then
+``low(C) <= low(B) < high(A)``, so C -> A, and A and C already violate condition 2.
 
-- Let C be its block with the least ``low``, A the block before C in the cycle, and B the block before A.
-- B must come before A, so ``low(B) < high(A)``. As ``low(C) <= low(B)``, C must come before A, too.
-- But A must come before C. So A and C are a shorter cycle, which condition 2 excludes.
+To check condition 2 in one sweep, each block gets a *forward zone* [low, high] if low < high, or else a *backward
+zone* [high, low]. Two blocks conflict if their forward zones overlap, or a forward zone contains a backward zone. For
+example, writing x during [0, 2] and reading it during [8, 9] gives the forward zone [2, 8]. Another write, of y
+during [4, 5], lies inside that zone, so x was overwritten before it was read.
 
-To check condition 2, each block gets a zone: a *forward* zone [low, high] if low < high, else a *backward* zone
-[high, low]. Two forward zones contradict each other exactly if they overlap. A forward and a backward zone do so if
-the backward one lies inside the forward one. Two backward zones never do. So one scan of all positions finds such a
-pair.
-
-An example: 1 is written from 0 to 2 and read from 8 to 9, and 2 is written from 4 to 5. The block of 1 has the
-forward zone [2, 8], and that of 2 the backward zone [4, 5]. The second lies inside the first: 2 must have replaced 1
-before 1 was read, so there is no order.
-
-An operation with an unknown outcome ("crashed") may or may not have happened. It *counts* only if an operation that
-counts observed its value; then it has no end. All completed operations count. If a value has several writers, those
-that began after every observer had ended cannot be its source, and have their own clusters. If more than one remains,
-the key is DECLINED and left to the general search.
+An operation with an unknown outcome is included only if an included operation observed its value; it is treated as
+never completing. If a value has several writers, those invoked after all its observers completed get their own
+clusters. If several candidates remain, the key is DECLINED and left to the general search.
 """
 
 from __future__ import annotations
@@ -92,21 +77,21 @@ def decide(
     Operation i expects the value ``need[i]`` and writes ``put[i]``. A *cluster* is a write with the reads of its
     value, and a *block* is a chain of clusters linked by compare-and-sets.
 
-    There are m operations in k keys, sorted by key (``start``) and beginning. The ``put`` of a read and the ``need``
-    of a write are -1. ``witness`` is filled with three numbers for each invalid key: the reason, and two operations
-    or clusters.
+    Operations are sorted by key, with offsets in ``start``, and then by invocation. ``put`` is -1 for a read, and
+    ``need`` is -1 for a write. For each invalid key, ``witness`` receives a reason code and the two conflicting
+    operations or clusters.
 
-    The other arrays are working memory:
+    The other arrays are scratch space:
 
-    - For each value: ``source``; ``late``, the last end of an operation that observed it (-1 if it is not needed,
-      because no writer is in doubt); ``head``, the last operation that put it, if several did.
-    - For each operation: ``owner``, its key; ``following``, or -1. While sources are sought, this is the previous
-      operation that put the same value; afterwards it is the cluster to which the operation belongs.
-    - For each cluster: ``low``, ``high``; ``child``, the cluster that must follow it; ``block``, the first cluster of
-      its block, or -1 if its operation does not count. There are m + k clusters, and the last k are those of the
-      initial values.
-    - For each position: ``mark``, which must be 0.
-    - For each key: ``now``, the latest forward zone in the scan.
+    - Per value: ``source`` (its writer), ``late`` (its observers' latest completion, or -1 if not computed) and
+      ``head`` (its last writer, if it has several).
+    - Per operation: ``owner`` (its key) and ``following`` (the previous writer of the same value, or -1; later reused
+      for the operation's cluster).
+    - Per cluster: ``low`` (earliest completion), ``high`` (latest invocation), ``child`` (the next cluster) and
+      ``block`` (its block's first cluster, or -1 if excluded). These have one entry per operation, followed by one
+      per key for the initial value.
+    - Per history position: ``mark``, which must be zeroed.
+    - Per key: ``now`` (the block that currently occupies the register during the sweep).
     """
     keys = len(start) - 1
     m = len(begin)
@@ -209,8 +194,9 @@ def gather(
 ) -> int:
     """Fill ``source`` with the write that produced each observed value of one key.
 
-    Returns DECLINED if a value has several possible writers, else INVALID if one has none, else VALID. DECLINED takes
-    precedence so that a history is never decided when one of its prefixes was not.
+    Returns DECLINED (this algorithm does not apply) if a value has several possible writers. Otherwise returns
+    INVALID if a value has no writer, or else VALID. This precedence ensures that if a prefix of a history is
+    declined, the full history is too.
     """
     what = VALID
     doubtful = False
@@ -245,8 +231,8 @@ def gather(
         if value < 0 or end[i] == CRASHED:
             continue
         at = i
-        # A cas with an unknown outcome must have succeeded if its value was observed, so trace its expected value
-        # too.
+        # If a cas with an unknown outcome wrote the observed value, that cas must have succeeded. The value that it
+        # expected then needs a writer too, so follow the chain backward.
         while value >= 0:
             writer = source[value]
             if writer < 0:
@@ -268,7 +254,8 @@ def gather(
                 break
             late[value] = CRASHED
             if head[value] >= 0:
-                # The value may now be observed later than before, so later writers may be its source, too.
+                # A cas with an unknown outcome can observe this value arbitrarily late, so reconsider all its
+                # writers.
                 source[value] = SEVERAL
     return what
 
@@ -409,10 +396,10 @@ def draw(
     mark: MutableSequence[int],
     now: MutableSequence[int],
 ) -> None:
-    """Record in ``mark`` where the zone of each write i starts, for the sweep in ``scan``.
+    """Mark the start of each write's time interval on the timeline ``mark``, so that ``scan`` can find conflicts.
 
-    The zone is the interval between the earliest completion (``low``) and the latest invocation (``high``) of the
-    write and the operations that depend on it. The mark is ``2 * (i + 1)``, plus 1 if ``high`` comes first.
+    For write i and the operations that depend on it, ``low[i]`` is the earliest completion and ``high[i]`` the latest
+    invocation. The interval lies between the two. Its mark is ``2 * (i + 1)``, plus 1 if ``high[i]`` is the earlier.
     """
     if high[beginning] > low[beginning]:
         now[key] = beginning

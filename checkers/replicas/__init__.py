@@ -1,14 +1,14 @@
-"""Checkers of what the members of a cluster must have in common, by their traces and final reads.
+"""Checkers that compare the replicas of a cluster, using their traces and final reads.
 
 | module | what |
 |---|---|
-| agreement, replica_logs | one log on all replicas |
-| state_divergence | one state after the same log |
+| agreement, replica_logs | all replicas decide the same log |
+| state_divergence | replicas that applied the same log have the same state |
 | raft_invariants, raft_mirror | Raft's safety properties, checked at every trace event |
 | catch_up | members that are behind catch up after the last heal |
 | convergence, in_flight | replicas agree after the last heal, and how soon |
 | spreading | how soon an update reaches all members |
 | crdt, crdt_merges, resurrections | replicas show the merge of all acknowledged updates |
-| tombstones | members forget in the end what was removed |
-| membership | members know which others run |
+| tombstones | members eventually garbage-collect their tombstones |
+| membership | members know which of their peers are alive |
 """

@@ -11,16 +11,18 @@ The log of a replicated system is a sequence of decided values. It must have the
 | forged | integrity | a decided value claims to be a client's operation, but this client never invoked it |
 | unproposed | validity | nobody proposed a decided value |
 | gap | prefix order | a node decided an index without the one before |
-| prefix | prefix order | of two nodes' deliveries neither is a prefix of the other |
+| prefix | prefix order | two nodes delivered sequences, and neither is a prefix of the other |
 | order | total order | two nodes delivered the same two values in opposite orders |
 
-The trace may have one of three forms (docs/formats.md). ``decide`` contains index and value. ``deliver`` contains
-only the value, and its index is the number of values before it. A replicated log, like Raft's, has ``append``,
-``truncate``, ``commit`` and ``apply``. Such a log may hold a request twice, because a client may ask again, so that
-is no duplicate.
+Nodes can report their log in three ways (docs/formats.md):
 
-Nodes in the option ``byzantine`` are ignored. Nobody knows what they proposed. So validity is judged only if the
-proposer is known to be correct, or if no node is Byzantine.
+- ``decide`` events, with an index and a value;
+- ``deliver`` events, with only a value, in log order;
+- Raft-style ``append``, ``truncate``, ``commit`` and ``apply`` events. Here a request may appear twice, because
+  clients retry.
+
+Nodes in the option ``byzantine`` are ignored. Their proposals are unknown, so validity is checked only if a value's
+proposer is known to be correct or no node is Byzantine.
 """
 
 from __future__ import annotations
@@ -72,12 +74,12 @@ class _Divergence(msgspec.Struct, gc=False):
     event: TraceEvent
 
     def told(self) -> str:
-        """Format the value that the other node delivered."""
+        """Format the expected value: the one that a peer of the diverging node had delivered at this index."""
         return _text(self.known.data.get("value", self.wanted))
 
 
 class Agreement(Stepwise):
-    """Checks that all replicas decide the same log, of values that somebody proposed.
+    """Checks that all replicas decide the same log, and that every decided value was proposed.
 
     Options: ``nodes``: all replicas. ``byzantine``: replicas whose trace does not count. ``gaps`` (default false):
     indexes may be decided in any order. ``repeats`` (default false): a value may be decided at several indexes.
@@ -105,7 +107,7 @@ class Agreement(Stepwise):
         self._positions = Positions(listed)
         self._bits: dict[str, int] = {}
         self._decided: dict[int, _Decision] = {}
-        # Value -> where it was first decided (see ``_packed``), oldest first.
+        # value -> (log index, trace index, node) of its first decision, packed into one integer; oldest first
         self._places: dict[Hashable, int] = {}
         self._logs: dict[str, Log] = {}
         self._commits: dict[str, int] = {}
@@ -226,8 +228,7 @@ class Agreement(Stepwise):
     def _report_order(self, node: str, divergence: _Divergence, last: int) -> None:
         """Report that two nodes delivered two values in opposite orders.
 
-        They had delivered different values at one index. Now one of them has also delivered the other one's value. So
-        they disagree on which of the two values comes first.
+        Called when two nodes delivered different values at one index, and one node later delivers the other's value.
         """
         if divergence.index < 0:
             return
@@ -263,7 +264,7 @@ class Agreement(Stepwise):
     # --- invariant checks ---------------------------------------------------------------------------------
 
     def _settle(self, node: str, index: int, value: Any, event: TraceEvent) -> None:
-        """Compare the decision of ``value`` at ``index`` by ``node`` with those of others."""
+        """Record that ``node`` decided ``value`` at ``index``, and report any conflict with an earlier decision."""
         self._events += 1
         self._high = max(self._high, index)
         if index <= self._positions.floor:
@@ -305,7 +306,7 @@ class Agreement(Stepwise):
 
     def _placed(self, index: int, value: Any, event: TraceEvent) -> None:
         if self._repeats or value == "":
-            return  # an empty entry may come any number of times
+            return  # duplicates are allowed: by the option ``repeats``, or for no-op entries
         key = identity(value)
         place = self._places.get(key)
         if place is None:
@@ -377,7 +378,10 @@ class Agreement(Stepwise):
         return self._verdict(coverage, why, found)
 
     def _strays(self) -> list[Anomaly]:
-        """Return the ``prefix`` anomalies: nodes whose deliveries differ and were not reported as ``order``."""
+        """Return a ``prefix`` anomaly for each node whose delivery sequence diverged from another node's.
+
+        Divergences that were already reported as ``order`` anomalies are skipped.
+        """
         return [
             Anomaly(
                 "prefix",

@@ -1,12 +1,12 @@
 """Does every running member catch up with the others once the faults are over? ("catch-up")
 
-Members write their position to the trace (docs/formats.md): the last index that they committed and applied, the last
-height that they decided, or how many updates they have. After the last heal a running member that is behind another
-one must move within ``settle_s``, or it is ``left-behind``. A member that is far behind may take longer to catch up,
-as long as its position moves or its data grows (``usage``).
+Members report their progress in the trace (docs/formats.md) as a commit index, applied index, decided height or
+update count. After the last fault is healed, a running member that lags behind another must make progress within
+``settle_s``, or it is reported as ``left-behind``. Catching up fully may take longer, as long as the member keeps
+advancing or its stored data keeps growing (``usage`` events).
 
-Members that lied are not judged. If the run ends sooner, or the trace has no positions, the result is valid, and
-``why`` says that nobody was judged.
+Byzantine members are not checked. If the run ends before ``settle_s`` has passed, or no member reports progress, the
+result is valid, with a note in ``why`` that nobody was checked.
 """
 
 from __future__ import annotations
@@ -38,9 +38,10 @@ ENDS = frozenset({"killed", "power_lost", "panic"})
 
 
 class _Position(msgspec.Struct, gc=False):
-    """A node's replication progress ``at`` (such as its commit index), and the trace event that reported it.
+    """A node's replication progress, and the trace event that reported it.
 
-    ``since``: when the node began to lag at this position; None if no node is ahead of it.
+    ``at`` is the position, such as a commit index. ``since`` is when the node began to lag there, or None if no node
+    is ahead of it.
     """
 
     at: int
@@ -85,7 +86,7 @@ class _Scale:
     def behind(self, member: str, running: Mapping[str, int]) -> tuple[_Position, str] | None:
         """Return a member's position and the running member that is furthest ahead of it; None if nobody is ahead.
 
-        ``running``: when each running member started. Members that stopped do not count, however far they were.
+        ``running`` maps each running member to its start time. Stopped members are ignored.
         """
         started = max(running[member], self.begun)
         own = self.positions.get(member) or _Position(0, -1, started, started)
@@ -99,11 +100,11 @@ class _Scale:
 
 
 class CatchUp(Stepwise):
-    """Checks that running members that are behind catch up with the others after the last heal.
+    """Checks that lagging members catch up after the last fault is healed.
 
-    Options: ``settle_s`` (10), ``catch_up_s`` (0): a member that is behind another one may stay at its position
-    for the longer of these two times. Other checkers read ``settle_s`` too; ``catch_up_s`` lengthens the time for
-    this one alone. ``byzantine``: members that are not judged.
+    Options: ``settle_s`` (10), ``catch_up_s`` (0): a lagging member may stall for the longer of these two durations.
+    ``settle_s`` is shared with other checkers; ``catch_up_s`` affects only this one. ``byzantine``: members to
+    ignore.
     """
 
     name = "catch-up"

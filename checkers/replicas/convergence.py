@@ -1,20 +1,19 @@
 """Do the replicas agree once the faults are over, and how soon? ("convergence")
 
-After the last heal and a quiet period the final phase begins, in which clients read every node. The last answers to
-all clients must be equal (``divergence``). Two answers may differ by an update of unknown outcome if it can have
-taken effect between the two reads (in_flight.py). The order of a list counts only with the option ``ordered_reads``,
-because sets have no order.
+After the last fault is healed and a quiet period has passed, clients read from every node. Their last reads must
+agree, or the checker reports ``divergence``. Two reads may differ by an update with an unknown outcome that could
+have taken effect between them (in_flight.py). Lists are compared without regard to order unless ``ordered_reads`` is
+set.
 
-With ``max_convergence_s`` replicas must also agree in time (``too-late``):
+If ``max_convergence_s`` is set, replicas must also converge within that time (``too-late``):
 
-- Elements (``add`` or ``broadcast``, and reads of lists): a read must show an element if it began at least
-  ``max_convergence_s`` after the element was acknowledged and after the last fault, unless somebody tried to remove
-  the element.
-- Other values: a read of the final phase that began at least ``max_convergence_s`` after the last heal must show what
-  the node showed at the end.
+- For sets, the time runs from an element's acknowledgement or the last heal, whichever is later. Reads that begin
+  after the deadline must contain the element, unless a client tried to remove it.
+- For other values, the time runs from the last heal. Final reads that begin after the deadline must match the node's
+  last read.
 
-The lag of an element at a node is the time from its acknowledgement to the end of the first read there that shows it.
-The coverage has the quantiles for each node.
+The result's ``coverage`` gives lag quantiles per node. The lag is the time from an element's acknowledgement until a
+read at that node first returns it.
 """
 
 from __future__ import annotations
@@ -45,9 +44,10 @@ ADDS = frozenset({"add", "broadcast"})
 class _Elements(msgspec.Struct):
     """The elements added to one set, and which nodes have returned them in reads.
 
-    ``acknowledged`` maps each element to its place in the order of acknowledgements. ``indexes`` and ``times`` list
-    the ops and times of the acknowledgements in that order. A read that begins now must show the elements in ``due``.
-    ``waiting`` has the elements that are not due yet, each with the time of its acknowledgement.
+    - ``acknowledged``: element -> its index in ``indexes`` and ``times``, which hold the history index and time of
+      each acknowledgement.
+    - ``due``: the elements whose convergence deadline has passed, so that every new read must contain them.
+    - ``waiting``: (acknowledgement time, element) for the elements that are not yet due.
     """
 
     acknowledged: dict[Hashable, int] = {}
@@ -65,7 +65,8 @@ class _Elements(msgspec.Struct):
 class Convergence(Running):
     """Checks that all replicas show the same data once the faults are over, and measures how soon.
 
-    Options: ``ordered_reads``: the order of a list counts. ``max_convergence_s``: the bound, by default none.
+    Options: ``ordered_reads``: lists must also agree in order. ``max_convergence_s``: the time allowed for
+    convergence (default: unlimited).
     """
 
     name = "convergence"
@@ -176,7 +177,7 @@ class Convergence(Running):
         last[node] = self._round[key][invoke.process] = operation
 
     def _calm(self, time: int) -> bool:
-        """Return whether, at ``time``, no fault has been active for at least ``max_convergence_s``."""
+        """Return whether the cluster has been fault-free for at least ``max_convergence_s`` at ``time``."""
         return self._bound is not None and not self._active and time >= self._healed + self._bound
 
     def _shown(self, node: str, ids: frozenset[Hashable], invoke: Op, done: Op) -> None:
@@ -282,7 +283,7 @@ class Convergence(Running):
     def _late(self, compared: set[bytes]) -> list[Anomaly]:
         """Return ``too-late`` anomalies for nodes whose value still changed after the convergence deadline.
 
-        Reads of sets are left out, because ``_shown`` judges them element by element.
+        Sets are skipped, because each of their elements has its own deadline, which ``_shown`` checks.
         """
         found: list[Anomaly] = []
         if self._updated or self._bound is None:

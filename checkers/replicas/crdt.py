@@ -1,21 +1,22 @@
-"""Is what replicas show in the end the merge of all acknowledged updates? ("crdt")
+"""Do replicas end up with the merge of all acknowledged updates? ("crdt")
 
-For each key this checker compares the last read of each node in the final phase with a reference merge
-(crdt_merges.py). The option ``crdt`` names the type. Without it the functions of the history tell the type:
-``remove`` an or-set, ``add`` or ``broadcast`` with lists a g-set, ``increment`` or ``decrement`` a pn-counter.
+For each key, the checker compares every node's final read with a reference merge (crdt_merges.py). The option
+``crdt`` names the data type. By default the type is inferred from the operations: ``add`` with ``remove`` means
+or-set, ``add`` or ``broadcast`` with list-valued reads means g-set, and ``increment`` or ``decrement`` means
+pn-counter.
 
 | anomaly | the final read of a node |
 |---|---|
 | missing-update | lacks an acknowledged update that nothing undid |
 | resurrected-element | shows an element that was removed at a node that knew every add of it |
 | phantom-element | shows an element or value that nobody added or wrote |
-| counter-overshoot, counter-undershoot | is too great or too small, whichever of the unknown updates happened |
+| counter-overshoot, counter-undershoot | is too high or too low, even allowing for updates with an unknown outcome |
 | lww-wrong-winner | shows a value other than that of the write that wins |
-| lost-update | shows a value although a node that knew it accepted a later write |
-| superseded-value | shows two values side by side, though the writer of one had seen the other, and so replaced it |
+| lost-update | shows a value that a node had already seen when it acknowledged a newer write |
+| superseded-value | shows two values as concurrent, although one had overwritten the other |
 
-The checker "convergence" judges whether replicas are equal, and how soon. Memory holds all updates, because the merge
-needs them all.
+The "convergence" checker tests whether replicas agree, and how soon. This checker keeps all updates in memory,
+because the merge needs them.
 """
 
 from __future__ import annotations
@@ -46,8 +47,9 @@ class _Final(msgspec.Struct, gc=False):
 
 
 class _Key(msgspec.Struct):
-    """The updates and reads of one key. ``open``: process -> pending update. ``final``: node -> its last final
-    read.
+    """The updates and reads of one key.
+
+    ``open`` maps each process to its pending update. ``final`` maps each node to its latest read in the final phase.
     """
 
     key: Any
@@ -139,7 +141,7 @@ class Crdt(Running):
         return explain_resurrections(super().check(record), record.trace)
 
     def violated(self) -> bool:
-        """Return False, because a later read of the final phase may replace an earlier one."""
+        """Return False: only each node's last read counts, so no violation is certain before the run ends."""
         return False
 
     def _kind(self) -> str | None:
@@ -214,7 +216,7 @@ class Crdt(Running):
 
 
 def _content(kind: str, value: Any) -> bytes:
-    """Return the value as bytes that are equal for equal values. The order of sets does not count."""
+    """Encode a value canonically for comparison, ignoring the order of set elements."""
     if kind in SETS and isinstance(value, list | tuple):
         return b",".join(sorted(map(canonical, value)))
     return canonical(value)

@@ -1,23 +1,22 @@
 """The reference merge for each conflict-free data type (CRDT): what replicas must show after all updates.
 
-These are small implementations of their own, written from the papers (Shapiro et al., A comprehensive study of
-convergent and commutative replicated data types, 2011). They share no code with any node. A history does not say
-which updates a replica had seen when it made another one. So only what follows with certainty is judged:
+The merges follow Shapiro et al., A comprehensive study of convergent and commutative replicated data types (2011),
+and share no code with the nodes under test. A history does not record which updates a replica had seen, so only
+definite violations are reported:
 
-- **g-set**: an element is there if it was added and acknowledged, and not if it was never added.
-- **or-set**: a remove deletes only those adds of the element that its node had seen. So the element must be there if
-  an acknowledged add of it began after every remove of it had ended. It must not be there if nobody added it, or if
-  each add was surely seen by a remove. Otherwise it may be there or not. A remove has surely seen an add in two
-  cases: the remove's node had acknowledged the add before, as nodes keep what they acknowledge; or a read at that
-  node had shown the element when there was only this add.
-- **g-counter, pn-counter**: the sum, from 0, of the acknowledged updates and any of the unknown ones.
-- **lww-register**: the value of the latest acknowledged write, or of an unknown one. The latest write has the
-  greatest ``timestamp`` in its completion. Without timestamps, any write may be the latest, unless it had ended more
-  than ``skew_ms`` before another one began. (Clocks may differ by ``skew_ms``.)
-- **mv-register**: a value is there if no other write can have seen it. It is not beside a value whose write has
-  surely seen it: by the vector clocks in the completions, or else because one followed the other at one node.
+- **g-set**: every acknowledged element must be present, and elements that were never added must be absent.
+- **or-set**: an element must be present if an acknowledged add began after all removes of the element had completed.
+  It must be absent if it was never added, or if each add was definitely observed by a remove. A remove observed an
+  add if its node had acknowledged that add, or had returned the element in a read when no other add existed.
+- **g-counter, pn-counter**: the value is the sum of all acknowledged updates and any subset of the indeterminate
+  ones.
+- **lww-register**: the value comes from the acknowledged write with the highest ``timestamp``, or from an
+  indeterminate write. Without timestamps, any write may win unless it completed more than ``skew_ms`` (the allowed
+  clock skew) before another began.
+- **mv-register**: a value must be present if no other write could have observed it. It must not appear together with
+  a value that overwrote it, according to vector clocks or else the order of writes at one node.
 
-Each function takes the updates of one key and what a replica showed, and yields what is wrong with it.
+Each function takes one key's updates and a replica's read result, and yields the anomalies.
 """
 
 from __future__ import annotations
@@ -155,8 +154,9 @@ def _all_seen(
 
 
 def _saw(remove: Update, add: Update, element: Hashable, adds: Sequence[Update], sights: Shown) -> bool:
-    """Return whether the node of a remove had surely seen an add before: it accepted the add itself, or a read there
-    showed the element when this was its only add.
+    """Return whether ``remove`` definitely observed ``add``.
+
+    It did if the removing node had accepted the add, or had returned the element in a read when no other add existed.
     """
     if remove.node is None or not add.before(remove):
         return False
@@ -240,8 +240,9 @@ def last_writer_wins(case: Case, value: Any) -> Iterator[Wrong]:
 def _lost_to(
     writes: Sequence[Update], value: Hashable, acknowledged: Sequence[Update], sights: Shown
 ) -> Iterator[Wrong]:
-    """Yield a ``lost-update`` if a node that had already seen the final ``value`` acknowledged another write, which
-    should have won.
+    """Yield a ``lost-update`` if the register's final ``value`` should have been overwritten.
+
+    That is the case if a node acknowledged another write after it had seen ``value``.
     """
     if len(writes) != 1:
         return

@@ -1,12 +1,10 @@
-"""Updates that may take effect between two reads.
+"""Decides whether two reads differ only because of updates that were still in flight.
 
-A client without an answer does not know whether its update happened. It may even happen later: a member can hold it
-back until the cluster works again, and propose it then. So if two answers differ only by such updates, members need
-not disagree: the updates may have taken effect between the two reads. This requires that the reads that show the
-updates can have come after the reads that do not.
+An update whose client got no reply may take effect much later: for example, a member may queue it until the cluster
+recovers. Two reads that differ only by such updates do not prove divergence, provided that the read which includes
+the updates could have happened second.
 
-An update may take effect until ``TAKES_EFFECT_S`` after its invocation and after the last heal. A member that lacks
-it later has diverged.
+An update counts as in flight until ``TAKES_EFFECT_S`` after its invocation or the last heal, whichever is later.
 """
 
 from __future__ import annotations
@@ -46,7 +44,7 @@ def separates(
 def _leads(
     updates: Sequence[InFlight], before: Sequence[Operation], after: Sequence[Operation], ordered: bool
 ) -> bool:
-    """Return whether some of the updates turn the earlier answers into the later ones."""
+    """Return whether some of the ``updates`` explain the change between the reads ``before`` and ``after``."""
     asked = max(read.begin for read in before)
     if any(read.end is not None and read.end < asked for read in after):
         return False

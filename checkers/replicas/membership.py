@@ -1,21 +1,22 @@
-"""Do the members of a cluster know which others run? ("membership")
+"""Do members know which of their peers are alive? ("membership")
 
-Members write to the trace how they see one another (``member`` events, docs/formats.md). Their hosts write when a
-process ended or started. Most anomalies are about the end, when no fault has been in force for ``settle_s``:
+The checker compares the members' views of one another (``member`` events, docs/formats.md) with the actual process
+starts and stops. The first two anomalies apply at the end of the run, after ``settle_s`` without faults.
 
 | anomaly | what was seen |
 |---|---|
-| live-seen-dead | a member runs, and others believe that it is dead |
-| dead-seen-alive | a member has stopped, and others believe that it is alive |
-| back-from-the-dead | at any time: a member was really dead, and another one believed an old claim that it lives |
-| older-incarnation | at any time: a member believed a claim about another one that it knew to be out of date |
-| false-positive | running members without a fault were declared dead more than ``false_positives_max`` times |
-| also false-positive | a member that had stood still for less than ``standstill_s`` declared a healthy one dead |
+| live-seen-dead | a running member is considered dead |
+| dead-seen-alive | a stopped member is considered alive |
+| back-from-the-dead | a stale message made a dead member appear alive again |
+| older-incarnation | a member's view of a peer went back to a lower incarnation number |
+| false-positive | healthy members were declared dead more than ``false_positives_max`` times |
+| also false-positive | a member that was paused for less than ``standstill_s`` declared a healthy peer dead |
 
-A member that was only unreachable says with a greater incarnation that it lives. So a partition that heals causes no
-``back-from-the-dead``. A member that restarts may hear old claims first, but it must remember which members came back
-after they had left. A suspicion is wrong if the suspected member was running, and no fault had been in force within
-``settle_s`` on that member or on the network. The coverage counts all suspicions, and the wrong ones among them.
+A healed partition causes no ``back-from-the-dead``, because an unreachable member returns with a higher incarnation
+number. A restarted member may briefly hold stale views, but must remember which peers had left and rejoined.
+
+The result's ``coverage`` counts all suspicions and the false ones. A suspicion is false if its target was running and
+no fault had affected the target or the network within ``settle_s``.
 """
 
 from __future__ import annotations
@@ -48,8 +49,9 @@ OF_THE_NETWORK = frozenset({MESSAGES, TIMELY_MESSAGES})
 
 
 class _Process(msgspec.Struct, gc=False):
-    """Whether the process of a member is ``up``, as its host reports it. ``time`` and ``event``: since when; ``how``:
-    how it ended.
+    """The actual state of a member's process, as reported by its host.
+
+    ``time`` and ``event`` (a trace index) say when it entered this state. If it is down, ``how`` says how it ended.
     """
 
     up: bool
@@ -76,9 +78,9 @@ class _View(msgspec.Struct, gc=False):
 
 
 class _Rejoin(msgspec.Struct, gc=False):
-    """A record that ``observer`` saw ``member`` rejoin after leaving, which it must remember across restarts.
+    """A record that ``observer`` saw ``member`` leave and rejoin. The observer must remember this across restarts.
 
-    ``lapse``: the trace index and time at which the observer reverted to the outdated state "left", if it did.
+    ``lapse``: the trace index and time at which the observer reverted to the outdated state "left", or None.
     """
 
     observer: str
@@ -89,7 +91,7 @@ class _Rejoin(msgspec.Struct, gc=False):
     lapse: tuple[int, int] | None = None
 
     def forgotten(self, now: int) -> bool:
-        """Return whether the observer went back to the older incarnation, and has had time to correct that."""
+        """Return whether the observer has wrongly considered the rejoined member gone for at least ``RECOVERY``."""
         return self.lapse is not None and now >= self.lapse[1] + RECOVERY
 
 
@@ -105,11 +107,12 @@ class _Claim(msgspec.Struct, gc=False):
 
 
 class Membership(Stepwise):
-    """Checks that members know which other members run.
+    """Checks that members know which of their peers are alive.
 
-    Options: ``nodes``: all members. ``settle_s`` (10): how soon all members must know of a change.
-    ``false_positives_max``: by default no limit. ``standstill_s`` (0): how long a member may stand still without
-    declaring others dead. ``byzantine``: members whose events do not count.
+    Options: ``nodes``: all members. ``settle_s`` (10): how soon all members must learn of a change.
+    ``false_positives_max``: how often healthy members may be declared dead (default: unlimited). ``standstill_s``
+    (0): a member that is paused for less than this must not declare healthy peers dead. ``byzantine``: members whose
+    events are ignored.
     """
 
     name = "membership"
@@ -221,9 +224,7 @@ class Membership(Stepwise):
             known.lapse = (view.event, view.time) if is_old and ended >= known.time + STORED else None
 
     def _lapses(self) -> list[Anomaly]:
-        """Return anomalies for members that, despite an intact disk, forgot on restart that another one had
-        rejoined.
-        """
+        """Return an anomaly for each member that forgot a peer's rejoin after restarting with an intact disk."""
         found = []
         damaged = {node for f in self._nemesis.faults() if PERHAPS_LIFE in f.takes for node in f.targets}
         last = [known for _, known in sorted(self._returns.items()) if known.forgotten(self._last_event)]
@@ -313,9 +314,9 @@ class Membership(Stepwise):
     def _is_hasty(self, claim: _Claim) -> bool:
         """Return whether a briefly paused member wrongly declared a healthy member dead.
 
-        This is judged only if nothing else explains it. From ``standstill_s`` before the suspicion on, no other fault
-        may have hit these two members or the network, and faults may have hit one further member at most. (If several
-        members suspect the same one, it is declared dead sooner.)
+        Returns False if another fault could be the cause: one that affected either member or the network, during the
+        suspicion or up to ``standstill_s`` before it. Also returns False if two or more other members had faults,
+        because suspicions from several members shorten the timeout.
         """
         if claim.state != DEAD or not self._standstill:
             return False
@@ -341,7 +342,10 @@ class Membership(Stepwise):
         return Anomaly("false-positive", [], [claim.event], text, {"member": claim.member, "by": claim.by})
 
     def _in_the_end(self, processes: dict[str, _Process], end: int) -> list[Anomaly]:
-        """Return anomalies for wrong alive/dead views at the end, among members unchanged for ``settle_s``."""
+        """Return an anomaly for each member that its peers wrongly consider alive or dead at the end of the run.
+
+        Members whose process changed state within the last ``settle_s`` are ignored.
+        """
         settled = {name: p for name, p in processes.items() if p.time <= end - self._settle}
         observers = [name for name, p in settled.items() if p.up and name not in self._liars]
         found = []

@@ -1,4 +1,4 @@
-"""The part of "raft-invariants" that judges votes, leaders and members."""
+"""The part of the Raft checker that covers votes, leader elections and membership changes."""
 
 from __future__ import annotations
 
@@ -12,23 +12,23 @@ from checkers.words import seconds
 
 
 class ElectionRules(Stepwise):
-    """The state of each node, as the trace reports it, and Raft's rules for votes, leaders and members."""
+    """The base of the Raft checker, which tracks node states and checks votes, elections and membership."""
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
         nodes = names(self.options, "nodes")
         self._nodes: dict[str, Mirror] = {}
         self._electorate = Electorate(nodes)
-        self._voters_of: dict[int, Voters] = {}  # term -> who could vote for its leader
+        self._voters_of: dict[int, Voters] = {}  # term -> the eligible voters in its election
         self._judge_by(nodes)
         # term -> its leader, and the trace index and time of the event by which it became the leader
         self._leaders: dict[int, tuple[str, int, int]] = {}
         self._entries = entries = Entries()
         self._committed = entries.committed
-        self._committed_at: dict[int, int] = {}  # term -> highest index that a node committed in it
+        self._committed_at: dict[int, int] = {}  # term -> highest index committed during that term
 
     def _settle(self, n: Mirror) -> None:
-        """Report committed entries that a node removed and did not append again at once."""
+        """Report committed entries that a node truncated from its log and did not immediately re-append."""
         raise NotImplementedError
 
     def _note(self, kind: str, trace_indexes: list[int], explanation: str, **data: Any) -> None:
@@ -37,7 +37,7 @@ class ElectionRules(Stepwise):
     # --- members ------------------------------------------------------------------------------------------
 
     def _node(self, name: str) -> Mirror:
-        """Return the recorded state of a node. A node that the trace names for the first time has an empty log."""
+        """Return the tracked state of the node ``name``, creating it with an empty log on first use."""
         if name not in self._nodes:
             self._nodes[name] = Mirror(name)
         return self._nodes[name]
@@ -140,7 +140,7 @@ class ElectionRules(Stepwise):
             self._check_election(term, self._leaders[term][0], time)
 
     def _check_restriction(self, n: Mirror, candidate: Mirror, term: int, index: int, time: int) -> None:
-        """Report a vote for a candidate whose log is less up-to-date than the voter's own (5.4.1)."""
+        """Report a vote for a candidate whose log is less up-to-date than the voter's own (Raft paper, 5.4.1)."""
         stood, theirs = candidate.stood
         own = n.last_entry()
         if stood != term or theirs >= own:
@@ -157,8 +157,9 @@ class ElectionRules(Stepwise):
         )
 
     def _check_election(self, term: int, leader: str, time: int) -> None:
-        """Report a double vote if ``leader``'s majority needed nodes that lost their vote in a crash and voted
-        again.
+        """Report a double vote if ``leader`` won only thanks to nodes that voted twice in ``term``.
+
+        Such a node voted for ``leader``, forgot the vote in a crash, and then voted for another candidate.
         """
         suspects = []
         support = 0

@@ -1,4 +1,4 @@
-"""The fields that events of a Raft core must have."""
+"""Validation of the required fields of Raft trace events."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ INTEGERS: dict[str, tuple[tuple[str, int], ...]] = {
 
 
 def expect(event: TraceEvent) -> None:
-    """Raise MalformedHistoryError, with one line, if an event lacks what its kind requires."""
+    """Raise MalformedHistoryError if the event lacks a field that its kind requires."""
     kind, data = event.kind, event.data
     for name, least in INTEGERS[kind]:
         if integer(event, name) < least:

@@ -1,6 +1,6 @@
 """Does every event of the trace respect Raft's safety properties? ("raft-invariants")
 
-The names come from Figure 3 of the paper and from etcd's TLA+ specification:
+The names come from Figure 3 of the Raft paper and from etcd's TLA+ specification:
 
 | property | what must hold |
 |---|---|
@@ -10,7 +10,7 @@ The names come from Figure 3 of the paper and from etcd's TLA+ specification:
 | LeaderAppendOnly | a leader never removes entries from its own log |
 | LogMatching | if two logs have an entry with the same index and term, they are equal up to there |
 | LeaderCompleteness | a new leader holds every entry that was committed in earlier terms |
-| StateMachineSafety | no two nodes commit different entries at an index (states: state_divergence.py) |
+| StateMachineSafety | no two nodes commit different entries at an index (see also state_divergence.py) |
 | ExecutedOnce | a request that is in the log twice changes the state only once (section 8) |
 | CommittedIsDurable | a majority of logs holds every committed entry, and no node removes one that it acknowledged |
 | CurrentTermCommit | a leader counts replicas only for entries of its own term (section 5.4.2, Figure 8) |
@@ -18,20 +18,19 @@ The names come from Figure 3 of the paper and from etcd's TLA+ specification:
 | LatestConfiguration | a node uses the last configuration in its log, committed or not (thesis 4.1) |
 | CurrentTermChange | a leader changes the members only after it has committed in its own term (raft-dev, 2015) |
 
-Members may come and go (event ``members``). A majority is always one of the voters in the log of the node that needs
-it: the leader that was elected, or that committed the entry.
+Membership can change (``members`` events). A majority is counted among the voters configured in the leader's log.
 
-An entry that a leader of term T committed is durable because a majority acknowledged it in term T. A node that has
-reached T follows only later leaders, which have the entry. So it never removes the entry, except by a crash
-(CommittedIsDurable). A node that has not reached T was not counted. It may have the same entry from an earlier
-leader, and must replace it if a leader between the two asks for that. A majority still holds the entry.
+A node that has reached term T must never truncate an entry committed in T, since all later leaders have that entry. A
+node in an earlier term may do so, because it was not part of the majority that committed the entry.
 
-The checker rebuilds each node's log (the terms of its entries) from ``append``, ``truncate`` and ``started``. By
-LogMatching a pair (index, term) stands for the whole log up to there, so every check takes O(1) per entry. The trace
-tells what a node has in memory, and a restart tells what its disk kept. If a node died before a vote was on disk, the
-vote never left the node. So a vote that a restart lost counts only if its candidate could not have won without it.
+The checker rebuilds each node's log from ``append``, ``truncate`` and ``started`` events. By LogMatching, (index,
+term) identifies a whole log prefix, so each check takes O(1) per entry.
 
-An entry is named by its identity, ``client:msg_id``, and with a history also by its operation (checkers/requests.py).
+A vote that was lost in a crash may never have been sent, because nodes persist votes before sending them. Such a vote
+therefore counts only if its candidate could not have won without it.
+
+Reports identify an entry by its request id, ``client:msg_id``, and by its operation if a history is available
+(checkers/requests.py).
 """
 
 from __future__ import annotations
@@ -52,9 +51,9 @@ from checkers.words import listing, seconds
 class RaftInvariants(ElectionRules):
     """Checks Raft's safety properties at every event of the trace.
 
-    Options: ``nodes``: the first members. ``one_clock`` (true): the trace tells exactly which of two nodes did
-    something first. Without it the checker does not judge whether a majority held an entry at the moment of its
-    commit. It still finds committed entries that are removed later.
+    Options: ``nodes``: the initial members. ``one_clock`` (true): whether the trace orders events exactly across
+    nodes. If false, the checker does not verify that a majority held each entry at commit time, but still detects
+    committed entries that are removed later.
     """
 
     name = "raft-invariants"
@@ -110,7 +109,7 @@ class RaftInvariants(ElectionRules):
             handler(self._node(event.node), event.index, event.time, event.data)
 
     def result(self) -> Result:
-        """Return the verdict so far. It is unknown if the trace has no events of Raft, or has gaps."""
+        """Return the verdict so far, which is unknown if the trace has gaps or contains no Raft events."""
         honest = [n for name, n in self._nodes.items() if name not in self._electorate.liars]
         for n in honest:
             if n.owed:
@@ -137,7 +136,7 @@ class RaftInvariants(ElectionRules):
         return Result("valid", self.name, coverage=coverage)
 
     def check(self, record: Record) -> Result:
-        """Judge ``record.trace``. Without ``record.nodes`` the members are those with events of Raft."""
+        """Check ``record.trace``. If ``record.nodes`` is empty, every node that logged a Raft event is a member."""
         nodes = record.nodes or tuple(sorted({e.node for e in record.trace if e.kind in self._handlers}))
         return super().check(Record(record.history, record.trace, nodes, record.options))
 
@@ -219,16 +218,16 @@ class RaftInvariants(ElectionRules):
         while held > after and terms[held - 1] != committed[held - 1]:
             held -= 1
         if held > after:
-            # The node must append the committed entries up to ``held`` again. ``owed`` records this, and _settle
-            # reports it if the node does not. The node's term is at least that of its last entry.
+            # Committed entries up to index ``held`` are being truncated. Remember this, so that ``_settle`` can
+            # report it unless the node re-appends them. The node's term is at least that of its last entry.
             n.owed, n.owed_at, n.owed_time, n.owed_term = held, index, time, max(n.term, terms[-1])
         del terms[after:]
         n.synced = min(n.synced, after)
 
     def _settle(self, n: Mirror) -> None:
-        """Report committed entries that a node removed and did not append again at once.
+        """Report committed entries that a node truncated from its log and did not immediately re-append.
 
-        This is wrong only if the node had reached the term in which they were committed.
+        The truncation is allowed if the node had not yet reached the term in which the entries were committed.
         """
         owed, n.owed = n.owed, 0
         terms, committed = n.terms, self._committed

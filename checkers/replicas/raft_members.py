@@ -11,19 +11,19 @@ Voters = tuple[str, ...]
 
 
 class Electorate:
-    """The configurations (sets of voters) that nodes reported. A log entry sets a configuration, and it holds in
-    every log that has this entry.
+    """The Raft configurations (sets of voters) that nodes reported, keyed by the log entry that introduced each.
 
-    A log is given by the terms of its entries. The events of nodes in ``liars`` do not count.
+    Methods take a log as the list of its entries' terms. ``liars`` holds the Byzantine nodes, whose events are
+    ignored.
     """
 
     __slots__ = ("_entries", "_first", "_indexes", "_reported", "liars")
 
     def __init__(self, first: Sequence[str]) -> None:
         self._first: Voters = tuple(first)
-        self._entries: dict[int, dict[int, Voters]] = {}  # index -> term -> the voters from there on
+        self._entries: dict[int, dict[int, Voters]] = {}  # log index -> term -> the voters set by that entry
         self._indexes: list[int] = []
-        self._reported: dict[str, Voters] = {}  # node -> the voters whose votes it counts
+        self._reported: dict[str, Voters] = {}  # node -> the voter set that it last reported using
         self.liars: set[str] = set()
 
     def tell(self, node: str, index: int, voters: Voters, terms: Sequence[int]) -> None:
@@ -49,11 +49,11 @@ class Electorate:
         return self._first
 
     def majority(self, voters: Voters) -> int:
-        """Return how many honest voters a majority contains at least: the quorum size minus the Byzantine voters."""
+        """Return the minimum number of honest nodes in any majority of ``voters``."""
         return len(voters) // 2 + 1 - len(self.liars.intersection(voters))
 
     def outdated(self, node: str, terms: Sequence[int]) -> str:
-        """Describe how the voters whose votes a node counts differ from those in its log; "" if they do not."""
+        """Describe how the voter set that ``node`` uses differs from the one in its log; "" if they match."""
         reported, logged = self._reported.get(node), self.of(terms)
         if not reported or set(reported) == set(logged):
             return ""

@@ -18,7 +18,7 @@ INDEX_BITS = 40
 
 
 class Entries:
-    """The entries of all logs. By LogMatching, index and term identify an entry.
+    """The entries of all nodes' logs. By Raft's Log Matching property, an index and a term identify an entry.
 
     ``committed[index - 1]`` is the term of the committed entry at ``index``.
     """
@@ -26,9 +26,11 @@ class Entries:
     __slots__ = ("commits", "committed", "first", "ids", "prevs")
 
     def __init__(self) -> None:
-        self.ids: dict[int, str] = {}  # (index, term) -> the entry's request id, ``client:msg_id``
+        # (index, term) packed into one integer -> the entry's request id, ``client:msg_id``
+        self.ids: dict[int, str] = {}
         self.first: dict[str, int] = {}  # request id -> the first index at which it was committed
-        self.prevs: dict[int, int] = {}  # (index, term) -> term of the entry before it
+        # (index, term) packed into one integer -> the term of the preceding entry
+        self.prevs: dict[int, int] = {}
         self.committed: list[int] = []
         self.commits: list[tuple[int, int, int, str]] = []
         """commits in rising order: (last committed index, trace index, time, node)"""
@@ -49,7 +51,7 @@ class Entries:
         return True
 
     def name(self, index: int, term: int) -> str:
-        """Return an entry's name, as in ``entry 57 of term 3 (c4:12: process 4's 12th operation)``."""
+        """Describe a log entry for a report: its index, its term and the client request that it holds."""
         return f"entry {index} of term {term} ({named(self.ids.get(term << INDEX_BITS | index, ''))})"
 
     def identities(self, *entries: tuple[int, int]) -> list[str]:
@@ -69,7 +71,7 @@ class Entries:
         return text, [ids[committed[i - 1] << INDEX_BITS | i] for i in own[:ENTRIES_MAX]]
 
     def committed_by(self, index: int) -> tuple[int, str]:
-        """Return the event that first committed an index, and its node and time, as in ``n0 at 1.2 s``."""
+        """Return the first commit of log entry ``index`` as (trace index, text such as ``n0 at 1.2 s``)."""
         _, event, time, node = self.commits[bisect_left(self.commits, (index,))]
         return event, f"{node} at {seconds(time)}"
 
@@ -112,44 +114,40 @@ class Mirror:
 
     def __init__(self, name: str) -> None:
         self.name = name
-        self.terms: list[int] = []  # the terms of entries 1, 2, ... of its log
+        self.terms: list[int] = []  # the term of each log entry, starting at index 1
         self.synced = 0  # the log is durable at least up to this index
-        self.unsynced: deque[tuple[int, int]] = (
-            deque()
-        )  # (trace index, resulting log length) of each append that is not yet synced
+        # (trace index, resulting log length) of each append that is not yet synced
+        self.unsynced: deque[tuple[int, int]] = deque()
         self.term = 0
         self.commit = 0
-        self.lead_term = 0  # the term it leads now, else 0
-        self.votes: dict[int, tuple[str, int]] = {}  # term -> for whom it voted, trace index of the vote
+        self.lead_term = 0  # the node's term while it is leader, otherwise 0
+        self.votes: dict[int, tuple[str, int]] = {}  # term -> (candidate, trace index of the vote)
         self.lost_votes: dict[int, tuple[str, int]] = {}  # votes that the node lost in a crash
-        self.applied: tuple[int, Any] = (
-            0,
-            None,
-        )  # the last index that it reported as applied, and its state there
-        self.stood = (0, (0, 0))  # (term, ``last_entry()``) of its latest candidacy
+        self.applied: tuple[int, Any] = (0, None)  # (index, state hash) of the node's latest ``apply`` event
+        # the node's latest candidacy: (election term, (last log term, last log index))
+        self.stood = (0, (0, 0))
         self.owed = 0  # committed entries up to this index were removed and not yet appended again
-        self.owed_at = self.owed_time = self.owed_term = (
-            0  # trace index, time and term of the truncation that set ``owed``
-        )
+        # trace index, time and term at which the node last truncated committed entries
+        self.owed_at = self.owed_time = self.owed_term = 0
 
     def term_at(self, index: int) -> int:
-        """Return the term of an entry of the log; 0 if it has none at this index."""
+        """Return the term of the log entry at ``index``, or 0 if there is no such entry."""
         return self.terms[index - 1] if 0 < index <= len(self.terms) else 0
 
     def last_entry(self) -> tuple[int, int]:
-        """Return the term and index of the log's last entry. The greater pair is the more up-to-date log (5.4.1)."""
+        """Return (term, index) of the last log entry. A more up-to-date log compares greater (Raft paper, 5.4.1)."""
         return (self.terms[-1], len(self.terms)) if self.terms else (0, 0)
 
     def sync(self, events: int) -> None:
-        """Note that the disk has everything that the node had appended before the trace event ``events``."""
+        """Mark as durable all entries that the node appended before the trace index ``events``."""
         while self.unsynced and self.unsynced[0][0] < events:
             self.synced = max(self.synced, self.unsynced.popleft()[1])
 
     def recover(self, last: int, last_term: int, prevs: Mapping[int, int]) -> tuple[int, int] | None:
-        """Set the log to the one that ends with this entry, after a restart or a snapshot.
+        """Rebuild the log after a restart or snapshot, so that it ends at index ``last`` with term ``last_term``.
 
-        The entries before it come from the trace. If one of them is missing there, returns its index and term, and
-        leaves the entries as they were; otherwise returns None.
+        Earlier entries are found through ``prevs``, which gives the term of each entry's predecessor. Returns None on
+        success. If an entry is missing from ``prevs``, returns its (index, term) and leaves the log unchanged.
         """
         self.synced, self.applied = last, (0, None)
         self.unsynced.clear()

@@ -1,8 +1,7 @@
 """Replica logs reconstructed from the trace: the value that each node has at each index.
 
-Entries that every replica has passed are forgotten. So memory grows with the distance between replicas, not with the
-length of the run. If a node restarts with another log than it had, the entries are unknown, and ``value`` returns
-``UNKNOWN``.
+Entries are discarded once every replica is past them, so memory grows with replication lag, not with the length of
+the run. If a node restarts with a log that does not match the reconstructed one, its entries become ``UNKNOWN``.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ FORGET_EVERY = 256
 
 
 def entries_of(event: TraceEvent) -> Sequence[Sequence[Any]]:
-    """Return the entries of an ``append``, as a list of [term, identity]. Raises MalformedHistoryError."""
+    """Return the [term, request id] entries of an ``append`` event, or raise MalformedHistoryError."""
     entries = event.data.get("entries")
     if not isinstance(entries, list | tuple):
         raise MalformedHistoryError(
@@ -42,7 +41,7 @@ def entries_of(event: TraceEvent) -> Sequence[Sequence[Any]]:
 
 
 class Log:
-    """The log of one node. ``entries[index]`` is (term, identity)."""
+    """The log of one node. ``entries[index]`` is (term, request id)."""
 
     __slots__ = ("entries", "last")
 
@@ -107,7 +106,7 @@ KINDS = frozenset({"append", "truncate", "snapshot", "started"})
 class Positions:
     """The log index that each replica has reached. ``floor`` is a low-water mark that all replicas have passed.
 
-    If it is unknown which replicas there are, the floor stays 0.
+    If the set of replicas is unknown, ``floor`` stays 0.
     """
 
     __slots__ = ("_steps", "at", "floor", "listed")

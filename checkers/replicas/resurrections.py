@@ -1,8 +1,8 @@
 """Uses the trace to explain how a removed set element reappeared.
 
-A remove cancels the adds that its node had seen. Every member must keep its tombstone until no member can still
-send one of those adds. A member that drops the tombstone too early (event ``forgot``) may accept such an add as new
-(event ``learned``), or fail to propagate the remove.
+A remove cancels the adds that its node had seen. Every member must keep the remove's tombstone until no member can
+still send one of those adds. A member that drops the tombstone too early (event ``forgot``) may accept such an add as
+new (event ``learned``), or fail to propagate the remove.
 """
 
 from __future__ import annotations
@@ -19,8 +19,11 @@ KIND = "resurrected-element"
 
 
 class _Remove(msgspec.Struct):
-    """A remove operation. ``undone``: ids of the adds that it cancelled. ``known`` and ``forgot`` map each node to
-    the event in which it received the remove and dropped its tombstone, respectively.
+    """A remove operation on a replicated set.
+
+    - ``undone``: the ids of the adds that it cancelled.
+    - ``known``: node -> the event in which the node received the remove.
+    - ``forgot``: node -> the event in which the node dropped the tombstone.
     """
 
     event: TraceEvent
@@ -32,8 +35,8 @@ class _Remove(msgspec.Struct):
 class _Element(msgspec.Struct):
     """The adds and removes of one set element, by id.
 
-    ``returns`` has a pair (event, remove) for each time a node accepted an add again after dropping the tombstone
-    of the remove that had cancelled it.
+    ``returns`` lists the element's resurrections as (event, remove) pairs. In each event, a node accepted a cancelled
+    add because it had already dropped that remove's tombstone.
     """
 
     adds: dict[str, TraceEvent] = {}
@@ -125,7 +128,7 @@ def _returned(story: _Element) -> tuple[str, list[TraceEvent]]:
 
 
 def _stayed(remove: _Remove, ignorant: list[str]) -> tuple[str, list[TraceEvent]]:
-    """Describe how members kept the element because nobody told them of the remove."""
+    """Explain that a removed element survived because the members in ``ignorant`` never received the remove."""
     forgot = sorted(remove.forgot.values(), key=lambda event: event.index)
     text = f"Why it is still there: {_undone(remove)}, and {listing(ignorant)} never heard of that"
     if forgot:

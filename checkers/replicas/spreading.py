@@ -1,16 +1,15 @@
-"""How soon does every member have an update that one of them accepted? ("spreading")
+"""How quickly does an update reach every member? ("spreading")
 
-A member that accepts an update from a client writes ``update`` to the trace. Every other member writes ``learned``
-when it gets the update (docs/formats.md). The time between the two is the update's lag at that member. A lag says
-little if the network was split. So there is a second figure: the longest part of the lag in which no fault was in
-force. It must not exceed ``max_convergence_s`` (``too-late``).
+A member logs an ``update`` event when it accepts a client's update, and each other member logs ``learned`` on
+receiving it (docs/formats.md). The time between the two events is the *lag*. Since faults can delay an update
+arbitrarily, only the longest fault-free part of the lag is checked. If that exceeds ``max_convergence_s``, the
+checker reports ``too-late``.
 
-A newer update may overtake an older one: if a register is written again, members learn only the newer value. So an
-update that some member never learned is counted, but is no anomaly. The checkers "convergence" and "crdt" judge by
-clients' reads whether anything is missing.
+An update that never reaches some member is counted but is not an anomaly, because a newer write may have superseded
+it. The "convergence" and "crdt" checkers detect missing data from clients' reads.
 
-The report draws ``curve`` from the coverage. It divides the run into stretches. For the updates accepted in each one,
-``half_ms`` is the median lag, and ``all_ms`` the greatest.
+For the report's chart, ``coverage["curve"]`` groups updates into time buckets and gives each bucket's median lag
+(``half_ms``) and maximum lag (``all_ms``).
 """
 
 from __future__ import annotations
@@ -41,12 +40,12 @@ class _Update(msgspec.Struct, gc=False):
 
 
 class Spreading(Stepwise):
-    """Measures how soon every member has an update that one of them accepted.
+    """Measures how quickly each update reaches every member.
 
-    Options: ``nodes``: all members. ``max_convergence_s``: the bound, by default none. ``byzantine``: members
-    whose events do not count.
+    Options: ``nodes``: all members. ``max_convergence_s``: the longest delay allowed (default: unlimited).
+    ``byzantine``: members whose events are ignored.
 
-    Memory holds the updates that some member has not learned, and a few bytes for each lag.
+    The checker stores each update until all members have it, plus a few bytes per measured delay.
     """
 
     name = "spreading"
@@ -69,7 +68,7 @@ class Spreading(Stepwise):
         of these two events, and the member's number
         """
         self._updates = 0
-        # whether clients invoked anything, and whether an update of theirs succeeded
+        # ``_asked``: a client invoked some operation. ``_changed``: a client's update succeeded.
         self._asked = self._changed = False
 
     def _place(self, node: str) -> int:
@@ -118,7 +117,10 @@ class Spreading(Stepwise):
         return self._verdict(coverage, self._unknown(spread=bool(taken)))
 
     def _unknown(self, *, spread: bool) -> str:
-        """Return why the verdict is unknown, or "". If clients only read, there was nothing to spread."""
+        """Return the reason for an unknown verdict, or "" if the run can be judged. Read-only runs can be judged.
+
+        ``spread`` says whether any update reached a second member.
+        """
         if not self._asked and not self._updates:
             return "nobody asked for anything"
         if self._changed and not self._updates:
@@ -151,7 +153,7 @@ class _Calm:
         self._ends = [last for _, last in self._spans]
 
     def longest(self, first: int, last: int) -> int:
-        """Return the longest time without a fault between two moments."""
+        """Return the length of the longest fault-free interval between the times ``first`` and ``last``."""
         longest, since = 0, first
         for at in range(bisect_right(self._ends, first), len(self._spans)):
             start, stop = self._spans[at]

@@ -1,12 +1,10 @@
 """Do replicas that applied the same log have the same state? ("state-divergence")
 
-From time to time each node writes ``apply {index, state}``: a hash of its state machine after everything up to that
-index. Two nodes must have the same hash for the same index, and so must a node that applies it again after a restart.
-An anomaly names the first index at which two nodes differ, the last one at which they agreed, and the entries
-between.
+Each node periodically logs an ``apply`` event with a log index and a hash of its state at that index. All hashes for
+one index must be equal, including those from a replay after a restart. An anomaly names the first index at which two
+nodes differ, the last index at which they agreed, and the entries in between.
 
-If the hash covers everything that was applied, it stays different after the first difference. So a node is reported
-only once until it restarts.
+A diverged state usually stays diverged, so each node is reported only once until it restarts.
 """
 
 from __future__ import annotations
@@ -44,7 +42,7 @@ class StateDivergence(Stepwise):
         self._logs: dict[str, Log] = {}
         # Log index -> the first event for each distinct state hash.
         self._states: dict[int, list[TraceEvent]] = {}
-        self._agreed: dict[str, int] = {}  # node -> the last index at which it agreed with another
+        self._agreed: dict[str, int] = {}  # node -> the last index at which its state matched a peer's
         self._accused: set[str] = set()
         self._reporters: set[str] = set()
         self._events = self._compared = 0
@@ -80,9 +78,9 @@ class StateDivergence(Stepwise):
             self._forget(self._positions.floor)
 
     def _compare(self, node: str, index: int, variants: list[TraceEvent], event: TraceEvent) -> None:
-        """Compare a node's state with the first one at this index. Report each different state once.
+        """Compare a node's state hash with the first hash reported for ``index``, and report each new mismatch once.
 
-        Nodes may have different states at this index. ``variants`` has the first event that shows each of them.
+        ``variants`` holds the first event for each distinct hash seen at this index.
         """
         self._compared += 1
         state = event.data["state"]
@@ -120,7 +118,11 @@ class StateDivergence(Stepwise):
         )
 
     def _between(self, first: int, last: int, node: str, other: str) -> tuple[str, list[str]]:
-        """Describe the entries since both nodes agreed: those that differ, or else the last common ones."""
+        """Describe the log entries ``first`` to ``last`` that may have made two nodes diverge.
+
+        Returns (text, request ids) for the entries on which the two logs differ or, if the logs match, the most
+        recent entries.
+        """
         own, its = self._log(node), self._log(other)
         differ: list[str] = []
         same: list[str] = []

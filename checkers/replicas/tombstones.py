@@ -1,12 +1,12 @@
-"""Do members forget in the end what was removed? ("tombstones")
+"""Do members eventually garbage-collect their tombstones? ("tombstones")
 
-A member that learns of a remove keeps a record (a tombstone) until no other member can bring back the removed
-element. Then it writes ``forgot`` to the trace (docs/formats.md). All records must be gone if for ``settle_s`` all
-members ran, nothing changed and no fault was in force. One that is left is a ``kept-tombstone``: members that never
-drop their records run out of memory.
+A member keeps a tombstone for each remove until no peer can bring the element back. It then drops the tombstone and
+logs a ``forgot`` event (docs/formats.md). All tombstones must be gone once the cluster has spent ``settle_s`` with
+all members up, no updates and no faults. Any that remains is a memory leak, reported as ``kept-tombstone``.
 
-The last update of each origin (the part of an update's id before the colon) may stay, because the origin's next
-update refers to it. Records from before a restart do not count, because the disk may have lost them.
+There are two exceptions. A tombstone may stay if it is the latest update from its origin (update ids are
+``origin:number``), because the origin's next update refers to it. Tombstones from before a restart are ignored,
+because the disk may have lost them.
 """
 
 from __future__ import annotations
@@ -30,8 +30,8 @@ ENDS = frozenset({"killed", "power_lost", "panic"})
 class _Member(msgspec.Struct):
     """A member's tombstones since its last start.
 
-    ``removes``: id of a remove -> trace index at which the member got its tombstone. ``newest``: origin of updates
-    -> the highest sequence number received from it.
+    - ``removes``: remove id -> the trace index at which the member stored the tombstone.
+    - ``newest``: originating replica -> the highest update sequence number received from it.
     """
 
     removes: dict[str, int] = {}
@@ -43,8 +43,8 @@ class _Member(msgspec.Struct):
 class Tombstones(Stepwise):
     """Checks that members garbage-collect their tombstones once no member needs them.
 
-    Options: ``nodes``: all members. ``settle_s`` (10): how long they have to forget. ``byzantine``: members whose
-    events do not count.
+    Options: ``nodes``: all members. ``settle_s`` (10): the time allowed for dropping tombstones. ``byzantine``:
+    members whose events do not count.
     """
 
     name = "tombstones"
@@ -87,7 +87,7 @@ class Tombstones(Stepwise):
         if event.data.get("f") == "remove":
             self._removes.add(name)
         elif event.kind == "update":
-            # this id belonged to a remove that a power loss undid, and the member used it again for another update
+            # The id of a remove that was lost in a power failure can be reused for another kind of update.
             self._removes.discard(name)
         if name in self._removes:
             member.removes[name] = event.index
