@@ -88,6 +88,11 @@ def looked_up(spec: RunSpec) -> Plan:
         raise UsageError(f"workload: {e}") from e
     system, foreign = described(spec), adapter(spec)
     if spec.bin is None and system is None and foreign is None:
+        if spec.system == "mcp":
+            raise UsageError(
+                "system: which MCP server? expected the file that says how it starts and which tool is which "
+                "request: --system ./FILE.py --env process (docs/mcp.md)"
+            )
         known = (*SYSTEMS, *adapters())
         raise UsageError(f"system: unknown system {spec.system!r}{nearest(spec.system, known)}")
     served_by = system or foreign
