@@ -55,6 +55,8 @@ OTHERS = {
 """Other tools' names, in lower case without dashes -> the checkers' names. The checkers do not rename functions by
 this table: they only propose the name to the user.
 """
+OF_STACKS = ("push", "pop")
+"""names that only the user can declare to be a queue's: judged as a queue, a sound stack is invalid"""
 DONE = ("acquire", "append", "cas", "enqueue", "insert", "push", "put", "release", "write")
 """functions that answer false if they changed nothing"""
 
@@ -194,7 +196,7 @@ def meant(name: str, known: Collection[str]) -> str | None:
     """Suggest the operation in ``known`` that ``name`` probably means ("acquire" for "tryLock"), or return None."""
     plain = re.sub(r"[\W_]", "", name).lower()
     same = [other for other in sorted(known) if re.sub(r"[\W_]", "", other).lower() == plain]
-    other = same[0] if same else OTHERS.get(plain)
+    other = same[0] if same else None if plain in OF_STACKS else OTHERS.get(plain)
     return other if other in known else None
 
 

@@ -62,7 +62,10 @@ async def take(
     await cluster.start_all()
     founders = min(spec.nodes, len(planned.served))
     patience_s = max(requests.SET_UP_S, PATIENCE * (spec.recovery_s or 0.0))
-    await requests.set_up(workload, cluster, caller(process=SETUP_PROCESS), patience_s, founders)
+    setup_call = caller(process=SETUP_PROCESS)
+    await requests.set_up(workload, cluster, setup_call, patience_s, founders)
+    if planned.system is None:
+        await requests.await_set_up(planned, cluster, setup_call, planned.served[:founders])
     ledger.nemesis(cluster.now(), "phase", {"name": "main"})
     faults, ended = cluster.mailbox(), cluster.mailbox()
 

@@ -15,7 +15,7 @@ from typing import Any
 import msgspec
 
 from checkers.history import Op
-from checkers.runs.stats import refused
+from checkers.runs.stats import ANSWERS, refused
 from checkers.words import canonical
 from harness.environment import Cluster
 from harness.errors import UsageError, one_line
@@ -36,6 +36,8 @@ times of the system: 4 in which the system may recover, and 2 in which it must t
 SET_UP_S = 10.0
 """how long a node may take until it answers the first requests"""
 AGREE_S = 10.0
+AGREEING = frozenset({"convergence", "bank"})
+"""checkers that expect replicas to agree in the final reads"""
 PAUSE_S = 0.25
 """seconds between two rounds of final reads, or two attempts at a request of the set-up"""
 
@@ -108,11 +110,36 @@ async def _try_setup(
     return None
 
 
+async def await_set_up(subject: Subject, runtime: Runtime, call: Call, nodes: Sequence[str]) -> None:
+    """Wait until every node shows what the set-up wrote or refuses to be read, for at most ``agree_s``."""
+    is_set_up = subject.workload.is_set_up
+    if is_set_up is None:
+        return
+    deadline = _agree_by(subject, runtime)
+    for node in nodes:
+        while runtime.now() < deadline:
+            try:
+                if await is_set_up(node, call):
+                    break
+            except (CallError, CallTimeoutError) as e:
+                if (
+                    isinstance(e, CallError)
+                    and (e.definite or e.code == UNANSWERED)
+                    and e.code not in ANSWERS
+                ):
+                    break
+            await runtime.sleep_until(runtime.now() + int(PAUSE_S * SECOND))
+
+
+def _agree_by(subject: Subject, runtime: Runtime) -> int:
+    return runtime.now() + int(subject.spec.options.get("agree_s", AGREE_S) * SECOND)
+
+
 async def settle(subject: Subject, runtime: Runtime, interpreter: Interpreter) -> None:
     """Repeat the workload's final reads until all nodes agree or the ``agree_s`` timeout expires."""
-    if subject.workload.final is None or "convergence" not in subject.workload.checkers:
+    if subject.workload.final is None or AGREEING.isdisjoint(subject.workload.checkers):
         return
-    deadline = runtime.now() + int(subject.spec.options.get("agree_s", AGREE_S) * SECOND)
+    deadline = _agree_by(subject, runtime)
     while runtime.now() < deadline:
         read = await interpreter.run(Round(final(subject, runtime)))
         assert isinstance(read, Round)

@@ -30,8 +30,17 @@ class BankClient:
         if op.f == "transfer":
             await call(node, {"type": "transfer", **op.value})
             return ok(op, node, op.value)
-        reply = await call(node, {"type": "txn", "txn": [["r", account, None] for account in ACCOUNTS]})
-        return ok(op, node, {str(account): balance for _, account, balance in field(reply, "txn", Micros)})
+        return ok(op, node, await _balances(node, call))
+
+
+async def _balances(node: str, call: Call) -> dict[str, Any]:
+    reply = await call(node, {"type": "txn", "txn": [["r", account, None] for account in ACCOUNTS]})
+    return {str(account): balance for _, account, balance in field(reply, "txn", Micros)}
+
+
+async def is_set_up(node: str, call: Call) -> bool:
+    """Return whether the node shows every account with its first balance."""
+    return await _balances(node, call) == {str(account): BALANCE for account in ACCOUNTS}
 
 
 def setup(nodes: tuple[str, ...]) -> list[tuple[str, dict[str, Any]]]:
@@ -70,6 +79,7 @@ WORKLOAD = Workload(
     checkers=("bank", "stats", "availability", "progress"),
     requests=("write", "txn", "transfer"),
     setup=setup,
+    is_set_up=is_set_up,
     judging={"accounts": list(ACCOUNTS), "total": BALANCE * len(ACCOUNTS), "balance": BALANCE},
     options=OPTIONS,
 )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Protocol
 
 import msgspec
@@ -71,3 +71,5 @@ class Workload(msgspec.Struct):
     """the options that ``generator`` and ``final`` take; they raise OptionError for any other"""
     spare: dict[str, dict[str, Any]] = {}
     """Maps each optional request type to the workload options that turn it off, for systems that lack it."""
+    is_set_up: Callable[[str, Call], Awaitable[bool]] | None = None
+    """``(node, call)``: asks whether the node shows what ``setup`` wrote, as replicas may lag"""

@@ -8,4 +8,5 @@
 | causal_register, causal_reverse, monotonic | Jepsen's tests of these names |
 | long_fork | two readers that see two writes in opposite orders |
 | bank, adya_g2 | a total and a predicate that transactions must preserve |
+| accounts, subsets | whether transfers explain the final balances of a bank |
 """

@@ -1,29 +1,36 @@
-"""Detection of lost bank transfers, by comparing final reads with the balances that the transfers imply."""
+"""Detection of lost bank transfers and of stuck replicas, by comparing the last reads with the transfers."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Hashable, Mapping
+from itertools import combinations
 from typing import Any, NamedTuple
 
+from checkers.consistency.subsets import Subsets, Transfer
 from checkers.history import Op
+from checkers.running import Findings
+from checkers.words import listing, plural, seconds, who
+
+ROUNDING = 1e-9
+"""the fraction by which a fractional balance may differ from the sum of its transfers"""
 
 
-class Missed(NamedTuple):
-    """A final read in which one account's balance lies outside the range that the transfers allow."""
+class _Read(NamedTuple):
+    """A read after the last transfer. ``begin`` is the position of its invocation, and ``since`` the position from
+    which on its node has shown these balances.
+    """
 
     invoke: Op
     op: Op
-    account: str
-    balance: Any
-    low: Any
-    high: Any
-    """the lowest and the highest balance that the account may have had"""
+    balances: dict[str, Any]
+    begin: int
+    since: int
 
 
 class ExpectedBalances:
-    """The balances that acknowledged transfers lead to, and whether reads after the last transfer agree.
+    """The balances that transfers lead to, and whether reads after the last transfer agree.
 
-    A transfer with an unknown outcome may have been done or not, so each account has a lowest and a highest balance.
+    A read agrees if it shows all acknowledged transfers, and some subset of those with an unknown outcome.
     ``opening``: the balance that every account had at first.
     """
 
@@ -31,22 +38,15 @@ class ExpectedBalances:
         self._opening = opening
         self._acknowledged: dict[str, Any] = {}
         """account -> the sum of all acknowledged transfers to it, less those from it"""
-        self._unsure: dict[str, tuple[Any, Any]] = {}
-        """account -> two sums of transfers with an unknown outcome: of those from it, below 0, and of those to it"""
+        self._unsure: list[Transfer] = []
         self._open: dict[int | str, Mapping[str, Any]] = {}
         """process -> its transfer that is not completed yet"""
         self._last = 0
         """the position of the last op of a transfer"""
-        self._agrees = False
-        self._missed: Missed | None = None
-
-    @property
-    def missed(self) -> Missed | None:
-        """A final read that contradicts the transfers, or None.
-
-        It is None as soon as one final read agrees with them, because the others may have hit lagging replicas.
-        """
-        return None if self._agrees else self._missed
+        self._final: int | None = None
+        self._reads: dict[Hashable, _Read] = {}
+        """balances -> the last read that showed them"""
+        self._by_node: dict[str, _Read] = {}
 
     def begin(self, op: Op, position: int) -> None:
         """Record the invocation of a transfer."""
@@ -57,29 +57,115 @@ class ExpectedBalances:
         """Record the completion of a transfer and update the expected balances."""
         transfer = self._open.pop(op.process)
         self._forget_reads(position)
-        for account, amount in (
-            (transfer["from"], -transfer["amount"]),
-            (transfer["to"], transfer["amount"]),
-        ):
-            if op.type == "ok":
-                self._acknowledged[str(account)] = self._acknowledged.get(str(account), 0) + amount
-            elif op.type == "info":
-                low, high = self._unsure.get(str(account), (0, 0))
-                self._unsure[str(account)] = low + min(amount, 0), high + max(amount, 0)
+        giver, taker, amount = str(transfer["from"]), str(transfer["to"]), transfer["amount"]
+        if op.type == "ok":
+            self._acknowledged[giver] = self._acknowledged.get(giver, 0) - amount
+            self._acknowledged[taker] = self._acknowledged.get(taker, 0) + amount
+        elif op.type == "info":
+            self._unsure.append((giver, taker, amount))
 
-    def read(self, invoke: Op, begin: int, op: Op, balances: dict[str, Any]) -> None:
-        """Compare a read of all accounts with the expected balances, unless it began before the last transfer
-        ended.
-        """
-        if begin < self._last or self._open or self._agrees:
+    def finish(self, position: int) -> None:
+        """Record the start of the final reads, by which replicas must have caught up."""
+        self._final = position
+
+    def read(self, invoke: Op, begin: int, op: Op, end: int, balances: dict[str, Any]) -> None:
+        """Record a read of all accounts, unless it began before the last transfer ended."""
+        if begin < self._last or self._open:
             return
+        node = op.node or invoke.node or ""
+        before = self._by_node.get(node)
+        since = before.since if before is not None and before.balances == balances else end
+        self._by_node[node] = self._reads[_key(balances)] = _Read(invoke, op, balances, begin, since)
+
+    def judge(self, found: Findings) -> dict[str, Any]:
+        """Add lost transfers and stuck replicas to ``found``. Return the coverage."""
+        reads = [read for read in self._reads.values() if self._is_final(read)] or list(self._reads.values())
+        subsets = Subsets(self._unsure)
+        agrees = {_key(read.balances): self._agrees(read.balances, subsets) for read in reads}
+        if set(agrees.values()) != {False}:
+            self._compare_nodes(agrees, found)
+        elif found.room("lost-transfer"):
+            self._report_loss(max(reads, key=lambda read: read.begin), found)
+        how = "unchecked" if not reads else "ranges" if None in agrees.values() else "exact"
+        return {"unknown_transfers": len(self._unsure), "final_balances": how}
+
+    def _is_final(self, read: _Read) -> bool:
+        return self._final is not None and read.begin > self._final
+
+    def _expected(self, account: str) -> Any:
+        return self._opening + self._acknowledged.get(account, 0)
+
+    def _out_of_range(self, balances: dict[str, Any]) -> str | None:
+        """Return an account whose balance is below or above all that unknown transfers allow, or None."""
+        low = {account: self._expected(account) for account in balances}
+        high = dict(low)
+        for giver, taker, amount in self._unsure:
+            for account, change in ((giver, -amount), (taker, amount)):
+                if account in balances:
+                    (low if change < 0 else high)[account] += change
         for account, balance in balances.items():
-            certain = self._opening + self._acknowledged.get(account, 0)
-            low, high = (certain + unsure for unsure in self._unsure.get(account, (0, 0)))
-            if not low <= balance <= high:
-                self._missed = Missed(invoke, op, account, balance, low, high)
+            off = max(low[account] - balance, balance - high[account])
+            if off > (ROUNDING * max(1, abs(balance)) if isinstance(off, float) else 0):
+                return account
+        return None
+
+    def _agrees(self, balances: dict[str, Any], subsets: Subsets) -> bool | None:
+        """Return whether the transfers explain the balances; None if only the range of each was checked."""
+        if self._out_of_range(balances) is not None:
+            return False
+        if not self._unsure:
+            return True
+        changes = {account: balance - self._expected(account) for account, balance in balances.items()}
+        whole = all(isinstance(n, int) and a in changes and b in changes for a, b, n in self._unsure)
+        if not whole or any(change % 1 for change in changes.values()):
+            return None
+        return subsets.reach({account: int(change) for account, change in changes.items()})
+
+    def _report_loss(self, read: _Read, found: Findings) -> None:
+        expected = {account: self._expected(account) for account in read.balances}
+        differing = [account for account in expected if expected[account] != read.balances[account]]
+        unsure = (
+            f"no subset of the {plural(len(self._unsure), 'transfer')} of unknown outcome explains that, and "
+        )
+        text = (
+            f"after the last transfer, {who(read.op)} read {_shown(read.balances, differing)} at "
+            f"{seconds(read.op.time)}; expected {_shown(expected, differing)} by the acknowledged transfers; "
+            f"{unsure if self._unsure else ''}no later read agrees with them"
+        )
+        account = self._out_of_range(read.balances) or differing[0]
+        found.keep(
+            "lost-transfer", (read.invoke.index, read.op.index), text, account=account, expected=expected
+        )
+
+    def _compare_nodes(self, agrees: Mapping[Hashable, bool | None], found: Findings) -> None:
+        """Report two nodes whose final reads differ, unless a late transfer may have come between the reads."""
+        final = [read for _, read in sorted(self._by_node.items()) if self._is_final(read)]
+        for one, other in combinations(final, 2):
+            differing = [a for a, n in one.balances.items() if other.balances.get(a, n) != n]
+            behind = [read for read in (one, other) if agrees.get(_key(read.balances)) is False]
+            lasting = max(one.since, other.since) < min(one.begin, other.begin)
+            if differing and (behind or lasting) and found.room("divergence"):
+                shown = (
+                    f"{who(r.op)} read {_shown(r.balances, differing)} at {seconds(r.op.time)}"
+                    for r in (one, other)
+                )
+                blame = f"; the transfers do not lead to what {who(behind[0].op)} read" if behind else ""
+                text = (
+                    f"in the final reads {', and '.join(shown)}{blame}. If replicas need longer to catch up, "
+                    "raise the option agree_s"
+                )
+                found.keep("divergence", (op.index for r in (one, other) for op in (r.invoke, r.op)), text)
                 return
-        self._agrees = True
 
     def _forget_reads(self, position: int) -> None:
-        self._last, self._agrees, self._missed = position, False, None
+        self._last = position
+        self._reads.clear()
+        self._by_node.clear()
+
+
+def _key(balances: Mapping[str, Any]) -> Hashable:
+    return frozenset(balances.items())
+
+
+def _shown(balances: Mapping[str, Any], accounts: list[str]) -> str:
+    return "{" + listing([f"{account}: {balances[account]}" for account in accounts], 12) + "}"

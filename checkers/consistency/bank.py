@@ -9,8 +9,10 @@ Under snapshot isolation and stronger models a read shows a state between two tr
 | wrong-total | the balances do not add up to the total |
 | negative-balance | an account is overdrawn although that is not allowed |
 | lost-transfer | acknowledged transfers are in no read that began after the last transfer |
+| divergence | replicas still differ in the final reads |
 
-Lost transfers keep the total. They are looked for if the option ``balance`` says what each account had at first.
+The last two keep the total. They are looked for if the option ``balance`` says what each account had at first
+(accounts.py). Before the final reads, a read may be stale by any amount.
 
 A read is reported for the first of these that applies. Its value is a map of account to balance, a list of
 [account, balance], a transaction's list of ["r", account, balance], or the balances alone, in the order of the option
@@ -23,9 +25,10 @@ import math
 from typing import Any
 
 from checkers.consistency.accounts import ExpectedBalances
+from checkers.faults import FINAL, PHASE
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
-from checkers.running import Findings, Running, conclude
+from checkers.running import Running, conclude
 from checkers.words import canonical, listing, seconds, who
 
 READS = frozenset({"read", "txn"})
@@ -40,12 +43,20 @@ class Bank(Running):
     ``negative_balances`` (default false: an account may not be overdrawn), ``balance`` (the first balance of every
     account; default: unknown, and lost transfers are not looked for).
 
-    Accounts are compared as text, because keys of JSON maps are texts. Memory is flat.
+    Accounts are compared as text, because keys of JSON maps are texts. Memory grows with the transfers of unknown
+    outcome.
     """
 
     name = "bank"
     functions = READS | {"transfer"}
-    anomalies = ("unknown-account", "nil-balance", "wrong-total", "negative-balance", "lost-transfer")
+    anomalies = (
+        "unknown-account",
+        "nil-balance",
+        "wrong-total",
+        "negative-balance",
+        "lost-transfer",
+        "divergence",
+    )
 
     def __init__(self, options: Any = None) -> None:
         super().__init__(options)
@@ -62,6 +73,11 @@ class Bank(Running):
         self._lowest: Any = None
         self._highest: Any = None
 
+    def disturbed(self, op: Op, position: int) -> None:
+        phase = op.value.get("name") if op.f == PHASE and isinstance(op.value, dict) else None
+        if self._expected is not None and phase == FINAL:
+            self._expected.finish(position)
+
     def began(self, op: Op, position: int) -> None:
         if self._expected is not None and op.f == "transfer":
             self._expected.begin(op, position)
@@ -77,7 +93,7 @@ class Bank(Running):
         self._reads += 1
         wrong = self._wrong(balances)
         if wrong is None and self._expected is not None:
-            self._expected.read(invoke, begin, op, balances)
+            self._expected.read(invoke, begin, op, end, balances)
         if wrong is not None and self.found.room(wrong[0]):
             kind, text, data = wrong
             at = f"{who(op)} read at {seconds(op.time)}"
@@ -114,25 +130,10 @@ class Bank(Running):
         if self._reads:
             coverage |= {"lowest_total": self._lowest, "highest_total": self._highest}
         unknown = "" if self._reads else "no read of the accounts was ok"
-        return conclude(self.name, self.anomalies, self._all_found(), coverage, unknown)
-
-    def _all_found(self) -> Findings:
-        """Return the anomalies so far plus any lost transfer, which is not stored because a later read may refute
-        it.
-        """
-        missed = self._expected.missed if self._expected is not None else None
-        if missed is None:
-            return self.found
-        found = self.found.copy()
-        invoke, op, account, balance, low, high = missed
-        possible = f"{low}" if low == high else f"{low} to {high}"
-        if found.room("lost-transfer"):
-            text = (
-                f"after the last transfer, {who(op)} read {balance} in account {account} at {seconds(op.time)}. "
-                f"By the acknowledged transfers it has {possible}, and no later read shows that"
-            )
-            found.keep("lost-transfer", (invoke.index, op.index), text, account=account)
-        return found
+        found = self.found.copy()  # later ops may refute what the last reads show
+        if self._expected is not None:
+            coverage |= self._expected.judge(found)
+        return conclude(self.name, self.anomalies, found, coverage, unknown)
 
 
 def _same(total: Any, other: Any) -> bool:

@@ -17,7 +17,7 @@ may last longer, but need not.
 
 | anomaly | what was seen |
 |---|---|
-| two-holders | two leases of one key, both held for certain at one moment |
+| two-holders | two leases of one key, held for certain by two processes at one moment |
 | use-after-expiry | an operation under a lease was accepted that began when the lease was over for certain |
 | renewed-after-expiry | a lease that was over for certain was renewed |
 | outlived-lease | a read that began when the lease was over for certain showed the value bound to it |
@@ -231,6 +231,11 @@ class Leases(Running):
             for other in key.leases
             if self._latest_expiry(other) >= invoke.time or other.end_before_release is not None
         ]
+        for other in key.leases:
+            if (
+                other.granted.process == invoke.process
+            ):  # a system may replace the lease of a holder who asks again
+                other.end = min(other.end, invoke.time)
         self._report_overlaps(key, lease, op)
         key.leases.append(lease)
 
@@ -243,7 +248,7 @@ class Leases(Running):
         for other in key.leases:
             if other is lease or max(lease.begin, other.begin) > min(lease.end, other.end):
                 continue
-            if other.name in lease.rivals:
+            if other.name in lease.rivals or other.granted.process == lease.granted.process:
                 continue
             lease.rivals.add(other.name)
             other.rivals.add(lease.name)

@@ -268,6 +268,8 @@ class Tasks(Running):
                     f"{seconds(first.begin)} on at least, and {who(second.done)} was given it with token "
                     f"{second.token} at {seconds(second.done.time)}"
                 )
+                if first.done.process == second.done.process:
+                    text += " (two claims by one process count as two workers)"
                 self._report("two-holders", task, text, last.invoke, last.done, claim.invoke, claim.done)
         if last is not None and last.token > claim.token:
             claim.over = last.done

@@ -3,6 +3,7 @@
 | module | what |
 |---|---|
 | progress, pace | operations succeed again after a heal, and as fast as before |
+| contention | refusals that locks and leases explain |
 | elections | elections settle |
 | leadership | one leader at a time, which nobody disturbs |
 | takeover | another member takes the lead after the leader is gone |

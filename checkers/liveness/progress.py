@@ -19,6 +19,9 @@ in less than half a second, their silence proves nothing. Nodes and keys are jud
 than the bound after the last heal, or after the start of a run without faults. If a client tries other nodes by
 itself, this checker cannot see a dead one. checkers/liveness/startup.py finds it in the trace.
 
+Refusals that locks and leases explain (contention.py) count against neither a key nor the pace. The verdict is
+unknown if the final phase ends in failures at every node, and no node served a quarter of its requests in that phase.
+
 The checker "availability" measures rates and recovery times, and this one judges them. Memory grows with the number
 of faults, and of keys used since the last heal.
 """
@@ -32,6 +35,7 @@ import msgspec
 
 from checkers.faults import FINAL, PHASE, Fault
 from checkers.history import Op
+from checkers.liveness.contention import Contention
 from checkers.liveness.pace import ASKED_MIN, SHOWN_MAX, SILENT_NS, Pace, timed_out
 from checkers.operations import Operation
 from checkers.result import Anomaly, Result
@@ -42,6 +46,8 @@ from checkers.words import canonical, identity, plural, seconds
 
 BOUND_S = 2.0
 """the default time within which an operation must succeed after a heal"""
+FINAL_MIN, FINAL_SHARE = 20, 4
+"""of at least FINAL_MIN requests in the final phase, some node should serve 1 / FINAL_SHARE of its own"""
 
 
 class _Silent(msgspec.Struct, gc=False):
@@ -81,6 +87,9 @@ class Progress(Running):
         self._bound = int(bound_s * SECOND)
         self._nemesis = Disturbances()
         self._pace = Pace(self._bound)
+        self._contention = Contention(self._bound)
+        self._final: dict[str | None, tuple[int, int, bool]] | None = None
+        """node -> its requests in the final phase, how many of them succeeded, and whether the last one did"""
         self._recovering: dict[int, int] = {}
         """number of each healed fault after which nothing has succeeded yet -> ns in which clients paused before the
         final phase, which do not count as time to recover
@@ -95,7 +104,7 @@ class Progress(Running):
     def _since_heal(self, heal: Op | None) -> None:
         self._heal = heal
         self._asked: list[int] = []
-        self._asked_count = self._answered_since = 0
+        self._asked_count = self._answered_since = self._contended = 0
         self._patient = False
         """whether an operation failed in another way than by a short time-out"""
         self._nodes: dict[Hashable, _Silent | None] = {}
@@ -111,6 +120,7 @@ class Progress(Running):
         if op.f == PHASE and isinstance(value, dict) and value.get("name") == FINAL:
             heals = {f.number: f.stop.time for f in self._nemesis.faults() if f.stop is not None}
             self._pace.finish()
+            self._final = {}
             self._recovering = {f: op.time - max(self._end, heals.get(f, op.time)) for f in self._recovering}
         elif not isinstance(value, dict) or type(value.get("fault")) is not int:
             return
@@ -118,6 +128,7 @@ class Progress(Running):
             self._pace.applied(op.time)
         elif value.get("phase") == "stop":
             self._pace.healed(op.time)
+            self._contention.healed(op.time)
             self._since_heal(op)
             self._recovering[value["fault"]] = 0
 
@@ -134,8 +145,13 @@ class Progress(Running):
 
     def ended(self, invoke: Op, begin: int, op: Op, end: int) -> None:
         self._end = op.time
-        self._pace.ended(invoke, op)
+        contended = self._contention.explains(invoke, op, self.open.values())
+        self._contention.ended(invoke, op)
+        self._contended += contended
+        if not contended:
+            self._pace.ended(invoke, op)
         good = answered(Operation(invoke, begin, op, end))
+        self._count_final(invoke.node, good=good)
         if good:
             self._answered += 1
             self._answered_since += 1
@@ -147,7 +163,7 @@ class Progress(Running):
         late = invoke.time - (self._heal.time if self._heal is not None else self._begin or 0) > self._bound
         subjects: list[tuple[dict[Hashable, _Silent | None], Any, bool]] = [
             (self._nodes, invoke.node, good or refused(op.error)),
-            (self._keys, invoke.key, good),
+            (self._keys, None if contended else invoke.key, good),
         ]
         for known, name, alive in subjects:
             if name is None:
@@ -167,6 +183,11 @@ class Progress(Running):
             self._serving.add(identity(op.node or invoke.node))
             if op.node is not None and op.node != invoke.node:
                 self._nodes[op.node] = None
+
+    def _count_final(self, node: str | None, *, good: bool) -> None:
+        if self._final is not None:
+            asked, served, _ = self._final.get(node, (0, 0, False))
+            self._final[node] = asked + 1, served + good, good
 
     # --- computing the result -----------------------------------------------------------------------------
 
@@ -213,18 +234,31 @@ class Progress(Running):
     def _why_unknown(self) -> str:
         """Return why the verdict is unknown although there is no anomaly, or an empty string."""
         if self._answered_since:
-            return ""
+            return self._hardly_serving()
         since = "after the last heal" if self._heal is not None else "in the run"
         if not self._asked_count:
             return f"nothing was invoked {since}"
+        if self._contended >= self._asked_count:
+            return f"nothing succeeded {since}, but others may have held all that clients asked for"
         if self._heal is not None and self._end >= self._heal.time + self._bound:
             return f"nothing succeeded {since}, but no client waited for {seconds(SILENT_NS)}"
         return f"nothing succeeded {since}, and the history ends before the bound of {seconds(self._bound)}"
 
+    def _hardly_serving(self) -> str:
+        """Return why the final phase does not show that the system serves, or an empty string."""
+        nodes = (self._final or {}).values()
+        total = sum(asked for asked, _, _ in nodes)
+        if total < FINAL_MIN or any(last or served * FINAL_SHARE >= asked for asked, served, last in nodes):
+            return ""
+        return (
+            f"only {sum(served for _, served, _ in nodes)} of the {total} final requests succeeded, and the last one "
+            "failed at every node: see the members' logs, or raise quiet if the system needs longer to recover"
+        )
+
     def _stopped(self) -> list[Anomaly]:
         """Return an anomaly if the whole system serves nothing after the last heal, or almost nothing."""
         heal = self._heal
-        if heal is None or not self._asked_count:
+        if heal is None or self._contended >= self._asked_count:
             return []
         healed = f"the last fault was healed at {seconds(heal.time)}; "
         if not self._answered_since:

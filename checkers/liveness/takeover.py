@@ -174,10 +174,13 @@ class Takeover(Stepwise):
             return ""
         lasted = max(lease.lasts for lease in self._held.leases) // MS
         soonest = min(time - since for since, time in taken) // MS
-        return (
-            f"no client asked for a lease that another one held over a change of leaders: expected a ttl_ms of "
-            f"more than {lasted}, as no takeover took less than {soonest} ms, or more clients"
+        advice = (
+            f"expected a ttl_ms of more than {soonest}, the quickest takeover; the longest lease had {lasted}"
+            if lasted <= soonest
+            else "leases were longer than the quickest takeover, but none was both held and wanted then; try more "
+            "faults (a longer time_limit), a higher rate, or fewer keys"
         )
+        return f"no client asked for a lease that another one held over a change of leaders: {advice}"
 
     def _judge(self, fault: Fault, effective: list[Fault]) -> None:
         """Report a ``standstill`` if clients got no response for too long while only this fault was active.

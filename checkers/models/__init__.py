@@ -45,7 +45,6 @@ from checkers.models.model import (
     Model,
     ModelError,
     Role,
-    beginning,
     effect,
     freeze,
     is_mismatch,
@@ -60,6 +59,7 @@ from checkers.models.values import (
     MULTI_REGISTER,
     SET,
     VERSIONED_REGISTER,
+    beginning,
     kv,
     multi_register,
 )

@@ -201,17 +201,3 @@ CAS_REGISTER_STRICT = register_model(
 )
 
 REGISTERS: dict[str, Model] = {model.name: model for model in (REGISTER, CAS_REGISTER, CAS_REGISTER_STRICT)}
-
-
-def beginning(model: Model, initial: Any) -> Model:
-    """Return a copy of a built-in register model with the given initial value.
-
-    Raises ModelError for any other model, or if the value is not an integer or a string.
-    """
-    if type(initial) not in (int, str):
-        raise ModelError(f"expected a number or a text as the option initial, got {initial!r:.40}")
-    if REGISTERS.get(model.name) is not model or model.roles is None:
-        raise ModelError(f"the option initial is for {', '.join(REGISTERS)}; {model.name} begins as it does")
-    return register_model(
-        model.name, model.roles, initial=initial, engines=model.engines, refusals=model.refusals
-    )

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any, NamedTuple
 
-from checkers.models.model import INCONSISTENT, Model, ModelError, Role, freeze
+from checkers.models.model import INCONSISTENT, REGISTERS, Model, ModelError, Role, freeze, register_model
 from checkers.models.tabled import shown, tabled
 
 # --- one key of a key-value store
@@ -126,12 +127,15 @@ If the version is nil, it is unknown. Requests do not know it: a write of 3 has 
 # --- several registers, read and written together
 
 
-def multi_register(initial: Mapping[Any, Any] | None = None, name: str = "multi-register") -> Model:
+def multi_register(
+    initial: Mapping[Any, Any] | None = None, name: str = "multi-register", *, default: Any = None
+) -> Model:
     """Build a model of several registers that one operation reads and writes together.
 
     An operation's value is a list of [f, register, value], where f is read or write. ``initial`` has the registers'
     first values, as in Knossos. If it is None they are unknown: the first read of a register before any write defines
-    its first value, and all later reads must agree with it.
+    its first value, and all later reads must agree with it. Registers that a given ``initial`` omits begin as
+    ``default``.
     """
     start = None if initial is None else frozenset((freeze(k), freeze(v)) for k, v in initial.items())
 
@@ -151,7 +155,7 @@ def multi_register(initial: Mapping[Any, Any] | None = None, name: str = "multi-
                 continue
             elif register not in registers and start is None:
                 registers[register] = value
-            elif registers.get(register) != value:
+            elif registers.get(register, default) != value:
                 return INCONSISTENT
         return frozenset(registers.items())
 
@@ -176,6 +180,29 @@ def _micro_ops(value: Any) -> list[tuple[str, Any, Any]]:
 
 
 MULTI_REGISTER = multi_register()
+
+
+def beginning(model: Model, initial: Any) -> Model:
+    """Return a copy of a built-in model of registers in which every register begins with the value ``initial``.
+
+    Raises ModelError for any other model, or if the value is not an integer or a string.
+    """
+    if type(initial) not in (int, str):
+        raise ModelError(f"expected a number or a text as the option initial, got {initial!r:.40}")
+    if model is MULTI_REGISTER:
+        return multi_register({}, default=initial)
+    if model is VERSIONED_REGISTER:
+        return replace(model, initial=Versioned(0, initial))
+    if model is KV:
+        # a delete leaves nil, whereas the role DELETE would bring the initial value back
+        roles = {**(KV.roles or {}), "delete": Role.OTHER}
+        return replace(KV, initial=initial, roles=roles, engines=("zones", "search", "table"))
+    if REGISTERS.get(model.name) is not model or model.roles is None:
+        names = ", ".join((*REGISTERS, VERSIONED_REGISTER.name, MULTI_REGISTER.name, KV.name))
+        raise ModelError(f"the option initial is for {names}; {model.name} begins as it does")
+    return register_model(
+        model.name, model.roles, initial=initial, engines=model.engines, refusals=model.refusals
+    )
 
 
 # --- append-only list

@@ -43,3 +43,15 @@
     - [0, invoke, read, null, null]
     - [0, ok, read, null, {a: -2.7755575615628914e-17, b: 0, c: 0.3}]
   twin: {3: [0, ok, read, null, {a: 0, b: 0, c: 0.29}]}
+# a replica has not caught up by the final reads
+- anomaly: divergence
+  options: {balance: 10}
+  ops:
+    - [0, invoke, transfer, null, {from: a, to: b, amount: 4}]
+    - [0, ok, transfer, null, {from: a, to: b, amount: 4}]
+    - [nemesis, info, phase, null, {name: final}]
+    - [0, invoke, read, null, null]
+    - [0, ok, read, null, {a: 6, b: 14}, {node: n0}]
+    - [1, invoke, read, null, null]
+    - [1, ok, read, null, {a: 6, b: 14}, {node: n1}]
+  twin: {6: [1, ok, read, null, {a: 10, b: 10}, {node: n1}]}

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 import checkers
+from checkers.functions import meant
 from tests.checkers.histories import History
 
 Step = tuple[Any, ...]
@@ -176,3 +177,8 @@ def test_names() -> None:
         verdict(h, "lock", names={"fre": "release"})
     with pytest.raises(ValueError, match="names: expected a map"):
         verdict(h, "lock", names=["acquire"])
+
+
+def test_no_proposal_turns_a_stack_into_a_queue() -> None:
+    assert [meant(f, {"enqueue", "dequeue"}) for f in ("push", "Pop", "offer")] == [None, None, "enqueue"]
+    assert meant("Pop", {"pop"}) == "pop"

@@ -202,3 +202,10 @@ def test_each_key_may_number_its_leases_separately() -> None:
     assert after(h, begin=60) == []
     grant(h, 2, "b", 70, 80, key="y")
     assert types(h.judge(Leases())) == ["two-holders"]
+
+
+def test_a_holder_who_asks_again_is_no_second_holder() -> None:
+    h = held()
+    grant(h, 0, "again", 100, 110)
+    assert types(h.judge(Leases())) == []
+    assert after(h, begin=200) == ["two-holders"]

@@ -294,3 +294,62 @@ def test_a_fault_in_force_or_an_unknown_pace_accuses_nobody() -> None:
         h.done(0, "write", 1, at_ms=5500)
         unserved(h, 5, 6000)
         assert types(h.judge(Progress())) == []
+
+
+@pytest.mark.parametrize(
+    ("f", "value", "first", "code", "dead"),
+    [
+        ("grant", {"ttl_ms": 5000}, "info", 11, False),
+        ("grant", {"ttl_ms": 5000}, "ok", 11, False),
+        ("grant", {"ttl_ms": 5000}, "fail", 11, True),
+        ("grant", {"ttl_ms": 500}, "info", 11, True),
+        ("acquire", None, "info", 11, False),
+        ("acquire", None, "fail", 11, True),
+        ("acquire", None, "info", 1, True),
+        ("renew", {"token": 1}, "ok", 11, False),
+        ("renew", {"token": 1}, "ok", 1, True),
+        ("write", 1, "info", 11, True),
+    ],
+)
+def test_a_key_that_another_may_hold_is_not_dead(
+    f: str, value: Any, first: Any, code: int, dead: bool
+) -> None:
+    h = History()
+    h.invoke(0, f, value, key="x")
+    h.op(0, first, f, value, key="x")
+    for phase in ("start", "stop"):
+        h.nemesis("kill", {"fault": 0, "phase": phase, "targets": ["n1"]})
+    for at in range(3000, 4000, 200):
+        h.done(1, "read", key="y", at_ms=at)
+        h.invoke(1, f, value, key="x")
+        h.op(1, "fail", f, key="x", error=[code, "no"])
+    assert types(h.judge(Progress())) == (["dead-key"] if dead else [])
+
+
+@pytest.mark.parametrize(("first", "found"), [("info", []), ("fail", ["slow-after-heal"])])
+def test_an_office_that_a_lost_client_holds_is_no_slowness(first: Any, found: list[str]) -> None:
+    h = History()
+    for f in ("acquire", "release") * 20:
+        h.done(0, f)
+    h.nemesis("kill", {"fault": 0, "phase": "start", "targets": ["n1"]})
+    h.invoke(0, "acquire")
+    h.op(0, first, "acquire")
+    h.nemesis("kill", {"fault": 0, "phase": "stop", "targets": ["n1"]})
+    for at in range(3000, 9000, 50):
+        h.invoke(1, "acquire", at_ms=at)
+        h.op(1, "fail", "acquire", error=[11, "held"])
+    h.phase("final")
+    h.done(1, "acquire", key=-1)
+    assert types(h.judge(Progress())) == found
+
+
+@pytest.mark.parametrize(
+    ("served", "verdict"), [((0, 5), "unknown"), ((28, 29), "valid"), (range(10), "valid")]
+)
+def test_a_few_successes_among_the_final_requests_show_no_recovery(served: Any, verdict: str) -> None:
+    h = History()
+    h.phase("final")
+    for n in range(30):
+        h.invoke(0, "read")
+        h.op(0, "ok" if n in served else "fail", "read")
+    assert h.judge(Progress()).verdict == verdict

@@ -77,7 +77,8 @@ def leased(ttl_ms: int, *, renewed: bool = False, wanted: bool = True) -> Result
 def test_a_lease_has_to_outlast_a_change_of_leaders() -> None:
     short = leased(1300)  # over at 3.8 s; another member leads from 4 s on
     assert short.verdict == "unknown"
-    assert "more than 1300" in short.why
+    assert "more faults" in leased(1600, wanted=False).why
+    assert "ttl_ms of more than 1000" in leased(900).why
     assert leased(1300, renewed=True).verdict == "valid"
     assert leased(1600).verdict == "valid"
     assert leased(1600, wanted=False).verdict == "unknown"

@@ -2,18 +2,26 @@
 
 from __future__ import annotations
 
+import asyncio
+
 import pytest
 
 from harness import requests
 from harness.plan import make_plan
 from harness.spec import SECOND, RunSpec
+from workloads.port import CallError
 
 
 class Clock:
     """A runtime of which only the time is used."""
 
+    time = 0
+
     def now(self) -> int:
-        return 0
+        return self.time
+
+    async def sleep_until(self, time: int) -> None:
+        self.time = time
 
 
 @pytest.mark.parametrize(
@@ -28,3 +36,17 @@ def test_final_reads_last_until_a_dead_system_can_be_told(
     reads = requests.final(planned, Clock())
     assert isinstance(reads, requests.IdleTimeout)
     assert reads.limit == patience_s * SECOND
+
+
+@pytest.mark.parametrize(("lag_s", "waited_s"), [(0, 0), (2, 2), (99, requests.AGREE_S)])
+def test_a_run_begins_when_replicas_show_the_set_up(lag_s: int, waited_s: float) -> None:
+    clock = Clock()
+
+    async def call(node, body):
+        if node == "n1":
+            raise CallError(11, "a standby serves no reads", definite=True)
+        balance = 10 if node == "n0" or clock.time >= lag_s * SECOND else None
+        return {"txn": [["r", account, balance] for _, account, _ in body["txn"]]}
+
+    asyncio.run(requests.await_set_up(make_plan(RunSpec(workload="bank")), clock, call, ("n0", "n1", "n2")))
+    assert clock.time == waited_s * SECOND

@@ -52,3 +52,20 @@ def test_a_read_of_it_needs_no_write(initial):
 def test_other_objects_and_values_are_refused(options):
     with pytest.raises(ModelError, match="option initial"):
         Linearizability().check(Record([Op(0, 0, 0, "invoke", "read")], options=options))
+
+
+@pytest.mark.parametrize(
+    ("model", "before", "f", "asked", "right", "wrong"),
+    [
+        ("kv", (), "get", None, 7, None),
+        ("kv", ("delete",), "get", None, None, 7),
+        ("multi-register", (), "txn", [["r", "x", None]], [["r", "x", 7]], [["r", "x", 8]]),
+        ("versioned-register", (), "read", None, [0, 7], [0, 8]),
+    ],
+)
+def test_other_models_of_registers_begin_with_it(model, before, f, asked, right, wrong):
+    for answer, verdict in ((right, "valid"), (wrong, "invalid")):
+        steps = [(kind, name, None) for name in before for kind in ("invoke", "ok")]
+        steps += [("invoke", f, asked), ("ok", f, answer)]
+        ops = [Op(n, n, 0, kind, name, None, value) for n, (kind, name, value) in enumerate(steps)]
+        assert Linearizability(model).check(Record(ops, options={"initial": 7})).verdict == verdict

@@ -1,0 +1,80 @@
+"""Recognises refusals that a working lock service or job queue has to make, for the "progress" checker.
+
+A client file reports every refusal with one code, so only the history tells "somebody else holds it" from "I cannot
+serve". Two kinds of refusal say nothing about progress:
+
+- of an ``acquire`` or a ``grant`` while somebody may hold the key, perhaps by a request whose reply was lost;
+- of a holder's request, since its lock, lease or task may have expired.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Hashable, Iterable
+from typing import NamedTuple
+
+from checkers.history import Op
+from checkers.runs.stats import answers, refused
+from checkers.stepwise import MS
+from checkers.words import identity
+
+TAKES = frozenset({"acquire", "grant"})
+
+
+class _Hold(NamedTuple):
+    """A possible hold of a key, for ``ttl`` ns from ``since``. ``certain``: the holder got its reply."""
+
+    since: int
+    ttl: float
+    certain: bool
+
+
+class Contention:
+    """The possible holders of each key. ``grace``: how many ns late a system may end a lease."""
+
+    def __init__(self, grace: int) -> None:
+        self._grace = grace
+        self._healed = 0
+        self._holds: dict[Hashable, dict[int | str, _Hold]] = {}
+
+    def healed(self, time: int) -> None:
+        """Note a heal, after which a new leader may give each lease its full time again."""
+        self._healed = time
+
+    def explains(self, invoke: Op, op: Op, pending: Iterable[tuple[Op, int]]) -> bool:
+        """Return whether a working system might have refused this too. ``pending``: open invocations."""
+        if op.type != "fail" or answers(op) or not refused(op.error):
+            return False
+        if invoke.f in TAKES:
+            holds = self._holds.get(identity(invoke.key), {}).values()
+            rivals = (other for other, _ in pending if other.process != op.process and other.f in TAKES)
+            if any(other.key == invoke.key for other in rivals):
+                return True
+            return any(invoke.time <= max(h.since, self._healed) + h.ttl + self._grace for h in holds)
+        value = invoke.value
+        return invoke.f == "release" or (isinstance(value, dict) and ("token" in value or "lease" in value))
+
+    def ended(self, invoke: Op, op: Op) -> None:
+        """Add a completed operation."""
+        if op.type == "fail" or not (invoke.f in TAKES or invoke.f in ("renew", "release")):
+            return
+        key = identity(invoke.key)
+        holds = self._holds.pop(key, {})
+        if invoke.f in TAKES:
+            if op.type == "ok":
+                holds = {p: h for p, h in holds.items() if not h.certain or h.since >= invoke.time}
+            holds[op.process] = _Hold(op.time, _ttl(op, invoke), op.type == "ok")
+        elif invoke.f == "renew" and op.process in holds:
+            holds[op.process] = holds[op.process]._replace(since=op.time)
+        elif op.type == "ok":
+            holds.pop(op.process, None)
+        if holds:
+            self._holds[key] = holds
+
+
+def _ttl(*ops: Op) -> float:
+    """Return the first ``ttl_ms`` that the ops name, in ns. A lock without one may be held for ever."""
+    for op in ops:
+        if isinstance(op.value, dict) and isinstance(ttl_ms := op.value.get("ttl_ms"), int | float):
+            return ttl_ms * MS
+    return math.inf
