@@ -194,3 +194,21 @@ def test_redis_that_does_not_sync_loses_acknowledged_writes(tmp_path: Path) -> N
     assert bit(outcome) == {"power-loss"}
     assert "lost" in {a.type for a in result(outcome, "set-full").anomalies}
     assert not [at for at, _ in mounts() if at.is_relative_to(tmp_path)]
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root becomes another user")
+def test_another_user_owns_what_it_creates_and_nothing_else(folder: Path) -> None:
+    folder.chmod(0o777)
+    (folder / "roots").touch(0o600)
+    command = ["sh", "-c", "mkdir d && echo a >d/f && ln -s f d/l && ! cat roots"]
+
+    async def main() -> None:
+        disk = Lossy("n0", folder)
+        await disk.open()
+        try:
+            await asyncio.to_thread(subprocess.run, command, cwd=folder, user=4242, group=4242, check=True)
+        finally:
+            await disk.close()
+
+    asyncio.run(main())
+    assert {(folder / name).lstat().st_uid for name in ("d", "d/f", "d/l")} == {4242}

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
 from harness.errors import UsageError
 from harness.live.cluster import LiveCluster
-from harness.live.faults import disk, faketime
+from harness.live.faults import disk, faketime, sleep_fix
 from harness.live.remote.local import LocalRemote
 from harness.plan import check_spec
 from harness.spec import RunSpec
@@ -155,3 +157,21 @@ def test_clocks_that_the_library_cannot_set_are_refused(tmp_path: Path) -> None:
     for binary in (str(go), str(static)):
         with pytest.raises(UsageError, match="'clock' cannot be done"):
             check_spec(RunSpec(env="process", bin=binary, workload="echo", nemesis=["clock"]))
+
+
+@pytest.mark.parametrize("name", ["clock", "a clock"])
+def test_python_sleeps_under_a_fake_clock(tmp_path: Path, name: str) -> None:
+    if why := faketime.refusal(sys.executable):
+        pytest.skip(why)
+    code = "import time; end = time.monotonic() + 0.01; time.sleep(0.01); assert time.monotonic() >= end"
+    subprocess.run(
+        [sys.executable, "-Sc", code], env=faketime.FakeClock(tmp_path / name).environment(), check=True
+    )
+
+
+def test_refusals_of_clock_faults_say_what_to_do(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(faketime, "_breaks_sleep", lambda: True)
+    monkeypatch.setattr(sleep_fix, "compiled", bytes)
+    assert "install a C compiler" in faketime.refusal(sys.executable)
+    assert faketime.refusal("sh") == ""
+    assert "programs = [...]" in faketime.refusal("")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import time
 from functools import partial
 from pathlib import Path
@@ -12,7 +13,7 @@ import pytest
 from checkers.history import read
 from harness.errors import UsageError
 from harness.live.cluster import LiveCluster
-from harness.live.foreign import conversation
+from harness.live.foreign import conversation, namespaces
 from harness.live.members.member import last_error
 from harness.plan import make_plan
 from harness.spec import RunSpec
@@ -212,3 +213,32 @@ def test_a_member_that_refuses_for_long_has_no_known_role(
         await cluster.resume("n0")
 
     live(main, tmp_path / "run", system=system(tmp_path, LEADS), nodes=1)
+
+
+@pytest.mark.skipif(not namespaces.able(), reason="namespaces take root")
+def test_shared_memory_is_a_members_own_and_outlives_its_kill(tmp_path: Path) -> None:
+    file = f"dev/shm/splitbrain-test-{os.getpid()}"
+
+    async def main(cluster: LiveCluster) -> None:
+        def of(node: str) -> Path:
+            return Path(f"/proc/{cluster._states[node].member.pid}")
+
+        ipc = (of("n0") / "ns/ipc").readlink()
+        assert ipc not in [(other / "ns/ipc").readlink() for other in (of("n1"), Path("/proc/self"))]
+        (of("n0") / "root" / file).touch()
+        await cluster.kill("n0")
+        await cluster.start("n0")
+        assert (of("n0") / "ns/ipc").readlink() == ipc
+        assert [(of(node) / "root" / file).exists() for node in ("n0", "n1")] == [True, False]
+
+    live(main, tmp_path / "run", system=system(tmp_path), nodes=2)
+    assert not Path("/", file).exists()
+
+
+def test_a_missing_interpreter_is_named(tmp_path: Path) -> None:
+    script, client = tmp_path / "start", Path(system(tmp_path))
+    script.write_text("#!/no/such/shell -e\n")
+    script.chmod(0o755)
+    client.write_text(f"{client.read_text()}command = [{str(script)!r}]\n")
+    with pytest.raises(UsageError, match="#! line names '/no/such/shell'"):
+        live(lambda _: asyncio.sleep(0), tmp_path / "run", system=str(client), nodes=1)

@@ -6,6 +6,7 @@
 | power | discards what a node has not synced |
 | resources | limits processor time and memory |
 | faketime | sets the wall clocks of foreign programs |
+| sleep_fix | keeps their sleeps working under libfaketime 0.9.10 |
 | lazyfs | power losses of foreign systems: mounts members' folders over FUSE, and sweeps old mounts |
 | mount | the process that serves a member's folder over FUSE, for `lazyfs` |
 | unsynced | knows what in a folder is durable, and what a power loss leaves |

@@ -5,9 +5,7 @@ is. For a clock that runs too fast or too slow, the offset changes in small step
 measured by a child process that has the same library and reads the same file.
 
 Limits of the library: programs that do not ask the C library for the time (static ones, Go's) keep their clock, and
-are refused. Version 0.9.10 breaks sleeping on the monotonic clock to an absolute time (``clock_nanosleep`` gives
-EINVAL, so ``time.sleep`` of Python 3.11 and later raises). A node that sleeps in this way dies, even if its clock has
-no fault.
+are refused. Version 0.9.10 breaks some sleeps, which sleep_fix.py mends if there is a C compiler.
 """
 
 from __future__ import annotations
@@ -22,8 +20,10 @@ import sys
 import threading
 import time
 from collections.abc import Awaitable, Callable
+from functools import cache
 from pathlib import Path
 
+from harness.live.faults import sleep_fix
 from nodes.clock import moment
 
 PLACES = ("/usr/lib", "/usr/lib64", "/usr/local/lib", "/opt/homebrew/lib")
@@ -70,7 +70,7 @@ def refusal(binary: str) -> str:
     if library() is None:
         return MISSING
     if not binary:
-        return "which program's clock that would be is not known; the adapter names none"
+        return "name the programs whose clocks are to be set: write programs = [...] in the client file or adapter"
     try:
         with Path(shutil.which(binary) or binary).open("rb") as file:
             head, whole = file.read(HEAD_BYTES), mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ)
@@ -82,7 +82,23 @@ def refusal(binary: str) -> str:
         # Search the whole file for Go's build-info marker: in etcd it is 21 MB in.
         if whole.find(GO) >= 0:
             return f"{binary} is written in Go: it asks the kernel for the time, not the C library"
+    script = head.partition(b"\n")[0] if head.startswith(b"#!") else b""
+    return _python_refusal() if "python" in Path(binary).name or b"python" in script else ""
+
+
+def _python_refusal() -> str:
+    """Return why Python programs could not sleep under a fake clock, or "" if they can."""
+    if _breaks_sleep() and not sleep_fix.compiled():
+        return "this libfaketime makes Python's time.sleep fail; install a C compiler (cc), or a later libfaketime"
     return ""
+
+
+@cache
+def _breaks_sleep() -> bool:
+    """Try whether the installed libfaketime has the defect that sleep_fix.py mends."""
+    variables = {**os.environ, "LD_PRELOAD": preload(library()), "FAKETIME": "+0", "DONT_FAKE_MONOTONIC": "1"}
+    command = [sys.executable, "-I", "-S", "-c", "import time; time.sleep(0.001)"]
+    return subprocess.run(command, env=variables, capture_output=True, check=False).returncode != 0
 
 
 class FakeClock:
@@ -105,11 +121,24 @@ class FakeClock:
         self._lock = threading.Lock()
         folder.mkdir(parents=True, exist_ok=True)
         self._write(0)
+        self._fix = (folder / sleep_fix.NAME).absolute() if _breaks_sleep() and sleep_fix.compiled() else None
+        if self._fix is not None and not self._fix.exists():
+            self._fix.write_bytes(sleep_fix.compiled())
 
-    def environment(self) -> dict[str, str]:
-        """Make the environment variables that give a process this wall clock."""
+    def environment(self, inside: str = "") -> dict[str, str]:
+        """Make the environment variables that give a process this wall clock. ``inside``: the path of libfaketime in
+        the process's container, if it has one.
+        """
+        inherited = {} if inside else dict(os.environ)
+        fix, search = str(self._fix or ""), {}
+        if " " in fix:  # LD_PRELOAD cannot name a path with spaces
+            folders = (inherited.get("LD_LIBRARY_PATH"), str(self.folder.absolute()))
+            fix, search = sleep_fix.NAME, {"LD_LIBRARY_PATH": ":".join(filter(None, folders))}
         return {
-            "LD_PRELOAD": " ".join(filter(None, (preload(library()), os.environ.get("LD_PRELOAD")))),
+            **search,
+            "LD_PRELOAD": " ".join(
+                filter(None, (fix, preload(inside or library()), inherited.get("LD_PRELOAD")))
+            ),
             "FAKETIME_TIMESTAMP_FILE": str(self._path.absolute()),
             "FAKETIME_NO_CACHE": "1",
             "DONT_FAKE_MONOTONIC": "1",

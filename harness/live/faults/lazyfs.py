@@ -165,7 +165,7 @@ def sweep() -> int:
 def mounts() -> list[tuple[Path, str]]:
     """Return Splitbrain's FUSE mounts as (mount point, source). The source identifies the owning harness process."""
     found = []
-    for line in Path("/proc/self/mountinfo").read_text().splitlines():
+    for line in Path("/proc/thread-self/mountinfo").read_text().splitlines():
         before, _, after = line.partition(" - ")
         kind, source = after.split()[:2]
         if kind == KIND:

@@ -89,10 +89,18 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
         found = os.statvfs(self._disk.at(path))
         return {name: getattr(found, name) for name in FILE_SYSTEM}
 
+    def _give_to_caller(self, path: str) -> None:
+        """Make a new file belong to the user who asked for it."""
+        uid, gid, _ = mfusepy.fuse_get_context()
+        if uid != os.geteuid():
+            self.chown(path, uid, gid)
+
     # --- file contents
 
     def create(self, path: str, mode: int, flags: int) -> int:
-        return self._disk.open(path, flags | os.O_CREAT, mode)
+        fd = self._disk.open(path, flags | os.O_CREAT, mode)
+        self._give_to_caller(path)
+        return fd
 
     def open(self, path: str, flags: int) -> int:
         return self._disk.open(path, flags)
@@ -139,6 +147,7 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
 
     def mkdir(self, path: str, mode: int) -> int:
         self._disk.mkdir(path, mode)
+        self._give_to_caller(path)
         return 0
 
     def rmdir(self, path: str) -> int:
@@ -159,6 +168,7 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
 
     def symlink(self, target: str, source: str) -> int:
         self._disk.symlink(target, source)
+        self._give_to_caller(target)
         return 0
 
     def readlink(self, path: str) -> str:
@@ -195,6 +205,8 @@ class Mount:
 
     def serve(self) -> None:
         threading.Thread(target=self._listen, daemon=True).start()
+        # Members that root starts may become other users. The kernel then checks their permissions.
+        users = {"allow_other": True, "default_permissions": True} if os.geteuid() == 0 else {}
         while True:
             self._seed = None
             mfusepy.FUSE(
@@ -208,6 +220,7 @@ class Mount:
                 attr_timeout=CACHE_S,
                 entry_timeout=CACHE_S,
                 ac_attr_timeout=CACHE_S,
+                **users,
             )
             if self._seed is None:
                 break

@@ -7,6 +7,7 @@
 | `cluster` | a cluster of such members |
 | `conversation` | requests to one member through its adapter's client |
 | `namespaces` | members as processes, each in a network namespace |
+| `shared_memory` | their private System V IPC and /dev/shm |
 | `pods` | members in containers, each with a network that outlives them |
 | `systemimage` | the images of their containers |
 """

@@ -219,7 +219,7 @@ class Pods:
         if clock is not None:
             mounts.append(engine.mount(clock.folder, str(clock.folder), read_only=True))
             mounts.append(engine.mount(Path(str(faketime.library())), LIBRARY, read_only=True))
-            variables |= {**clock.environment(), "LD_PRELOAD": faketime.preload(LIBRARY)}
+            variables |= clock.environment(LIBRARY)
         # An image that the user named keeps its entry point and its user. The image that Splitbrain built has
         # neither.
         own: dict[str, Any] = {}

@@ -26,10 +26,11 @@ from harness.live.foreign.cluster import AdapterMember, Failed, ForeignCluster, 
 from harness.live.foreign.conversation import Conversation
 from harness.live.foreign.limits import check_members, possible
 from harness.live.foreign.namespaces import Machines
+from harness.live.foreign.shared_memory import SharedMemory
 from harness.live.links import packets
 from harness.live.links.packets import Packets
 from harness.live.members.member import OnExit, OnLine, last_error
-from harness.live.processes.process import ProcessMember, die_with_harness
+from harness.live.processes.process import ProcessMember, check_interpreter, die_with_harness
 from harness.live.reaper import Reaper, end_strays
 from harness.live.settings import latency
 from harness.streams import Stream
@@ -111,6 +112,7 @@ class ForeignMember(ProcessMember):
         self.place = place
         self._enter = enter
         self._network = network
+        self._memory = SharedMemory(place.folder)
         self._log_from = 0
         """The offset in the log file at which the output of the latest start begins."""
         reaper.mark(f"SPLITBRAIN_DATA={place.folder}")
@@ -126,6 +128,8 @@ class ForeignMember(ProcessMember):
     def command(self, incarnation: int) -> list[str]:
         self.talk.write_to(self.folder / f"trace-{incarnation}.jsonl")
         command = self._adapter.command(replace(self.place, starts=incarnation))
+        if command:
+            check_interpreter(command[0], f"node {self.name}")
         if self.disk is not None and incarnation == 1:
             settle(self.place.folder)
         return [*self._enter, *command]
@@ -135,6 +139,7 @@ class ForeignMember(ProcessMember):
 
     async def lose_power(self, draws: Stream) -> int:
         assert self.disk is not None  # without it the environment does not offer power losses
+        self._memory.close()
         lost = await self.disk.lose(draws.between(0, SEED_MAX))
         self.talk.note(Event("unsynced", lost))
         return lost["lost_bytes"]
@@ -152,6 +157,7 @@ class ForeignMember(ProcessMember):
         self, command: list[str], environment: dict[str, str], stderr: BinaryIO
     ) -> subprocess.Popen[bytes]:
         self._log_from = stderr.tell()
+        self._memory.open(command)
         return subprocess.Popen(
             command,
             stdin=subprocess.DEVNULL,
@@ -159,9 +165,13 @@ class ForeignMember(ProcessMember):
             stderr=stderr,
             env=environment,
             start_new_session=True,
-            # ``preexec_fn`` is safe here, as it makes only one system call between fork and exec
-            preexec_fn=die_with_harness,  # noqa: PLW1509
+            # ``preexec_fn`` is safe here, as it makes only system calls between fork and exec
+            preexec_fn=self._prepare_child,  # noqa: PLW1509
         )
+
+    def _prepare_child(self) -> None:
+        self._memory.enter()
+        die_with_harness()
 
     def last_words(self) -> str:
         return last_error(self.folder / "stderr.log", self._log_from)
@@ -178,6 +188,7 @@ class ForeignMember(ProcessMember):
             await asyncio.to_thread(settle, self.place.folder)
 
     async def unmount(self) -> None:
+        self._memory.close()
         if self.disk is not None:
             await self.disk.close()
 

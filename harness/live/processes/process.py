@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import ctypes
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -54,7 +55,20 @@ def find_binary(name: str) -> str:
         raise StartError(f"bin: {name}: is a directory; expected a node's binary")
     if not os.access(path, os.X_OK):
         raise StartError(f"bin: {name}: not executable; try chmod +x")
+    check_interpreter(str(path.absolute()), "bin")
     return str(path.absolute())
+
+
+def check_interpreter(program: str, whose: str) -> None:
+    """Raise StartError if a script's interpreter is missing, for which the kernel would blame the script."""
+    try:
+        with Path(shutil.which(program) or program).open("rb") as file:
+            named = re.match(rb"#![ \t]*([^ \t\n\0]+)", file.readline(256))
+    except OSError:
+        return
+    if named and not Path(interpreter := os.fsdecode(named[1])).exists():
+        hint = "; the script has Windows line ends" if interpreter.endswith("\r") else ""
+        raise StartError(f"{whose}: {program}: its #! line names {interpreter!r}, which does not exist{hint}")
 
 
 def own_arguments(spec: RunSpec) -> list[str]:

@@ -1,0 +1,45 @@
+"""A small library that keeps sleeps working under libfaketime 0.9.10.
+
+That version takes a deadline on the monotonic clock for a time of day, and no setting prevents it. So
+``clock_nanosleep`` fails with EINVAL, and ``time.sleep`` of Python 3.11 and later raises OSError. This library is
+loaded before libfaketime, and turns such a deadline into a duration.
+"""
+
+from __future__ import annotations
+
+import subprocess
+import tempfile
+from functools import cache
+from pathlib import Path
+
+NAME = "libsplitbrain-sleep.so"
+SOURCE = b"""
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <time.h>
+
+int clock_nanosleep(clockid_t id, int flags, const struct timespec *until, struct timespec *rest) {
+    static __typeof__(clock_nanosleep) *next;
+    struct timespec now, left;
+    if (!next) next = dlsym(RTLD_NEXT, "clock_nanosleep");
+    if (id != CLOCK_MONOTONIC || !(flags & TIMER_ABSTIME)) return next(id, flags, until, rest);
+    clock_gettime(id, &now);
+    left.tv_sec = until->tv_sec - now.tv_sec;
+    left.tv_nsec = until->tv_nsec - now.tv_nsec;
+    if (left.tv_nsec < 0) left.tv_sec--, left.tv_nsec += 1000000000;
+    return left.tv_sec < 0 ? 0 : next(id, 0, &left, 0);
+}
+"""
+
+
+@cache
+def compiled() -> bytes:
+    """Compile the library; empty without a C compiler. It names no C library, so it loads in containers too."""
+    with tempfile.TemporaryDirectory() as folder:
+        path = Path(folder, NAME)
+        command = ["cc", "-shared", "-fPIC", "-nostdlib", "-s", "-o", str(path), "-x", "c", "-"]
+        try:
+            subprocess.run(command, input=SOURCE, capture_output=True, check=True)
+        except (OSError, subprocess.CalledProcessError):
+            return b""
+        return path.read_bytes()
