@@ -1,4 +1,4 @@
-"""A board that a fleet of agents shares: notes, tasks, and claims (locks with a lease). A Raft cluster holds it.
+"""Coordination for a fleet of agents: the *board*, a Raft-replicated store of notes, tasks and leased locks.
 
 | module | what |
 |---|---|

@@ -95,7 +95,8 @@ class Agent:
         if task is None:
             counts = self.fleet.tasks("claimed").counts
             return {"success": False, "error": "no task is ready", "tasks": counts}
-        # Read before renewals begin: if this fails, the agent never learns of the task, and its lease must expire.
+        # Fetch the dependencies' results before starting lease renewal. If the fetch raises, the lease then expires
+        # and another agent can claim the task.
         results = self.fleet.dependency_results(task.name)
         self._keeper.keep(task)
         return {
@@ -147,7 +148,7 @@ class Agent:
     def _find_claim(self, name: str, token: int | None = None) -> Claim:
         claim = self._keeper.get(name) if self.fleet else None
         if token is not None and (claim is None or claim.token != token):
-            return Claim(name, token, until=0)  # not claimed by this process; the fleet validates it
+            return Claim(name, token, until=0)  # another process's claim; the server checks the token
         if claim is None:
             raise Refused(PRECONDITION_FAILED, f"this agent does not hold {name!r}")
         return claim

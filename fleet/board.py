@@ -141,10 +141,10 @@ class Board(Machine):
         return reply
 
     def can_serve(self, body: Body, ahead: Sequence[str | None]) -> bool:
-        """Return whether a blocking ``claim`` or ``since`` request should stop waiting.
+        """Return whether a long-polling request (``claim`` or ``since``) can be answered now.
 
-        It should if it would succeed now, or can never succeed. ``ahead`` lists the names requested by claims that
-        are in the log but not yet applied; None stands for a claim of the next ready task.
+        That is the case if it would succeed now or can never succeed. ``ahead`` lists the locks and tasks that
+        earlier claims, not yet applied, will take; a None entry means the next ready task.
         """
         if body["type"] == "since":
             return bool(body["revision"] < self._revision)
@@ -243,7 +243,7 @@ class Board(Machine):
         return claim
 
     def _end_claim(self, name: str, why: str) -> None:
-        """Remove a claim. If it was on a task, make the task ready again without counting the attempt."""
+        """Remove the claim on a lock or task. A task becomes ready again, and the attempt is not counted."""
         self._claims.remove(name)
         task = self._tasks.get(name)
         if task is None:

@@ -8,7 +8,7 @@
         fleet.done(task, result="ok")
 
 Requests are retried automatically and executed at most once. ``Refused`` means that a request was not executed,
-``Unknown`` that it may have been. Threads can share a ``Fleet``, and asyncio tasks an ``AsyncFleet``.
+``Unknown`` that it may have been. ``Fleet`` is thread-safe, and ``AsyncFleet`` supports concurrent calls.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ T = TypeVar("T")
 
 
 class Note(NamedTuple):
-    """A note on the board. If there is no note of that key, ``value`` is None and ``revision`` 0."""
+    """A value in the shared key-value store. For a missing key, ``value`` is None and ``revision`` is 0."""
 
     key: str
     value: Any
@@ -44,7 +44,7 @@ class Note(NamedTuple):
 
 
 class Claim(NamedTuple):
-    """A task or lock that a client holds until the lease ends. Each new claim of it has a larger ``token``."""
+    """A lease on a task or lock. ``token`` is a fencing token, which increases with every acquisition."""
 
     name: str
     token: int
@@ -82,9 +82,9 @@ class AsyncFleet:
         self._sessions = Sessions(locate(address, key_file), self._transport, patience_s)
 
     async def put(self, key: str, value: Any, *, if_revision: int | None = None) -> int:
-        """Write a note, or remove it with the value None. Returns its revision.
+        """Store ``value`` under ``key`` and return the new revision. A value of None deletes the key.
 
-        With ``if_revision`` the note is written only if it still has that revision; 0: only if it does not exist.
+        If ``if_revision`` is given, the write succeeds only if the key is at that revision (0 for a missing key).
         """
         return int((await self._send("put", key=key, value=value, if_revision=if_revision))["revision"])
 
@@ -107,7 +107,8 @@ class AsyncFleet:
     async def claim(
         self, name: str | None = None, *, holder: str, wait_s: float = 0.0, lease_s: float = LEASE_S
     ) -> Claim | None:
-        """Take a lock or a task by its name, or the next ready task; None if no task is ready.
+        """Acquire the lock or task ``name``. Without a name, claim the next ready task, or return None if there is
+        none.
 
         Raises Refused if somebody holds that lock or task; the exception's ``body`` names the holder.
         """
@@ -149,7 +150,7 @@ class AsyncFleet:
         return int((await self._send("add", name=name, what=what, after=before))["revision"])
 
     async def done(self, claim: Claim, result: Any = None) -> int:
-        """Finish a task. Raises Refused if the claim has ended: the result is then not stored."""
+        """Mark a claimed task as done. Raises Refused, without storing ``result``, if the claim is no longer held."""
         reply = await self._send("done", name=claim.name, token=claim.token, result=result)
         return int(reply["revision"])
 
@@ -182,7 +183,7 @@ class AsyncFleet:
         return list((await self._send("locks"))["locks"])
 
     async def since(self, revision: int, *, wait_s: float = 0.0, limit: int | None = None) -> Changes:
-        """Return what changed after this revision, in order; waits up to ``wait_s`` for a change."""
+        """Return the changes made after ``revision``, in order. If there are none, wait up to ``wait_s`` for one."""
         poll_s = min(wait_s, WAIT_MAX_S)
         reply = await self._send("since", poll_s, revision=revision, wait_ms=int(poll_s * 1000), limit=limit)
         return Changes(reply["revision"], reply["changes"])
@@ -193,7 +194,7 @@ class AsyncFleet:
         return {name: member["state"] for name, member in reply["members"].items()}
 
     async def request(self, kind: str, /, **fields: Any) -> Body:
-        """Send a request that has no method of its own, such as a change of the members. Returns the answer."""
+        """Send a raw request of type ``kind``, such as a membership change, and return the reply."""
         return await self._send(kind, **fields)
 
     def close(self) -> None:
@@ -221,7 +222,10 @@ class _BlockingFleet(AsyncFleet):
 def _blocking_method(
     method: Callable[Concatenate[AsyncFleet, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[Fleet, P], T]:
-    """Turn an async method into a blocking one. Its transport blocks, so the coroutine ends without suspending."""
+    """Wrap an ``AsyncFleet`` method as a synchronous ``Fleet`` method.
+
+    No event loop is needed: ``Fleet`` uses blocking sockets, so the coroutine never suspends.
+    """
 
     @wraps(method)
     def call(self: Fleet, /, *args: P.args, **kwargs: P.kwargs) -> T:
@@ -235,7 +239,7 @@ def _blocking_method(
 
 
 class Fleet:
-    """A client of the board, with the methods of ``AsyncFleet`` as blocking ones."""
+    """The synchronous version of ``AsyncFleet``: a client for shared notes, locks and tasks."""
 
     def __init__(
         self, address: str | None = None, key_file: str | None = None, *, patience_s: float = PATIENCE_S

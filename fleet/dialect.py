@@ -1,4 +1,4 @@
-"""Translates requests of the harness's workloads for the board: registers and sets are notes, locks are claims.
+"""Adapts the register, set and lock workloads to the API of the board (fleet/board.py).
 
 | workload's request | request to the board |
 |---|---|
@@ -21,7 +21,10 @@ REGISTER, ELEMENT, LOCK = "register/", "element/", "lock/"
 
 
 async def translate(ask: Ask, read: Ask, body: dict[str, Any]) -> dict[str, Any]:
-    """Serve a workload's request by requests to the board. Requests that the board knows are passed on unchanged."""
+    """Execute a register, set or lock request by translating it to the API of fleet/board.py.
+
+    Requests that already belong to that API are forwarded unchanged.
+    """
     match body:
         case {"type": "read", "key": key}:
             note = await ask({"type": "get", "key": f"{REGISTER}{key}"})

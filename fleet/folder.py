@@ -30,9 +30,10 @@ class Cluster:
 
 
 def locate(address: str | None = None, key_file: str | None = None) -> Cluster:
-    """Find a fleet: by ``address``, by ``SPLITBRAIN_FLEET``, or by a ``.fleet`` in the current folder or one above.
+    """Return a fleet's connection settings from ``address``, ``$SPLITBRAIN_FLEET`` or the nearest ``.fleet``
+    directory.
 
-    Raises Refused if there is none.
+    Raises Refused if no fleet is found.
     """
     location = address or os.environ.get(FLEET_VARIABLE) or find_project_dir()
     if os.path.isdir(location):  # noqa: PTH112  pathlib is slow to import
@@ -45,7 +46,7 @@ def locate(address: str | None = None, key_file: str | None = None) -> Cluster:
 
 
 def find_project_dir() -> str:
-    """Return the nearest folder with a ``.fleet``: the current one, or one above. Raises Refused if there is none."""
+    """Search upwards from the working directory for one that contains ``.fleet``. Raises Refused if none does."""
     folder = start = os.getcwd()  # noqa: PTH109
     while not os.path.isdir(os.path.join(folder, FOLDER)):  # noqa: PTH112, PTH118
         parent = os.path.dirname(folder)  # noqa: PTH120

@@ -4,7 +4,7 @@
 |---|---|
 | `fleet.json` | all members with their addresses; clients read it |
 | `key` | the shared secret with which members and clients authenticate |
-| `n1/` | a member of this machine: its log, what it printed, and `process.json` |
+| `n1/` | one local member's write-ahead log, console output and `process.json` |
 | `workers/` | one file for each running `fleet work`, so that `fleet down --all` can stop it |
 
 A member listens on three consecutive ports: for its peers, for clients and for metrics. Its peer address therefore
@@ -54,7 +54,7 @@ class Addresses(msgspec.Struct, frozen=True):
 
     @classmethod
     def of(cls, peer: str) -> Addresses:
-        """Derive all addresses of a member from ``peer``, the one that the other members dial."""
+        """Derive a member's client and metrics addresses from its peer-to-peer address."""
         host, port = address(peer)
         return cls(host_port(host, port + 1), peer, host_port(host, port + 2))
 
@@ -87,7 +87,7 @@ class Local:
 
     @property
     def processes(self) -> dict[str, Process]:
-        """The members that were started on this machine, by name, whether or not they run."""
+        """The member processes started on this machine, by name, including those that have exited."""
         found = sorted(self.root.glob("*/process.json"))
         return {path.parent.name: _read(path, Process) for path in found}
 
@@ -121,7 +121,7 @@ class Local:
         return {name: member.peer for name, member in description.members.items()}
 
     def create(self, secret: str = "") -> None:
-        """Make the folder ``.fleet``. A ``.gitignore`` keeps it out of version control, because it holds the key."""
+        """Create the ``.fleet`` directory, with a ``.gitignore`` that keeps the secret key out of version control."""
         self.root.mkdir(mode=0o700, exist_ok=True)
         (self.root / ".gitignore").write_text("*\n")
         key = self.root / "key"
@@ -150,7 +150,7 @@ class Local:
             *("--client-port", str(port + 1), "--metrics-port", str(port + 2)),
             *("--key-file", str(self.root / "key"), "--data", str(folder)),
         ]
-        # a member reads SPLITBRAIN_* variables as options, so it must not inherit ours
+        # Drop SPLITBRAIN_* variables, which the child process would interpret as its own options.
         environment = {k: value for k, value in os.environ.items() if not k.startswith("SPLITBRAIN_")}
         environment["PYTHONPATH"] = str(Path(__file__).parents[1])
         daemon = start(command, folder / "stderr.log", environment)
@@ -165,12 +165,12 @@ class Local:
         return list(down)
 
     def join(self, name: str, host: str, *, port: int = 0, instead_of: str = "") -> None:
-        """Start a member and add it to the fleet, ``instead_of`` another one if that is given."""
+        """Start a new member and add it to the cluster. ``instead_of`` optionally names a member to replace."""
         with self.client() as fleet:
             present = members(fleet)
             where = host_port(host, port or free_port(host))
             self.start(name, where, present)
-            # Clients need the new address first: the member that is replaced may be the only one they know.
+            # Publish the new address before changing the membership, or clients might know only a removed member.
             self.save_members({**present, name: where})
             try:
                 if instead_of:
@@ -184,14 +184,14 @@ class Local:
             self.save_members(members(fleet))
 
     def remove(self, name: str) -> None:
-        """End a member that runs on this machine, and delete its data. Other names are ignored."""
+        """Stop the member ``name`` and delete its data. Do nothing if it is not on this machine."""
         process = self.processes.get(name)
         if process is not None:
             end([process])
             shutil.rmtree(self.root / name)
 
     def stop(self) -> list[str]:
-        """End the members of this machine. Their data stay. Returns the names of those that were up."""
+        """Stop all local members, keeping their data, and return the names of those that were running."""
         up = {name: process for name, process in self.processes.items() if process.up}
         end(up.values())
         return list(up)
@@ -221,7 +221,7 @@ class Local:
 
 
 def _read(path: Path, kind: type[S]) -> S:
-    """Read a JSON file in ``.fleet``. Raises Refused if it is malformed, or has another version of the format."""
+    """Decode a JSON file as ``kind``. Raises Refused if it is malformed or its format version is unsupported."""
     try:
         found = msgspec.json.decode(path.read_bytes(), type=kind)
     except msgspec.MsgspecError as e:

@@ -60,7 +60,7 @@ class Member(Raft):
             self._serve_waiting()
 
     def _serve_waiting(self) -> None:
-        """Serve the waiting requests that can be served now or have waited long enough, in the order of arrival."""
+        """Serve, in arrival order, the long-polling requests that can now be answered or have timed out."""
         if self.role is not LEADER or self.heir:
             return
         ahead = self._uncommitted_claims()
@@ -73,11 +73,11 @@ class Member(Raft):
             waiting.in_log = (client, msg_id) in self.pending
             if waiting.in_log:
                 ahead.append(body.get("name"))
-            else:  # answered already: it was a read, or was refused
+            else:  # reads and rejected requests have already been answered
                 del self.waiting[client, msg_id]
 
     def _uncommitted_claims(self) -> list[str | None]:
-        """Return the names that uncommitted claims in the log will take; None stands for any task."""
+        """Return the lock or task name of each uncommitted claim in the log (None for "next ready task")."""
         uncommitted = (entry.body for entry in self.log.slice(self.commit + 1))
         return [body.get("name") for body in uncommitted if body is not None and body["type"] == "claim"]
 
@@ -100,7 +100,7 @@ class Member(Raft):
         self._fail_waiting()
 
     def _fail_waiting(self) -> None:
-        """Refuse the waiting requests that are not in the log: none of them has been carried out."""
+        """Reject pending long-polling requests, except those already in the Raft log, which may still commit."""
         waiting, self.waiting = self.waiting, {}
         refusal = kernel.error(kernel.TEMPORARILY_UNAVAILABLE, f"{self.id} leads no more")
         for (client, msg_id), request in waiting.items():

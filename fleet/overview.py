@@ -43,7 +43,7 @@ class Lock(msgspec.Struct, frozen=True):
 
 
 class Late(msgspec.Struct, frozen=True):
-    """A task's result that was refused, because its sender ``holder`` did not hold the task any more."""
+    """A task result that was rejected because the worker (``holder``) had already lost its lease."""
 
     name: str
     holder: str | None
@@ -51,7 +51,7 @@ class Late(msgspec.Struct, frozen=True):
 
 
 class MemberStatus(msgspec.Struct, frozen=True):
-    """A member of the fleet. ``lag``: how many changes it has yet to apply; None if it does not answer."""
+    """A cluster member's status. ``lag`` is the number of unapplied changes, or None if the member is unreachable."""
 
     name: str
     client: str
@@ -77,8 +77,8 @@ class Overview(msgspec.Struct, frozen=True):
 def fetch_overview(fleet: Fleet, known: Mapping[str, str]) -> Overview:
     """Query the fleet for its tasks and locks, and each member for its health.
 
-    ``known`` maps the names of members to their peer addresses. If the fleet is unavailable, only their health is
-    reported; if ``known`` is empty too, Refused or Unknown is raised.
+    ``known`` maps the names of members to their peer addresses. If the fleet is unavailable, only the health of these
+    members is reported; if ``known`` is empty too, Refused or Unknown is raised.
     """
     try:
         return _query_board(fleet, known)

@@ -108,8 +108,8 @@ class Session:
     def cancel(self) -> None:
         """Cancel the request in flight and close the connection.
 
-        A claim that is blocked on the server could otherwise still be granted. The server never executes a request
-        after a later one of the same session, so sending a no-op request invalidates it.
+        Closing alone would leave a blocked request pending on the server. So a no-op request is sent first, which
+        invalidates all earlier requests of the session.
         """
         self._cancelled = True
         if self._connected:
@@ -164,7 +164,7 @@ class Session:
 
 
 def _decode_reply(line: bytes) -> Body:
-    """Decode a member's answer, and return its body. Raises OSError if the line is no answer."""
+    """Decode a reply line and return its body. Raises OSError if it is malformed."""
     try:
         message = json.loads(line)
         body: Body = message.get("body", message)

@@ -20,6 +20,6 @@ SYSTEM = System(
     requests=frozenset(TYPES) | REQUESTS | {*changes.FIELDS, MEMBERS},
     translate=translate,
     sessions=True,
-    unpromised=("membership", "pn-counter"),  # ``add`` adds to a set, not to a counter
+    unpromised=("membership", "pn-counter"),  # the ``add`` request does not support counters
     bugs=BUGS,
 )

@@ -48,7 +48,7 @@ class _Socket:
         self._reading = False
 
     def close(self) -> None:
-        """Shut the connection down. If a read is in progress, wake it up and let its caller close the socket."""
+        """Shut down the connection. If a read is in progress, it is interrupted and the reader closes the socket."""
         with suppress(OSError):
             self._socket.shutdown(socket.SHUT_RDWR)
         if not self._reading:

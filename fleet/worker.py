@@ -1,6 +1,6 @@
 """Takes tasks from the board and runs a command for each: ``splitbrain fleet work -- CMD``.
 
-The command learns its task from its environment. What it prints is the result; exit status 0 means done.
+The task is passed in environment variables. The command's output is the task's result; exit status 0 means success.
 
 | variable | what |
 |---|---|
@@ -67,9 +67,9 @@ class Worker:
         self._tries = tries
 
     def run(self, *, until_done: bool) -> dict[str, int]:
-        """Work until told to stop (KeyboardInterrupt), or until no task can become ready any more.
+        """Claim and execute tasks until interrupted.
 
-        Returns the number of tasks in each state.
+        With ``until_done``, stop once no task is ready or in progress, and return the number of tasks in each state.
         """
         while True:
             task = self._fleet.claim(
@@ -128,9 +128,9 @@ class Worker:
             yield str(path)
 
     def _wait_and_renew(self, process: subprocess.Popen[bytes], task: Claim) -> int | None:
-        """Renew the claim of the task until the command ends, and return the command's exit status.
+        """Wait for ``process`` while renewing the task's lease, and return the exit status.
 
-        If the claim has been lost meanwhile, end the command and return None.
+        If the lease is lost, terminate the process and return None.
         """
         while True:
             try:
@@ -167,7 +167,7 @@ class Worker:
 
 
 def terminate(process: subprocess.Popen[bytes]) -> None:
-    """End a command and the processes that it started in its process group."""
+    """Terminate a subprocess and its whole process group."""
     for number, patience_s in ((signal.SIGTERM, KILL_AFTER_S), (signal.SIGKILL, None)):
         with suppress(ProcessLookupError):
             os.killpg(process.pid, number)

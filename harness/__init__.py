@@ -16,16 +16,16 @@
 | `caller` | one client's calls to nodes: time-outs, retries, errors |
 | `nemesis` | executes the fault schedule |
 | `runtime` | the interface by which the harness's coroutines wait and call nodes: in virtual time or by asyncio |
-| `recorder`, `history_npz` | write the history; its copy in columns, which is read faster |
+| `recorder`, `history_npz` | write the history and its columnar cache |
 | `tracefile` | reads the trace |
 | `watch` | judges operations while the run goes on, and ends it at the first violation |
-| `judgement` | gives the record to the checkers |
+| `judgement` | runs the checkers |
 | `leaders` | adds leadership changes to the explanations of lost or stale writes |
 | `untimed` | explains anomalies of histories without times |
 | `overload` | the results of a run that ended in a storm of messages |
 | `failure_signs` | ranks anomalies, the worst first |
 | `replay` | repeats a run and compares the output |
-| `store`, `provenance` | folders of runs; which build made a record |
+| `store`, `provenance` | manage run directories; identify the build that produced a run |
 | `streams` | random numbers: a stream for each purpose, from one seed |
 | `decode`, `errors` | parse and validate user files; errors that have an exit code |
 | `demo` | `make demo` |
@@ -33,12 +33,12 @@
 | folder | what |
 |---|---|
 | `cli/` | the commands |
-| `campaigns/` | many runs and a gate |
+| `campaigns/` | batches of runs with pass/fail criteria |
 | `shrinking/` | minimises a failing run |
 | `report/` | the HTML pages |
-| `sim/`, `live/` | the simulated environment; the real ones |
+| `sim/`, `live/` | simulated and real clusters |
 | `systems/` | adapters for third-party systems |
 | `accounts/` | the harness checks its own work |
 
-`campaign`, `conduct`, `entry`, `gate`, `search`, `spent` and `twin` are import paths of earlier versions.
+`campaign`, `conduct`, `entry`, `gate`, `search`, `spent` and `twin` are backward-compatible module aliases.
 """

@@ -1,11 +1,11 @@
 """Recommends a protocol and cluster size for a fleet of agents, and builds a campaign that tests that cluster.
 
-| asked for | strategy | members |
+| requirement | strategy | members |
 |---|---|---|
 | one machine | Raft | 1 |
 | f machines may be lost | Raft | 2f + 1 |
 | members keep writing while the network is split | gossip | one on each machine |
-| l members may lie, f more may be lost | Tendermint | 3 (l + f) + 1 |
+| b members may be Byzantine and f more may be lost | Tendermint | 3 (b + f) + 1 |
 """
 
 from __future__ import annotations

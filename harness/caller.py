@@ -23,7 +23,7 @@ RETRIED = frozenset({0, 1, UNAVAILABLE, 13})
 
 
 class Wire(Protocol):
-    """The part of ``harness.runtime.Runtime`` that calls need."""
+    """The subset of ``harness.runtime.Runtime`` needed to send client requests."""
 
     def now(self) -> int: ...
     async def sleep_until(self, time_ns: int) -> None: ...
@@ -73,8 +73,7 @@ def client_name(process: int | str) -> str:
 class ReplyQuorum:
     """A reply quorum for one request: a reply is accepted once ``needed`` nodes have sent identical ones.
 
-    This includes error replies that reject the request. "Unavailable" errors never reach the quorum, because
-    their text contains the name of the node.
+    Rejections count as replies. "Unavailable" errors include the node's name, so no two of them are identical.
     """
 
     def __init__(self, needed: int) -> None:
@@ -84,7 +83,7 @@ class ReplyQuorum:
 
     def believe(self, node: str, body: dict[str, Any]) -> dict[str, Any] | None:
         if body.get("type") == "error" and body.get("code") in RETRIED - {UNAVAILABLE}:
-            return None  # a failure of this node, not a result of the request
+            return None  # node-local failures do not count towards the quorum
         self._texts[node] = text = canonical(body)
         return body if sum(other == text for other in self._texts.values()) >= self._needed else None
 
@@ -96,8 +95,8 @@ class Caller:
     then goes to all nodes. ``sign(client, msg_id, body)`` adds the client's signature. ``translate`` converts
     requests for a system with a different protocol.
 
-    With ``sessions``, an unanswered request is retried at the next node with the same id until ``timeout_ns`` has
-    passed. If the outcome of any attempt is unknown, so is that of the request.
+    If the system deduplicates requests (``sessions``), an unanswered request is retried at the next node with the
+    same id until ``timeout_ns`` has passed. A failure is definite only if every attempt definitely failed.
     """
 
     def __init__(
@@ -122,8 +121,8 @@ class Caller:
         self._sign = sign
         self._translate = translate
         if translate is not None:
-            # The translation may need extra reads. They go out under another client name, because monitors expect one
-            # msg_id for each operation of a client.
+            # Translating a request may take extra reads. Send those as a separate client, because trace checkers
+            # expect exactly one msg_id per client operation.
             self._reader = Caller(
                 runtime,
                 nodes,
@@ -173,8 +172,8 @@ class Caller:
                 code, text = reply.get("code", 13), str(reply.get("text", ""))
                 unknown = unknown or code not in DEFINITE
                 refusal = CallError(code, text, definite=not unknown)
-            # Without sessions a request is never repeated. An error is final if several members agree on it, or if
-            # its code is not one of ``RETRIED``.
+            # Retry only if the system deduplicates requests (sessions). Never retry an error that a quorum agreed on,
+            # or whose code is not in ``RETRIED``.
             last = not self._sessions or (
                 refusal is not None and (self._answers > 1 or refusal.code not in RETRIED)
             )
@@ -187,6 +186,6 @@ class Caller:
             at = (at + 1) % len(self._nodes)
 
     def _accept_reply(self, node: str, answer: dict[str, Any]) -> dict[str, Any]:
-        """Record which node replied and accept its reply, which may be a late reply to an earlier attempt."""
+        """Record ``node`` as the responder and return its reply unchanged."""
         self.answered_by = node
         return answer

@@ -1,9 +1,8 @@
 """The demonstration: ``make demo``.
 
-Five acts: Raft in simulation, Raft as real processes, Raft with a planted bug, gossip, and Byzantine consensus with a
-member that lies. It succeeds when the sound runs are valid, the broken build is caught, the liar is named, and every
-simulated run repeats byte for byte. The results come from real runs: with ``--bug none`` the third act runs the sound
-build instead of the broken one, and the demonstration must fail.
+It runs five scenarios: simulated Raft, Raft as real processes, Raft with a planted bug, gossip, and consensus with a
+Byzantine member. It passes if the correct systems are judged valid, the bug and the Byzantine member are detected,
+and every simulated run replays byte for byte. ``--bug none`` removes the planted bug, which must make the demo fail.
 """
 
 from __future__ import annotations

@@ -29,9 +29,7 @@ class Cluster(FaultPort, Runtime, Protocol):
         ...
 
     async def tend(self) -> None:
-        """After the last fault is healed, make the repairs that an operator of the system would have to
-        make by hand.
-        """
+        """Perform any manual repairs that the system needs from its operator after the last fault is healed."""
         ...
 
     def last_words(self, node: str) -> str:

@@ -2,7 +2,7 @@
 
 | raised | exit code | means |
 |---|---|---|
-| `UsageError` | 254 | Splitbrain cannot do what the user asked for: one line says what, where, what was expected |
+| `UsageError` | 254 | invalid arguments or input, explained in a one-line message |
 | `HarnessError` | 255 | Splitbrain itself failed, which says nothing about the system under test |
 """
 

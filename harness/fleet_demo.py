@@ -1,8 +1,9 @@
-"""The demonstration of the board for agents: ``make fleet-demo``.
+"""``make fleet-demo``: demonstrates the board, a replicated store of notes and tasks for agents.
 
-Four agents write notes, first to a memory server in use today, then to the board. Then six workers do 40 tasks on
-three members: one worker is killed, one is frozen and comes back late, and the leader is killed. It succeeds if the
-board kept all notes, each task was finished once, and the late result was refused.
+Four agents write notes, first to a third-party MCP memory server for comparison, then to the board. Next, six workers
+run 40 tasks on a three-node cluster while one worker is killed, another is paused until its lease expires, and the
+leader is killed. The demo passes if the board loses no note, completes each task once, and rejects the paused
+worker's result.
 """
 
 from __future__ import annotations
@@ -107,7 +108,7 @@ class Scenario:
     def _freeze(self, _: Overview) -> bool:
         os.kill(self.workers["w2"].pid, signal.SIGSTOP)
         self.frozen = self._task_of(fetch_overview(self.fleet, {}), "w2")
-        # w2 had no task when it was stopped: let it go on, and try again later
+        # The demo needs worker w2 paused in the middle of a task. If it was idle, resume it and retry later.
         if self.frozen:
             say(f"   w2 is frozen while it works on {self.frozen}")
         else:
@@ -167,14 +168,17 @@ def work() -> bool:
 
 
 def check_server(name: str) -> int:
-    """Test an MCP server for lost notes with the adapter ``name`` from docs/mcp.md, and return the exit code."""
+    """Extract the example adapter file ``name`` from docs/mcp.md and use it to test an MCP server for lost writes.
+
+    Returns the exit code of ``splitbrain test``.
+    """
     files = dict(re.findall(r"```python\n# (\w+\.py)\n(.*?)```", PAGE.read_text(), re.DOTALL))
     (FOLDER / name).write_text(files[name])
     return splitbrain(["test", "--system", str(FOLDER / name), "--workload", "g-set", *RUN.split()])
 
 
 def install() -> bool:
-    """Install the memory server, and put it on the path. Returns whether that succeeded."""
+    """Install the third-party MCP memory server and add it to PATH. Return whether that succeeded."""
     command = ["npm", "install", "--silent", "--no-audit", "--no-fund", "--prefix", str(FOLDER), MEMORY]
     if shutil.which("npm") is None or subprocess.run(command, check=False).returncode:
         return False

@@ -1,7 +1,7 @@
-"""The interpreter of generators: gives operations to client threads, one at a time each, and records them.
+"""Takes operations from a workload's generator, executes them on client threads, and records them.
 
-Jepsen's rules: a thread has one operation at a time; after an ``info`` completion the thread goes on as a new
-process, whose number is higher by ``concurrency``.
+As in Jepsen, a thread executes one operation at a time. After an operation with an unknown outcome (``info``), the
+thread gets a new process id: the old id plus ``concurrency``.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ POLL_NS = 1_000_000
 
 
 class Interpreter:
-    """An interpreter for one workload. It keeps threads, processes and callers between calls of ``run``."""
+    """An executor of one workload's operations. Client state persists between calls to ``run``."""
 
     def __init__(
         self,
@@ -64,7 +64,7 @@ class Interpreter:
             else:
                 op, after = asked
                 if op is PENDING:
-                    # while all threads are busy, only a completion can change what the generator answers
+                    # No operation is ready. Poll again if a thread is free; otherwise wait for a completion.
                     generator, deadline = after, now + POLL_NS if context.free else None
                 elif op.time > now:
                     deadline = op.time

@@ -52,8 +52,8 @@ def options_of(planned: Plan) -> dict[str, Any]:
         "asks_all": system is not None and system.answers(spec.nodes) > 1,
         "answers": system is None or not system.sessions,
         **({} if system is not None else {"startup_s": SILENT_S, "catch_up_s": CATCH_UP_S}),
-        # If a supervisor restarts members after a panic, any number of panics is permitted (``panics_max``). A member
-        # that is still down at the end is reported all the same.
+        # Allow any number of panics if a supervisor restarts crashed nodes. A node that is still down at the end of
+        # the run is reported regardless.
         **({"panics_max": SUPERVISED} if planned.adapter and planned.adapter.restart_s is not None else {}),
         **({"lease_s": system.lease_s(planned.config)} if system is not None and system.lease_s else {}),
         **planned.workload.judging,
@@ -62,15 +62,16 @@ def options_of(planned: Plan) -> dict[str, Any]:
 
 
 def _standstill_s(planned: Plan) -> float:
-    """Return the longest process pause after which a node must still not declare healthy peers dead; 0 if the
-    system gives no such guarantee.
+    """Return how many seconds a node can be paused without falsely declaring its peers dead when it resumes.
+
+    The result is 0 if the system gives no such guarantee.
     """
     promised = planned.system.standstill_s if planned.system is not None else None
     return promised(planned.spec.nodes, planned.config) if promised is not None else 0.0
 
 
 def watchers(system: System | None) -> tuple[str, ...]:
-    """Return the names of the trace checkers for a system, including ``takeover`` if it has leaders."""
+    """Return the names of a system's trace checkers. Leader-based systems also get the ``takeover`` checker."""
     if system is None:
         return ("startup", "takeover", "catch-up")
     return system.monitors if system.roles.leader is None else (*system.monitors, "takeover")
@@ -93,9 +94,7 @@ class Monitors:
             monitor.observe_trace(event)
 
     def counted(self) -> dict[str, Sequence[str]]:
-        """Return, by monitor name, the trace event kinds that it counts. The audit compares those counts with the
-        trace.
-        """
+        """Map each monitor's name to the event kinds that it counts, for verifying that it missed no trace event."""
         return {monitor.name: monitor.counted for monitor in self.all}
 
 
@@ -133,7 +132,8 @@ def own_histories(spec: RunSpec, folder: Path) -> list[Result]:
         }
         result = judged(label, partial(check, path, judge, **options))
         result.checker = label
-        # These indexes refer to the client's history file, not to the run's history, so move them into ``data``.
+        # ``op_indexes`` must refer to the run's main history. These refer to a separate file, so move them to
+        # ``data``.
         for anomaly in result.anomalies:
             anomaly.data = {**anomaly.data, "ops": anomaly.op_indexes}
             anomaly.op_indexes = []
@@ -145,7 +145,9 @@ UNREADABLE = "it could not judge this history"
 
 
 def judged(name: str, check: Callable[[], Result]) -> Result:
-    """Run a check. A ValueError makes the result unknown; any other exception is a defect of the checker."""
+    """Call ``check`` and return its result. ValueError gives an ``unknown`` verdict; other exceptions are checker
+    bugs.
+    """
     try:
         return vacuous(check())
     except ValueError as e:

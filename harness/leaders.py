@@ -1,5 +1,4 @@
-"""Adds leadership changes to the explanations of lost and stale writes: who was leader at the write, and who
-next.
+"""Annotates anomalies about lost or stale writes with the leader at the time of the write, and its successor.
 
 The information comes from the adapters of third-party systems (``probe`` in harness/systems/port.py). It never
 changes a verdict.
@@ -64,8 +63,8 @@ def _tenure(begun: TraceEvent, ended: TraceEvent | None) -> Tenure:
 
 
 def annotate(results: Sequence[Result], history: Sequence[Op], trace: Iterable[TraceEvent]) -> list[Result]:
-    """Return ``results`` with the current and next leader added to each anomaly that involves an acknowledged
-    write.
+    """Return ``results``, adding to each anomaly about an acknowledged write which node was leader at the time of the
+    write, and which node succeeded it.
     """
     if not any(result.anomalies for result in results):
         return list(results)

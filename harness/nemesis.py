@@ -82,9 +82,9 @@ class NemesisDriver:
         self._origin_ns = 0
 
     async def run(self, origin_ns: int) -> None:
-        """Play the schedule, whose times count from ``origin_ns``. Returns when every fault has been healed.
+        """Execute the fault schedule, with times relative to ``origin_ns``, and return once all faults are healed.
 
-        Once ``watch`` has seen a violation no more faults begin, and those in force are healed at once.
+        If an online checker finds a violation, active faults are healed immediately and the rest are skipped.
         """
         self._origin_ns = origin_ns
         done = self._runtime.mailbox()
@@ -102,8 +102,7 @@ class NemesisDriver:
     ) -> None:
         """Apply and heal one fault.
 
-        ``before`` is given if faults of this family must not overlap; it receives an item once the previous one
-        is healed.
+        If ``before`` is given, first wait on it for the signal that the previous fault of the same family is healed.
         """
         try:
             await self._watch.sleep_until(self._runtime, self._origin_ns + fault.start_ms * MS)
@@ -143,9 +142,7 @@ class NemesisDriver:
             done.put(number)
 
     def _stop_ns(self, fault: Fault, begun_ns: int) -> int:
-        """Compute when to heal a fault. If it took long to apply the fault to real machines, it is healed later, so
-        that it is in force as long as planned.
-        """
+        """Return the time at which to heal a fault. A timed fault that began late still gets its full duration."""
         planned = self._origin_ns + fault.stop_ms * MS
         return planned if fault.trigger else max(planned, begun_ns + (fault.stop_ms - fault.start_ms) * MS)
 
@@ -156,8 +153,8 @@ class NemesisDriver:
         self._triggers.wait_for(trigger, mailbox)
         fired = await self._watch.receive(self._runtime, mailbox, self._origin_ns + fault.stop_ms * MS)
         if fired is not None:
-            # Wait until the node has handled the event that triggers the fault. Otherwise a node that the fault kills
-            # would still go on with the rest of that event.
+            # Sleep at least 1 ns so that the node finishes handling the triggering event. If it were killed in the
+            # middle, its handler would keep running after its death.
             await self._runtime.sleep_until(self._runtime.now() + max(1, trigger.delay_ms * MS))
         return fired is not None
 

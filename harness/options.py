@@ -104,9 +104,9 @@ def check_options(spec: RunSpec, workload: Workload) -> None:
 
 
 def check_read(runs: Iterable[Subject], besides: Container[str] = ()) -> None:
-    """Raise UsageError for a checker option that is not used by any checker of any of the runs.
+    """Raise UsageError if a checker option is unused in all of ``runs``. Options in ``besides`` are exempt.
 
-    One run suffices because a campaign's runs may share options. Names in ``besides`` are exempt.
+    The runs are checked together because a campaign may set an option that only some of its runs use.
     """
     read: set[str] = set()
     unread: dict[str, str] = {}

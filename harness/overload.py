@@ -13,10 +13,9 @@ from checkers.result import Anomaly, Result
 
 
 def storm_results(results: Sequence[Result], record: Record) -> list[Result]:
-    """Return the results of a run that a storm of messages ended: first the one that reports the storm, then those of
-    the checkers, with only the anomalies from before the storm.
+    """Return the results for a run that was aborted by a message storm.
 
-    Later anomalies are consequences of the storm.
+    A result that reports the storm is put first. Anomalies after the start of the storm are dropped as side effects.
     """
     storm = next(event for event in record.trace if event.kind == Storm.name)
     kept = [

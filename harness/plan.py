@@ -168,8 +168,8 @@ def _workload_options(
 ) -> dict[str, Any]:
     """Return the workload options, with defaults adapted to the system.
 
-    Optional requests that the system does not support are disabled, and leases are made to outlast its recovery
-    time.
+    Optional requests that the system does not support are disabled, and leases are made to outlast the system's
+    recovery time.
     """
     given = spec.options.get("workload", {})
     if not isinstance(given, dict):
@@ -241,8 +241,8 @@ def _check_faults(planned: Plan) -> None:
 
 
 def _check_checkers(planned: Plan) -> None:
-    """Raise UsageError for an unknown checker, or if ``spec.histories`` is set but no client code could write
-    those files.
+    """Raise UsageError for an unknown checker, or if ``spec.histories`` is set without a custom client to write the
+    history files that it names.
     """
     spec = planned.spec
     if spec.histories and planned.adapter is None:
@@ -260,7 +260,7 @@ def _check_checkers(planned: Plan) -> None:
 
 
 def _check_operations(spec: RunSpec) -> None:
-    """Raise UsageError for operations written by hand whose client or node does not exist."""
+    """Raise UsageError if an entry of ``spec.operations`` refers to a nonexistent client or node."""
     for number, asked in enumerate(spec.operations):
         if asked.client >= spec.clients():
             raise UsageError(

@@ -51,11 +51,10 @@ class Difference(msgspec.Struct, kw_only=True):
 
 
 class Replayed(msgspec.Struct, kw_only=True):
-    """The outcome of a replay. ``identical`` is None for live environments, where only the plan is the same.
+    """The outcome of a replay. ``identical`` is None for real clusters, whose runs are not deterministic.
 
-    ``sums``: name of a file -> SHA-256 of the file that the replay wrote. ``restored``: files that had been deleted
-    from the record, and that the replay put back. ``other_build``: whether another version of the sources made the
-    record.
+    ``sums`` maps each output file to its SHA-256. ``restored`` lists the deleted files of the original run that the
+    replay recreated. ``other_build`` is true if the original run used a different version of Splitbrain.
     """
 
     spec: RunSpec
@@ -102,10 +101,10 @@ def recorded_verdict(folder: Path) -> Verdict | None:
 
 
 def replay(folder: Path, store: Store, env: EnvName | None = None) -> Replayed:
-    """Repeat the run in ``folder``. A simulated replay is compared with the original; any other is stored as a
-    new run.
+    """Repeat the run in ``folder``.
 
-    ``env`` selects a different environment in which to execute the recorded fault schedule.
+    A replay of a simulation is compared with the original. If a real cluster is involved, the replay is stored as a
+    new run. ``env`` overrides the environment in which the recorded faults are executed.
     """
     from harness.plan import make_plan  # noqa: PLC0415 (imports every environment)
     from harness.run import execute  # noqa: PLC0415 (imports every environment)
@@ -114,7 +113,7 @@ def replay(folder: Path, store: Store, env: EnvName | None = None) -> Replayed:
     recorded_in = spec.env
     spec = msgspec.structs.replace(spec, env=env or recorded_in)
     real = not spec.simulated or recorded_in != "sim"
-    # Another build may plan other faults for the same seed, so a run of another build is replayed with its recorded
+    # If Splitbrain's sources have changed, the same seed may generate different faults, so reuse the recorded
     # schedule.
     other_build = provenance.made_by().get("sources") != made_by.get("sources")
     planned = make_plan(spec, _schedule(folder) if real or other_build else None)
@@ -158,10 +157,10 @@ def _schedule(folder: Path) -> Schedule | None:
 
 
 def compare(folder: Path, again: Path, result: Replayed) -> None:
-    """Compare the record in ``folder`` with the one in ``again``, and write into ``result`` what differs.
+    """Compare the original run in ``folder`` with its replay in ``again``, and store the differences in ``result``.
 
-    If a file of the record was deleted, its stored SHA-256 is compared instead. If that is the same, the new file is
-    copied into the record.
+    If an original file was deleted, its saved SHA-256 is used instead; on a match, the file is restored from the
+    replay.
     """
     sums = read_sums(folder)
     for name in COMPARED:

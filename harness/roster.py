@@ -47,7 +47,7 @@ class ClusterControl(Wire, Protocol):
         ...
 
     async def admit(self, node: str, members: Sequence[str]) -> None:
-        """Start a node, or restart it, to join these members."""
+        """Start or restart ``node``, configured to join the cluster formed by ``members``."""
         ...
 
     async def kill(self, node: str) -> None: ...
@@ -81,7 +81,7 @@ class Roster:
         self._msg_id = FIRST_ID
 
     def refusal(self, node: str) -> dict[str, Any] | None:
-        """Return the error that clients get from a spare that is not started; None if the node itself can answer."""
+        """Return an error reply on behalf of ``node`` if it is a spare that is not running, else None."""
         if node not in self.asleep or self._cluster.up(node):
             return None
         return {"type": "error", "code": 11, "text": f"{node} is a spare: it belongs to no cluster"}
@@ -120,7 +120,10 @@ class Roster:
         }
 
     async def refresh(self) -> dict[str, str]:
-        """Return the state of each node as the leader reports it, else as most members do, and update ``members``."""
+        """Query the cluster's membership, update ``self.members``, and return each member's state.
+
+        The leader's view is used if it answers, otherwise the most common view.
+        """
         seen = await self.seen()
         assert self._membership is not None
         leader = self._cluster.leader()
@@ -136,14 +139,14 @@ class Roster:
         return states
 
     async def _retire(self, name: str) -> None:
-        """Stop a node that has been removed, and make it a spare."""
+        """Stop a node that was removed from the cluster, and return it to the pool of spare nodes."""
         self.asleep.add(name)
         await self._cluster.kill(name)
         self._outside.add(name)
         self.leaving.discard(name)
 
     async def regroup(self, wanted: Sequence[str], deadline_ns: int) -> list[str]:
-        """Change the members until they are those ``wanted``. Returns a line for each change with its outcome."""
+        """Add and remove nodes until the membership equals ``wanted``. Return a log line per attempted change."""
         cluster, log, refusals = self._cluster, [], 0  # type: ClusterControl, list[str], int
         if self._membership is None:
             return ["the members of this system cannot change"]
@@ -168,7 +171,7 @@ class Roster:
     async def _change(
         self, to_add: Sequence[str], to_remove: Sequence[str], states: dict[str, str], deadline_ns: int
     ) -> tuple[str, str]:
-        """Request one change of the members. Returns what was requested, such as ``add n3``, and the outcome."""
+        """Request one membership change. Return its description, such as ``add n3``, and its outcome."""
         membership = self._membership
         assert membership is not None
         if to_add and to_remove and membership.replace:
@@ -182,7 +185,7 @@ class Roster:
 
     async def _add(self, membership: Membership, name: str, state: str | None, deadline_ns: int) -> str:
         answer = "ok"
-        # a node that is a member without a vote was added by an earlier attempt, and has only to be promoted
+        # Skip the add request if an earlier attempt already added the node as a learner; it only needs promotion.
         if membership.add and not (membership.promote and state is not None):
             answer = await self._ask({"type": membership.add, "member": name}, deadline_ns)
         if answer != "ok":
@@ -195,7 +198,7 @@ class Roster:
             self._outside.discard(name)
         if membership.promote:
             answer = await self._ask({"type": membership.promote, "member": name}, deadline_ns)
-            # No refusal is final here: a member that lags has not heard of the learner yet.
+            # Mark errors as retryable: the member that replied may not know about the new node yet.
             answer = answer.replace("error", "refused", 1)
         return answer
 
@@ -214,7 +217,7 @@ class Roster:
         if ends and answer == "ok":
             await self._retire(name)
         elif not was_leaving and self._unanswered == unanswered:
-            self.leaving.discard(name)  # every attempt was refused for certain
+            self.leaving.discard(name)  # the removal definitely failed, so the node stays a member
         return answer
 
     async def _ask(self, body: dict[str, Any], deadline_ns: int, but: str = "") -> str:
@@ -243,7 +246,9 @@ class Roster:
             await cluster.sleep_until(cluster.now() + PAUSE_NS)
 
     async def _once(self, member: str, body: dict[str, Any]) -> dict[str, Any] | None:
-        """Send a request to a member. Returns its error, ``{}`` if it did as asked, None if it did not answer."""
+        """Send one request to ``member``. Return ``{}`` on success, the error reply on failure, or None if
+        unanswered.
+        """
         try:
             reply = await self._cluster.call(OPERATOR, member, body, self._msg_id, self._attempt_ns)
         except CallTimeoutError:

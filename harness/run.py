@@ -96,7 +96,7 @@ class Recording:
     """A run in progress: executes it, records it in its folder, and runs the checkers on the result."""
 
     def __init__(self, planned: Plan, folder: Path) -> None:
-        """Write the specification and the schedule, so that an interrupted run can be made again."""
+        """Save the specification and fault schedule up front, so that even an interrupted run can be replayed."""
         spec = planned.spec
         folder.mkdir(parents=True, exist_ok=True)
         write_atomic(
@@ -124,9 +124,10 @@ class Recording:
         """why the run ended early; empty if it did not"""
 
     def make(self, on_progress: phases.OnProgress | None) -> None:
-        """Run the phases to their end, or until the user's code fails after some operation has succeeded.
+        """Execute the run and record its history and trace.
 
-        Raises HarnessError if the history's file differs from what the recorder was given.
+        An error in user code ends the run early, and is re-raised only if no operation has succeeded yet. Raises
+        HarnessError if the recorded history fails a self-check.
         """
         planned, recorder = self._planned, self._recorder
         ledger, triggers = Ledger(self._guard), Triggers(planned.roles)
@@ -191,7 +192,9 @@ class Recording:
 
 
 def late_s(schedule: Schedule, ops: Sequence[Op]) -> float:
-    """Compute by how many seconds the most delayed fault missed its planned time. Triggered faults do not count."""
+    """Return the longest delay, in seconds, of any fault relative to its schedule. Event-triggered faults are
+    ignored.
+    """
     began = {
         op.value["fault"]: op.time
         for op in ops
@@ -218,12 +221,13 @@ def _write(outcome: Outcome, seed: int) -> None:
     if proof:
         write_atomic(outcome.folder / "evidence.json", proof)
     else:
-        # An earlier run in this folder may have left such a file.
+        # Remove any stale evidence file from an earlier run in this folder.
         (outcome.folder / "evidence.json").unlink(missing_ok=True)
 
 
 def bite_counts(results: Sequence[Result], by: str) -> dict[str, Any]:
-    """Return the counts of effective, ineffective and untriggered faults. ``by`` is "families" or "shapes"
-    (variants).
+    """Return how many faults had an effect, had none, or were never triggered.
+
+    The counts are grouped by fault family if ``by`` is "families", or by variant if it is "shapes".
     """
     return next((r.coverage.get(by, {}) for r in results if r.checker == "bite"), {})

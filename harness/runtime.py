@@ -22,7 +22,7 @@ class Mailbox(Protocol):
 
 class Runtime(Protocol):
     def now(self) -> int:
-        """Return the ns since the start of the run."""
+        """Return the time since the start of the run, in nanoseconds."""
         ...
 
     async def sleep_until(self, time_ns: int) -> None: ...
@@ -32,7 +32,7 @@ class Runtime(Protocol):
     ) -> dict[str, Any]:
         """Send a request as ``client`` and return the reply's body. Raises CallTimeoutError.
 
-        Error replies are returned like others (``type: error``): their meaning is the caller's business.
+        Error replies (``type: error``) are returned, not raised.
         """
         ...
 

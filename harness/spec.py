@@ -32,9 +32,9 @@ MS = 1_000_000
 class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     """The specification of one run.
 
-    ``nemesis``: families of faults, as ``family`` or ``family:shape`` (``partition:halves``); empty: no faults.
-    ``concurrency``: a number of clients, or ``"2n"``: twice the number of nodes, spares included. ``rate``:
-    operations a second. ``options``: those of the workload, the system and others (docs/campaigns.md).
+    ``nemesis`` lists the faults to inject, such as ``partition`` or ``partition:halves``. ``concurrency`` is the
+    number of clients; ``"2n"`` means two per node, including spare nodes. ``rate`` is in operations per second.
+    ``options`` is described in docs/campaigns.md.
     """
 
     format: Literal[1] = 1
@@ -98,7 +98,7 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
 
     @property
     def simulated(self) -> bool:
-        """Whether the run is in virtual time, where the same seed gives the same record."""
+        """Whether the run uses the deterministic simulator rather than a real cluster."""
         return self.env == "sim"
 
     def clients(self) -> int:
@@ -111,7 +111,7 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
         return self.nemesis or list(dict.fromkeys(f"{f.family}:{f.shape}" for f in self.faults))
 
     def node_names(self) -> tuple[str, ...]:
-        """Return Maelstrom's names, n0, n1, ...: first the members, then the spares."""
+        """Return all node names (n0, n1, ...): the initial cluster members, followed by the spare nodes."""
         return tuple(f"n{i}" for i in range(self.nodes + (self.spares or 0)))
 
     def member_names(self) -> tuple[str, ...]:
@@ -123,7 +123,8 @@ _CHOICES = {"env": get_args(EnvName), "transport": get_args(Transport), "format"
 
 
 def known(place: str) -> tuple[str, ...]:
-    """Return suggestions for error messages: the allowed values if the field ``place`` is an enum, else all field
-    names.
+    """Return candidates for a "did you mean" hint about the ``RunSpec`` field ``place``.
+
+    For an enum field these are its allowed values; otherwise they are all field names.
     """
     return _CHOICES.get(place, RunSpec.__struct_fields__)

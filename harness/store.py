@@ -83,7 +83,7 @@ class Store:
         self.root = root
 
     def new(self, name: str, seed: int, *, latest: bool = True) -> Path:
-        """Create an empty folder for a run or a campaign, and point the ``latest`` links to it unless told not to."""
+        """Create an empty folder for a run or campaign. If ``latest`` is true, update the ``latest`` symlinks."""
         parent = self.root / slug(name)
         stamp = f"{utc_now()}-{seed}"
         try:

@@ -1,9 +1,8 @@
-"""Random numbers from a counter-based integer generator. Its key is (seed, purpose, entity, counter).
+"""Deterministic random number streams derived from one seed.
 
-A purpose is what the numbers are for, and an entity is, for example, one node or one link. Each pair of them has a
-stream of its own. So if new code draws one more number for one purpose, the numbers that are drawn for all others
-stay the same. Draws are SplitMix64 (Steele, Lea, Flood, OOPSLA 2014) of key + counter: integers only, the same on any
-Python.
+Each combination of purpose (such as latency) and entity (such as one link) has its own stream, so an extra draw from
+one stream never affects another. The generator is SplitMix64 (Steele, Lea, Flood, OOPSLA 2014). It uses only
+integers, so results are identical on all Python versions.
 """
 
 from __future__ import annotations
@@ -14,7 +13,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 try:
     import numpy as np
-except ImportError:  # hosts, where harness/live/hosts/relay.py uses this module, have no numpy
+except ImportError:  # this module also runs on remote hosts, which have no numpy
     np = None  # type: ignore[assignment]
 
 if TYPE_CHECKING:
@@ -43,7 +42,7 @@ def mix_many(z: npt.NDArray[np.uint64]) -> npt.NDArray[np.uint64]:
 
 
 class Stream:
-    """One deterministic random stream. ``overrides`` maps positions in the stream (from 1) to replacement values."""
+    """A deterministic random stream. If ``overrides`` has the key n, the nth draw (from 1) returns that value."""
 
     __slots__ = ("_ahead", "_drawn", "_key", "_overrides")
 
@@ -66,8 +65,9 @@ class Stream:
         return self._ahead.pop()
 
     def _draw_ahead(self) -> None:
-        """Refill the buffer: one value at a time for a new stream, later in numpy batches, which are ten times
-        cheaper.
+        """Refill the buffer of random values.
+
+        A stream's first few values are computed singly. Later ones come in numpy batches, which is ten times faster.
         """
         first = self._drawn + 1
         if first <= FEW or np is None:
@@ -106,9 +106,7 @@ class Stream:
 
 
 class Streams:
-    """All streams of one seed. The same name always gives the same stream object, which continues after the last
-    number that was drawn.
-    """
+    """The named random number streams derived from one seed. Each is created on first use and then reused."""
 
     def __init__(self, seed: int, overrides: Mapping[str, Mapping[int, int]] | None = None) -> None:
         self.seed = seed

@@ -44,7 +44,7 @@ class Subject(msgspec.Struct, kw_only=True):
 
     @property
     def checkers(self) -> tuple[str, ...]:
-        """The names of the checkers that judge the history: the workload's, and the specification's own."""
+        """The names of the history checkers: the workload's defaults plus any listed in ``spec.checkers``."""
         return tuple(dict.fromkeys((*self.workload.checkers, *self.spec.checkers)))
 
     @property
@@ -54,7 +54,7 @@ class Subject(msgspec.Struct, kw_only=True):
 
     @property
     def served(self) -> tuple[str, ...]:
-        """The nodes that receive client requests: all except the adapter's auxiliary nodes."""
+        """The nodes that receive client requests. Nodes that only run a supporting service are excluded."""
         names = self.spec.node_names()
         return names[: len(names) - (self.adapter.helpers if self.adapter is not None else 0)]
 
@@ -66,12 +66,14 @@ class Subject(msgspec.Struct, kw_only=True):
 
     @property
     def changes(self) -> frozenset[str]:
-        """The set containing the ``membership`` fault family if the system supports it, else the empty set."""
+        """The extra fault families that this system supports: ``{"membership"}`` if its members can change, else
+        none.
+        """
         return frozenset() if self.membership is None else frozenset({MEMBERSHIP})
 
     @property
     def bears(self) -> frozenset[str]:
-        """The faults beyond the standard fault model that this system claims to tolerate."""
+        """The optional faults, such as ``disk:lost``, that this system claims to tolerate."""
         described_by = self.adapter or self.system
         return described_by.bears if described_by is not None else frozenset()
 

@@ -69,8 +69,9 @@ class Elections:
         return max(0, len(self._times) - 1)
 
     def deposed_by(self, ops: Sequence[Op]) -> dict[str, int]:
-        """Count leader changes per fault family that was active at the time or had been healed within the
-        previous second.
+        """Return the number of leader changes attributed to each fault family.
+
+        A change is attributed to a fault if it happened during the fault or within one second after it.
         """
         spans = _spans(ops)
         deposed: dict[str, int] = {}

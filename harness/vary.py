@@ -1,7 +1,6 @@
-"""Draws the environment of a run by its seed: links, disks, time-outs that fit them, batches, members, clients.
+"""Randomizes a run's settings from its seed: network and disk latency, timeouts, batching, cluster size and clients.
 
-What was drawn is written into the specification, so that ``run.yaml`` has it and a replay draws nothing. What the
-user states stays.
+Settings given by the user are kept. The chosen values are stored in the specification, so replays reuse them.
 """
 
 from __future__ import annotations
@@ -57,7 +56,7 @@ BURSTS = ((1, 3), (8, 1), (20, 1))
 
 
 def varied(spec: RunSpec, stated: Container[str] = ()) -> RunSpec:
-    """Draw the environment of a run by its seed. ``stated``: fields and options that stay as they are."""
+    """Return ``spec`` with settings randomized from its seed, except the fields and options named in ``stated``."""
     draws = Streams(spec.seed).stream("vary")
     system, foreign = described(spec), adapter(spec)
     options, latest_us = _machines(draws, simulated=spec.simulated)
@@ -72,7 +71,7 @@ def varied(spec: RunSpec, stated: Container[str] = ()) -> RunSpec:
             served = system.serves(config, (latest_us + sync_us) // 1000)
         if system.recovery_s is not None:
             elected_s = system.recovery_s(config)
-            # the longer of two times: to elect a leader, and to start a member again
+            # Recovery takes as long as an election or a node restart, whichever is slower.
             recovery_s = max(elected_s, recovery_s or 0.0)
     elif foreign is not None:
         recovery_s = recovery_s or foreign.recovery_s
@@ -88,10 +87,10 @@ def varied(spec: RunSpec, stated: Container[str] = ()) -> RunSpec:
 
 
 def _config(spec: RunSpec, system: System, drawn: dict[str, Any]) -> dict[str, Any]:
-    """Combine the drawn settings of the system with those that the user states, which take precedence.
+    """Merge the random node settings ``drawn`` with the user's settings, which take precedence.
 
-    If the system rejects the combination, as with a stated minimum above a drawn maximum, only the stated ones count.
-    Raises UsageError if it rejects these too.
+    If the merged configuration is invalid, return only the user's settings. Raises UsageError if those are invalid
+    too.
     """
     stated, names = spec.options.get("config", {}), spec.node_names()
     if not isinstance(stated, dict):
@@ -109,15 +108,14 @@ def _config(spec: RunSpec, system: System, drawn: dict[str, Any]) -> dict[str, A
 
 
 def _sizes(spec: RunSpec, system: System | None) -> list[tuple[int, int]]:
-    """List the cluster sizes to draw from, each with its weight.
+    """Return (cluster size, weight) pairs for choosing a random size.
 
-    With that many members the system must tolerate the planned faults, and every variant of a fault that the user
-    named must be possible.
+    Only sizes large enough to inject and tolerate the requested faults are included.
     """
     try:
         parsed = [nemeses.parse(name) for name in spec.nemesis]
     except ValueError:
-        return [(spec.nodes, 1)]  # a name in ``nemesis`` is wrong: the check of the whole plan will report it
+        return [(spec.nodes, 1)]  # unknown fault name; reported later, when the plan is validated
     fewest = max((shape.nodes_min for _, shape in parsed if shape is not None), default=1)
     has_liars = any(family.liars for family, _ in parsed)
     may = minority if system is None else system.may_lie if has_liars else system.may_fail
@@ -126,7 +124,7 @@ def _sizes(spec: RunSpec, system: System | None) -> list[tuple[int, int]]:
 
 
 def _machines(draws: Stream, *, simulated: bool) -> tuple[dict[str, Any], int]:
-    """Draw the options of links and disks. Returns them, and the longest latency of a message in microseconds."""
+    """Pick random network and disk options. Return them with the maximum message latency in microseconds."""
     mean_us = weighted(draws, TRIPS_US if simulated else TRIPS_US[:LIVE])
     constant = draws.below(2) > 0
     latency = {
@@ -147,10 +145,10 @@ def _machines(draws: Stream, *, simulated: bool) -> tuple[dict[str, Any], int]:
 def _clients(
     draws: Stream, recovery_s: float, served: float, nodes: int, *, simulated: bool
 ) -> dict[str, Any]:
-    """Draw the length of the run, and the clients' number, rate of requests and time-out.
+    """Pick the run's duration, client count, request rate and request timeout.
 
-    All clients together start at most half of the operations that the system can serve in a second (``served``). If
-    all ask at once, as for the final reads, they wait long enough for an answer.
+    ``served`` is the system's capacity in operations per second. The rate is at most half of that, and the timeout is
+    long enough for all clients to send a request at once.
     """
     shortest, longest = TIME_LIMIT_S if simulated else TIME_LIMIT_LIVE_S
     recoveries = RECOVERIES if simulated else RECOVERIES_LIVE

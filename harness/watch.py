@@ -52,8 +52,8 @@ def online_checkers(
 
 
 class BackgroundWorker:
-    """A background thread that calls ``work`` on each queued op. An exception from ``work`` is re-raised by the
-    next call.
+    """A background thread that calls ``work`` on each queued op. An exception from ``work`` is re-raised when the
+    next op is submitted.
     """
 
     def __init__(self, work: Callable[[Op], None]) -> None:
@@ -156,7 +156,7 @@ class Watch:
 
 
 class Until(msgspec.Struct, frozen=True):
-    """A generator that runs ``gen`` until ``over()``."""
+    """A generator that yields the operations of ``gen`` until ``over()`` returns true."""
 
     over: Callable[[], bool]
     gen: Gen

@@ -3,8 +3,8 @@
 nodes/liar.py implements the behaviours. Byzantine members ("liars") collude: all deceive the same half of the other
 members. Each counts its lies, as evidence that the fault had an effect.
 
-A lie can still do harm in later rounds, so changing the liars during a run would exceed what the system tolerates.
-A run therefore has fixed liars: as many as the system tolerates, or one if it tolerates none.
+The set of liars is fixed for the whole run, because a node that has lied once counts as faulty from then on. There
+are as many liars as the system tolerates, but at least one.
 """
 
 from __future__ import annotations
@@ -68,9 +68,7 @@ async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator
 
 
 def _gave_up(state: NodeState) -> bool:
-    """Return whether the node exited with an error status, as a Byzantine node may on replies that it cannot
-    handle.
-    """
+    """Return whether the node exited with an error status. Byzantine nodes may do so after an unexpected reply."""
     return not state.up and (state.exit_status or 0) > 0
 
 

@@ -35,7 +35,7 @@ RATE_PPM_MAX = 900_000
 
 
 def _rate(stream: Draws) -> int:
-    """Pick a random drift rate in ppm: the maximum two times in three, because systems tolerate small drift."""
+    """Pick a random clock drift in ppm. Small drift rarely exposes bugs, so the maximum has probability 2/3."""
     if stream.below(3):
         return stream.choice((-RATE_PPM_MAX, RATE_PPM_MAX))
     return magnitude(stream, 1_000, RATE_PPM_MAX)
@@ -106,7 +106,7 @@ def _observed(evidence: dict[str, Any]) -> str:
 
 
 def _strobe(family: str, shape: Shape, slot: Slot) -> list[Fault]:
-    """Plan a series of equal jumps on the same nodes, each in force for a period and then off for one."""
+    """Plan a clock strobe: the clocks of some nodes alternate between a fixed offset and the correct time."""
     stream = slot.stream
     period = stream.between(25, max(25, min(150, slot.length_ms // 4)))
     nodes = tuple(stream.shuffle(slot.nodes)[: stream.between(1, len(slot.nodes))])

@@ -1,7 +1,7 @@
-"""The shared part of ``kill`` and ``power-loss``: nodes go down, and start again when the fault ends.
+"""Code shared by the ``kill`` and ``power-loss`` faults, which crash nodes and later restart them.
 
-Evidence: each node's incarnation and exit status just before the fault and just before the heal. A node that was
-already down is left alone, and its evidence says so.
+To confirm the crash, each node's start count and exit status are recorded before the fault and before the restart.
+Nodes that were already down are skipped and recorded as such.
 """
 
 from __future__ import annotations
@@ -94,8 +94,7 @@ CATCH_UP_MS = 20
 def rolling(family: str, shape: Shape, slot: Slot) -> list[Fault]:
     """Plan a rolling restart: one crash per node, in random order and without overlap.
 
-    With two nodes, the second crashes right after the first returns, which exposes writes that it had not
-    replicated.
+    In a two-node cluster, the second node crashes right after the first restarts, to expose unreplicated writes.
     """
     pulse = max(50, slot.length_ms // len(slot.nodes))
     gap = pulse // 5 if len(slot.nodes) > PAIR else slot.stream.between(1, CATCH_UP_MS)
@@ -160,9 +159,10 @@ _TEXTS: dict[str, tuple[str, bool]] = {
 
 
 def shapes(weights: dict[str, int], family: str, percent: tuple[int, int]) -> tuple[Shape, ...]:
-    """Build the fault variants that kill, power-loss and pause share. ``weights``: name -> relative frequency.
+    """Build the fault variants shared by kill, power-loss and pause.
 
-    ``percent``: the length, in percent of the interval, of faults during which a majority stays up.
+    ``weights`` maps variant names to relative frequencies. ``percent`` is the (min, max) duration, as a percentage of
+    the interval between faults; it applies only to variants that leave a majority running.
     """
     made = [
         Shape(

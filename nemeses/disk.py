@@ -1,25 +1,20 @@
-"""Disk faults: slow syncs, refused writes, and data that changed behind the node's back.
+"""Disk faults: slow syncs, I/O errors, data corruption and disk loss.
 
-| shape | the disk | evidence on each node |
+| variant | effect | evidence recorded |
 |---|---|---|
-| slow | takes ``delay_us`` longer for each sync | how long the node's own syncs took, compared with before |
-| full, read-only, failed-sync | refuses writes (ENOSPC, EROFS), or syncs (EIO) | the refusals |
-| bit-flip, lost-sector, truncated | has damaged data | how many bytes changed, and that the node started with them |
-| lost | is new and empty | how many bytes were lost, and that the node started without them |
+| slow | each sync takes ``delay_us`` longer | sync latency before and during the fault |
+| full, read-only, failed-sync | I/O fails with ENOSPC, EROFS or EIO | the failed calls |
+| bit-flip, lost-sector, truncated | flips a bit, zeroes 512 bytes, or truncates a file | the bytes changed |
+| lost | all data is erased | the bytes lost |
 
-A node must not acknowledge what it cannot store, so many nodes stop at a refused write. The fault starts them again
-when it ends and the disk works.
+Nodes that exit on an I/O error are restarted when the fault ends.
 
-To damage data, the fault kills a running node, changes its largest file at ``position_ppm`` of the file's length, and
-starts the node at once. At that position one bit is flipped, a sector of 512 bytes becomes zero, or the file ends.
-The node may refuse to start, because it cannot restore synced data without the others. In that case the fault undoes
-the damage when it ends, and starts the node again. Plans damage a minority of the nodes at most, so that a good copy
-remains. If another fault has made the cluster smaller meanwhile, at most as many members are damaged as the cluster
-may lose.
+A corruption fault kills the node, modifies its largest file at the relative offset ``position_ppm``, and restarts the
+node. If the node refuses to start, the file is restored when the fault ends. Generated schedules corrupt at most a
+minority of the nodes, so that an intact replica remains.
 
-A node whose disk is lost comes back under its old name and has forgotten all that it said. Some protocols are safe
-only if nodes remember (a vote in Raft, a precommit in Tendermint). So plans contain ``lost`` only if the system's
-description says that the system tolerates it, or if the user names it.
+Raft and Tendermint are unsafe if a node forgets its votes. ``lost`` is therefore scheduled only if the system claims
+to tolerate it or the user requests it.
 """
 
 from __future__ import annotations
@@ -88,10 +83,10 @@ async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator
 
 
 def _last_copies(port: FaultPort, nodes: Sequence[str]) -> list[str]:
-    """Return those of ``nodes`` whose data a fault must not damage, so that a good copy remains.
+    """Return the nodes to exempt from a corruption fault on ``nodes``, so that an intact replica remains.
 
-    There are none while the cluster has its full size. After it has shrunk, these are the members among ``nodes``,
-    without the first ``port.may_fail`` of them.
+    This matters only if the cluster has shrunk since the fault was planned; at most ``port.may_fail`` members may
+    then be corrupted.
     """
     if len(port.members) >= port.size:
         return []
@@ -127,7 +122,7 @@ def evidence(before: NodeState, after: NodeState, damaged: int | None = None) ->
     if damaged is not None:
         return {**entry, "damaged": damaged}
     syncs, took_ns = after.syncs, after.sync_ns
-    if after.incarnation == before.incarnation:  # a restarted node counts from 0
+    if after.incarnation == before.incarnation:  # no restart, so the counters were not reset
         syncs, took_ns = syncs - before.syncs, took_ns - before.sync_ns
     return {
         **entry,
@@ -139,10 +134,10 @@ def evidence(before: NodeState, after: NodeState, damaged: int | None = None) ->
 
 
 def _failed(node: dict[str, Any], delay_us: int) -> bool:
-    """Return whether the fault had an effect on the node.
+    """Return whether a disk fault had an observable effect on the node.
 
-    The node was started on damaged data or without its data, was refused a write or a sync, or had syncs slower by at
-    least half of the requested delay.
+    It did if the node started with corrupt or missing data, got an I/O error, or had its syncs slowed by at least
+    half of ``delay_us``.
     """
     if "damaged" in node:
         started = node["was_up"] and node["incarnation_after"] > node["incarnation_before"]

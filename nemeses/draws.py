@@ -19,7 +19,7 @@ class Draws(Protocol):
 
 
 def weighted(stream: Draws, items: Sequence[tuple[T, int]]) -> T:
-    """Draw one of ``(item, weight)``, in proportion to the weights."""
+    """Pick a random item from ``(item, weight)`` pairs, with probability proportional to its weight."""
     at = stream.below(sum(weight for _, weight in items))
     for item, weight in items:
         at -= weight
@@ -29,7 +29,7 @@ def weighted(stream: Draws, items: Sequence[tuple[T, int]]) -> T:
 
 
 def magnitude(stream: Draws, low: int, high: int) -> int:
-    """Draw a number from ``low`` (at least 1) to ``high`` with a random sign, each power of two equally likely."""
+    """Return an integer with a random sign and a roughly log-uniform magnitude from ``low`` (>= 1) to ``high``."""
     power = stream.between(low.bit_length() - 1, high.bit_length() - 1)
     size = min(high, max(low, stream.between(1 << power, (2 << power) - 1)))
     return size if stream.below(2) else -size

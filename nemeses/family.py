@@ -27,9 +27,10 @@ BRIEF = (20, 45)
 NEW_LEADER = {"role": "leader"}
 """fields of the trace event ``role`` that a node writes when it becomes leader"""
 
-# Abilities that a fault can take from a node (``Family.takes``), or that a node must have for a fault's effect to
-# be observable (``Family.needs``). A kill takes LIFE; a fault that may crash the node, such as a full disk, takes
-# PERHAPS_LIFE; a pause takes MOTION; a partition takes MESSAGES. Plugins may define more.
+# Node abilities, used to detect when one fault masks another. A fault removes some abilities (``Family.takes``) and
+# needs others to have a visible effect (``Family.needs``). A kill removes LIFE, a pause removes MOTION, and a
+# partition removes MESSAGES. PERHAPS_LIFE marks faults that may crash the node, such as a full disk. Plugins may
+# define more.
 LIFE, PERHAPS_LIFE = "life", "perhaps life"
 MOTION = "motion"
 MESSAGES, TIMELY_MESSAGES = "messages", "timely messages"
@@ -53,8 +54,8 @@ class Effect(msgspec.Struct):
 class Parameter(msgspec.Struct, frozen=True):
     """A parameter of a fault variant, such as a delay or a loss rate.
 
-    It is an integer from ``low`` to ``high``, one of ``choices``, or ``names`` of nodes separated by spaces. ``draw``
-    makes a value for a planned fault.
+    Its value is an integer from ``low`` to ``high``, one of ``choices`` or, if ``names`` is set, a space-separated
+    list of nodes. ``draw`` generates a random value.
     """
 
     name: str
@@ -65,7 +66,7 @@ class Parameter(msgspec.Struct, frozen=True):
     names: bool = False
 
     def wrong(self, value: object) -> str:
-        """Describe what is wrong with a value, in one line; empty if nothing is."""
+        """Return a one-line error message if ``value`` is invalid for this parameter, else ""."""
         if self.names:
             return "" if isinstance(value, str) and value.split() else f"{value!r}, expected names of nodes"
         if self.choices:
@@ -85,8 +86,8 @@ BETWEEN = (
 class Slot(msgspec.Struct, frozen=True):
     """The time window and the nodes for which one fault, or one series of related faults, is planned.
 
-    ``stream``: the random stream for its choices. ``recovery_ms``: how long the system takes to recover from a fault;
-    an election takes less.
+    ``stream`` supplies random numbers. ``recovery_ms`` is the system's recovery time, an upper bound on election
+    time.
     """
 
     start_ms: int
@@ -117,17 +118,14 @@ def single(family: str, shape: Shape, slot: Slot) -> list[Fault]:
 class Shape(msgspec.Struct, frozen=True):
     """A variant of a fault family, such as ``one-way`` for partitions.
 
-    - ``weight``: how often it is planned, compared with the family's other shapes, if only the family is named. With
-      0 it is never planned, only written by hand.
-    - ``weight_of_two``: its weight in a cluster of two nodes, if that is another.
-    - ``targets``: pairs (target, weight).
-    - ``percent``: the range of its planned length, in percent of the interval between faults.
-    - ``by_name``: it is planned only if the shape itself is named.
-    - ``borne``: only some systems tolerate (bear) it. It is planned only if the system's description says so, or if
-      the shape itself is named.
-    - ``succession``: it waits until a new leader is elected, so it is of no use for systems without leaders.
-    - ``fewest``: for faults that remove members: a function from the cluster's size to its smallest size while the
-      fault is in force.
+    - ``weight``: its relative frequency within the family; 0 restricts it to handwritten schedules.
+    - ``weight_of_two``: overrides ``weight`` in two-node clusters.
+    - ``targets``: (target, weight) pairs to choose from.
+    - ``percent``: its (min, max) duration, as a percentage of the interval between faults.
+    - ``by_name``: if true, it is scheduled only when the user requests it by name.
+    - ``borne``: if true, it is scheduled only when requested by name or when the system claims to tolerate it.
+    - ``succession``: if true, it is triggered by an election, so the system must have a leader.
+    - ``fewest``: maps the cluster's size to its minimum size during the fault, for faults that remove members.
     """
 
     name: str
@@ -166,7 +164,7 @@ class Words(msgspec.Struct, frozen=True):
 
 
 class Shrinking(msgspec.Struct, frozen=True):
-    """The hooks that simplify a family's faults when a failing run is minimized, beyond duration and targets."""
+    """Family-specific hooks for simplifying a fault while a failing run is being minimized."""
 
     pinned: Callable[[Fault, dict[str, Any]], list[Fault]] = lambda fault, _: [fault]
     """(fault, its detail in a run's record) -> faults that repeat what it did in that run, without random choices"""
@@ -179,9 +177,8 @@ class Shrinking(msgspec.Struct, frozen=True):
 class Family(msgspec.Struct, frozen=True):
     """A kind of fault, such as ``partition``. An environment supports it if ``name`` is among its capabilities.
 
-    ``applied(fault, port, stream)`` is a context manager that injects the fault and heals it on exit. A fault
-    without observed effect is reported as hidden if other faults masked it, by taking from each target an ability
-    in ``needs``.
+    ``applied(fault, port, stream)`` is a context manager that injects the fault and heals it on exit. ``takes`` and
+    ``needs`` are used to detect when one fault masks another, as a crash masks a pause of the same node.
     """
 
     name: str
@@ -206,9 +203,10 @@ class Family(msgspec.Struct, frozen=True):
 
 
 def on_new_leader(prelude: Callable[[Slot], Fault]) -> Bout:
-    """Return a planner of two faults: ``prelude`` deposes the leader, and the second one targets its successor.
+    """Return a function that plans two faults: ``prelude`` deposes the leader, then a second fault hits the new
+    leader.
 
-    The second fault lasts until the first leader is back and there was time for another election.
+    The second fault lasts long enough for the old leader to return and for another election to finish.
     """
 
     def bout(family: str, shape: Shape, slot: Slot) -> list[Fault]:
@@ -241,7 +239,7 @@ def on_trigger(family: str, shape: Shape, slot: Slot, trigger: Trigger, start_ms
 
 
 async def linger(fault: Fault, port: FaultPort, since_ns: int) -> None:
-    """Wait until a triggered fault has been in force for its ``hold_ms``. ``since_ns``: when it began."""
+    """Sleep until a triggered fault that began at ``since_ns`` has lasted its minimum duration, ``hold_ms``."""
     if fault.trigger is not None:
         await port.sleep_until(since_ns + fault.trigger.hold_ms * 1_000_000)
 
@@ -254,7 +252,8 @@ async def each(port: FaultPort, nodes: Iterable[str], act: Callable[[str], Await
 async def one_by_one(acts: Sequence[Callable[[], Awaitable[None]]]) -> None:
     """Run the actions one after the other.
 
-    Simulated environments use this as ``FaultPort.at_once``: there actions take no time, so all happen at once.
+    The simulator uses this for ``FaultPort.at_once``: its actions take no virtual time, so they are still
+    simultaneous.
     """
     first: Exception | None = None
     for act in acts:

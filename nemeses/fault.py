@@ -12,10 +12,10 @@ Target: TypeAlias = str | tuple[str, ...]
 
 
 class Trigger(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """A trace event at which a fault acts: of this ``kind``, with these fields in its data (docs/formats.md).
+    """A condition that starts a fault: a trace event of type ``kind`` whose data matches ``where`` (docs/formats.md).
 
-    The ``nth`` such event since ``start_ms`` counts. The fault acts ``delay_ms`` later, and then stays for at least
-    ``hold_ms``, even beyond its ``stop_ms``.
+    The fault is injected ``delay_ms`` after the ``nth`` match, counting from the fault's ``start_ms``. It then lasts
+    at least ``hold_ms``, even past its ``stop_ms``.
     """
 
     kind: str
@@ -30,12 +30,13 @@ class Trigger(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
 
 
 class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True, kw_only=True):
-    """One entry of a schedule. Times are ms since the start of the run.
+    """One scheduled fault. Times are in milliseconds since the start of the run.
 
-    Without a trigger it acts from ``start_ms`` to ``stop_ms``. If it takes a while to apply, it is healed later by
-    the same time, so that it is in force for its full length. With a trigger it waits for the event from ``start_ms``
-    on. If none comes by ``stop_ms``, it never acts: the record calls it unfired. Otherwise it is healed at
-    ``stop_ms``, or ``hold_ms`` after it acted if that is later.
+    Without a trigger, the fault is active from ``start_ms`` to ``stop_ms``; if injection is slow, healing is delayed
+    to match.
+
+    With a trigger, the fault is injected when the triggering event occurs within that window, and is recorded as
+    "unfired" if no event occurs. It is healed at ``stop_ms`` or ``hold_ms`` after injection, whichever is later.
     """
 
     start_ms: Milliseconds

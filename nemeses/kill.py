@@ -1,6 +1,6 @@
-"""Kill: processes end at once (SIGKILL), and start again when the fault ends. What they wrote stays, fsynced or not.
+"""Kill faults: processes get SIGKILL and are restarted when the fault ends. Even unsynced writes survive.
 
-With the shape ``leave`` a member first tells the others that it leaves.
+In the ``leave`` variant, the node first announces that it is leaving the cluster.
 """
 
 from __future__ import annotations

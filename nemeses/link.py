@@ -1,4 +1,4 @@
-"""Link faults: messages are late, lost, duplicated or reordered. Evidence: messages altered on each link."""
+"""Link faults, which delay, drop, duplicate or reorder messages. Per-link counters confirm their effect."""
 
 from __future__ import annotations
 
@@ -65,8 +65,8 @@ async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator
         await port.release(handle)
 
 
-# How a report describes each field of a LinkRule: (field, long text with the field's value, short text without it,
-# unit). The unit of a time is given in ns; None: the field is in ppm.
+# Report wording for each LinkRule field: (field name, template for its value, short label, unit). The unit is in
+# nanoseconds for durations, and None for probabilities (ppm).
 _RULES = (
     ("delay_us", "{} later", "late", 1000),
     ("jitter_us", "jitter of {}", "", 1000),
@@ -101,10 +101,10 @@ def _on_one_link(fault: Fault, nodes: Sequence[str]) -> Iterator[Fault]:
 
 
 def _works(parameters: Mapping[str, int | str]) -> bool:
-    """Return whether the parameters of a minimized link fault are still significant.
+    """Return whether a link fault's parameters, such as delay or loss rate, are large enough to matter.
 
-    Any link rule allows reordering, even with negligible parameters. If reordering alone reproduced the failure,
-    the report would wrongly blame those parameters.
+    Minimization rejects smaller values. Even a negligible link fault lets messages be reordered, so the run
+    might still fail, and the report would blame the wrong cause.
     """
     numbers = {name: value for name, value in parameters.items() if isinstance(value, int)}
     delays_us = [numbers.pop(name, 0) for name in ("delay_us", "jitter_us")]

@@ -34,7 +34,7 @@ class Links(ABC):
 
 
 class Between(Links):
-    """The links between two disjoint groups: from ``b`` to ``a`` if ``into``, and from ``a`` to ``b`` if ``out``."""
+    """The links between disjoint node groups. ``out`` includes those from ``a`` to ``b``, ``into`` the reverse."""
 
     def __init__(self, a: Iterable[str], b: Iterable[str], *, into: bool = True, out: bool = True) -> None:
         self._a, self._b = dict.fromkeys(a), dict.fromkeys(b)
@@ -61,17 +61,16 @@ OTHERS = "others"
 
 
 def named(side: Iterable[str], parameters: Mapping[str, int | str]) -> Between:
-    """Return the links between the nodes in ``side`` and those that the parameter ``others`` names.
+    """Return the links between the nodes in ``side`` and the nodes in ``parameters["others"]``.
 
-    The parameter ``direction`` is ``in`` for links that lead to the side, ``out`` for links away from it, or
-    ``both``.
+    ``parameters["direction"]`` is ``in`` (towards ``side``), ``out`` (away from it) or ``both``.
     """
     others, direction = str(parameters[OTHERS]).split(), parameters["direction"]
     return Between(side, others, into=direction != "out", out=direction != "in")
 
 
 class Touching(Links):
-    """All links between ``nodes`` with an end in ``side``."""
+    """All links in the cluster ``nodes`` whose source or destination is in ``side``."""
 
     def __init__(self, nodes: Sequence[str], side: Iterable[str]) -> None:
         self._nodes, self._side = nodes, frozenset(side)
@@ -124,7 +123,7 @@ def _group(nodes: Sequence[str]) -> str:
 
 
 def messages(side: Sequence[str], others: Sequence[str], direction: object) -> str:
-    """Name the messages that two groups send each other in that direction: ``messages from n0 to n1``."""
+    """Describe the traffic between two node groups for a report, such as ``messages from n0 to n1``."""
     if direction == "both":
         return f"messages between {', '.join(side)} and {', '.join(others)}"
     sender, receiver = (others, side) if direction == "in" else (side, others)
@@ -153,7 +152,10 @@ def only_between(
 
 
 def on_one_link(fault: Fault, nodes: Sequence[str], **parameters: int) -> Iterator[Fault]:
-    """Yield candidates for minimizing a fault to fewer links. Each drops messages or applies ``parameters``."""
+    """Yield versions of ``fault`` that affect fewer links, for minimizing a failing run.
+
+    Each is either a partition or a link fault with the given ``parameters``.
+    """
     others = str(fault.parameters.get(OTHERS, "")).split() or [n for n in nodes if n not in fault.target]
     direction = str(fault.parameters.get("direction", "both"))
     if len(fault.target) == len(others) == 1 and direction != "both":

@@ -1,8 +1,8 @@
-"""Membership: members join and leave the running cluster, through the system's own requests.
+"""Membership faults: nodes are added to and removed from the running cluster through the system's admin API.
 
-Spare nodes join and members leave, one change at a time, as an operator would do it. When the fault ends the cluster
-becomes as large as it was at the start, though perhaps with other members. ``changes`` in the record also has changes
-that were refused or not answered. The fault took effect if members report another membership than before.
+Changes are made one at a time, and every attempt is recorded, even if it is rejected or unanswered. The fault had an
+effect if any member reports a changed membership. Healing restores the cluster's original size, though not
+necessarily its original members.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ faults may have to end first
 
 
 async def _wanted(fault: Fault, port: FaultPort, stream: Draws) -> tuple[list[str], dict[str, Any]]:
-    """Return the members that the cluster shall have during the fault, and how those that leave were chosen."""
+    """Return the desired membership during the fault, and details of how the nodes to remove were selected."""
     members = list(port.members)
     spares = stream.shuffle([n for n in port.nodes if n not in members])
     if fault.shape == "explicit":
@@ -53,7 +53,7 @@ async def _wanted(fault: Fault, port: FaultPort, stream: Draws) -> tuple[list[st
 
 
 async def _changed(port: FaultPort, come: list[str], go: list[str]) -> dict[str, list[str]]:
-    """Return the membership that each member reports, for members that have seen the change."""
+    """Return each member's membership view, if it shows that a node in ``come`` joined or one in ``go`` left."""
     return {
         node: list(names)
         for node, names in (await port.roster()).items()
@@ -101,7 +101,7 @@ def _phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
 
 
 def _observed(evidence: dict[str, Any]) -> str:
-    """Return the requested changes with their answers, and the membership that each member reports."""
+    """Describe for the report the requested membership changes, their outcomes, and each member's resulting view."""
     views: dict[tuple[str, ...], list[str]] = {}
     for node, names in mapping(evidence.get("members")).items():
         views.setdefault(tuple(names), []).append(node)
@@ -110,7 +110,7 @@ def _observed(evidence: dict[str, Any]) -> str:
 
 
 def _pinned(fault: Fault, detail: dict[str, Any]) -> list[Fault]:
-    """Return a fault that leads to the same members as this one did in the recorded run, without random choices."""
+    """Return a deterministic version of ``fault`` that explicitly lists the membership recorded in ``detail``."""
     members = [n for n in detail.get("members") or () if n not in detail.get("go", ())]
     wanted = tuple(sorted([*members, *(detail.get("come") or ())]))
     return [replace(fault, shape="explicit", target=wanted)] if wanted else [fault]

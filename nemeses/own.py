@@ -45,7 +45,7 @@ def from_file(name: str) -> Family:
 
 @cache
 def _loaded(name: str, path: Path, version: int) -> Family:
-    del version  # ``version`` is only a key of the cache: a file that has changed is loaded again
+    del version  # used only as a cache key, so that a modified file is reloaded
     try:
         namespace = runpy.run_path(str(path))
     except Exception as e:

@@ -96,9 +96,9 @@ def _between(_nodes: Sequence[str], side: Sequence[str], fault: Fault, _stream: 
 
 
 def _ring(nodes: Sequence[str], _side: Sequence[str], _fault: Fault, stream: Draws) -> Cut:
-    """Put the nodes on a ring in a drawn order. Each reaches only a majority: itself and its nearest neighbours.
+    """Arrange the nodes in a random ring, where each can reach just enough neighbours to form a majority.
 
-    No two nodes have the same majority.
+    Every node sees a different majority.
     """
     ring = stream.shuffle(nodes)
     reach = (len(ring) // 2 + 1) // 2
@@ -149,13 +149,12 @@ def _prelude(slot: Slot) -> Fault:
 
 
 def _successive_leaders(family: str, shape: Shape, slot: Slot) -> list[Fault]:
-    """Plan the situation of Figure 8 in the Raft paper, step by step.
+    """Plan partitions that reproduce Figure 8 of the Raft paper.
 
-    - A leader is cut off with a minority. It goes on appending entries, which only the minority gets.
-    - The majority elects a second leader. That one is cut off at once, or after it has committed a few entries.
-    - The minority comes back. The leader that is elected next spreads its entries, and is cut off in the middle of
-      that.
-    - The second leader comes back. Its log ends with entries of a newer term.
+    1. Leader A is isolated with a minority, to which it keeps replicating entries.
+    2. The majority elects leader B, which is isolated immediately or after committing a few entries.
+    3. The minority rejoins. A third leader is elected, and is isolated while replicating its log.
+    4. B rejoins, holding entries from a later term than A's.
     """
     length_ms = max(4 * slot.recovery_ms, slot.length_ms)
     minority_ms, second_ms, stop_ms = (slot.start_ms + length_ms * share // 100 for share in (35, 60, 100))
@@ -164,7 +163,7 @@ def _successive_leaders(family: str, shape: Shape, slot: Slot) -> list[Fault]:
     )
     longest_ms = max(2, slot.recovery_ms // 5)
     second_leads_ms = slot.stream.choice((0, slot.stream.between(1, longest_ms)))
-    # for the first and the second new leader: how long it leads before it is cut off, and when it comes back
+    # One tuple per new leader: (election number, ms until it is isolated, time at which it rejoins).
     successors = ((1, second_leads_ms, second_ms), (2, slot.stream.between(1, longest_ms), stop_ms))
     return [first] + [
         on_trigger(
@@ -184,10 +183,10 @@ SUCCESSORS = 6
 
 
 def _every_leader(family: str, shape: Shape, slot: Slot) -> list[Fault]:
-    """Plan to cut off the leader, and then each new leader soon after its election.
+    """Plan partitions that isolate the current leader, and then each new leader soon after its election.
 
-    A cut lasts about as long as an election. So a deposed leader is back in time to follow its successor briefly, and
-    to be elected again with whatever state it kept from its earlier term.
+    Each partition lasts about one election, so a deposed leader can rejoin and be re-elected. This exposes stale
+    state left over from its earlier term.
     """
 
     def percent(low: int, high: int) -> int:
@@ -270,7 +269,7 @@ def _phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
 
 
 def _pinned(fault: Fault, detail: dict[str, Any]) -> list[Fault]:
-    """Return faults that cut exactly the links that this one cut in the recorded run, without random choices."""
+    """Return deterministic partitions that cut exactly the links that ``fault`` cut, as recorded in ``detail``."""
     groups, ring = detail.get("groups"), detail.get("ring")
     if groups and fault.shape == EXPELLED:
         return [msgspec.structs.replace(fault, target=tuple(groups[0]))]

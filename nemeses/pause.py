@@ -1,6 +1,7 @@
-"""Pause: a process stops (SIGSTOP), and later continues as if nothing had happened.
+"""Pause faults: a process is suspended (SIGSTOP) and later resumed.
 
-Evidence: it was observed paused, and messages had to wait for it, or another member took the lead from it.
+A pause counts as effective if the process was observed to be suspended and either messages to it were delayed or it
+lost leadership.
 """
 
 from __future__ import annotations
@@ -52,8 +53,8 @@ async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator
             **({"successor": successor} if replaced else {}),
             **({"idle": unasked(paused, "paused")} if paused and not bit else {}),
         }
-        # Do not resume a process that started after this pause: if it is paused, another fault did that. Compare
-        # with ``during``, since a live node may restart between ``before`` and the pause.
+        # Do not resume nodes that restarted after being paused: the new process may be paused by another fault.
+        # Compare with ``during`` because a node may also have restarted just before the pause.
         held = [n for n in held if after[n].incarnation == during[n].incarnation]
     finally:
         await each(port, held, port.resume)

@@ -1,7 +1,7 @@
 """The interface through which faults act on a cluster. Each environment (simulator, containers...) implements it.
 
-It has primitives, which the families compose. A primitive returns when the fault is in force. Links are directed
-pairs ``(src, dst)`` of node names.
+Faults are built from its primitives, each of which returns once it has taken effect. Links are directed
+``(src, dst)`` pairs of node names.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ EACH_MAX = 100
 
 
 class LinkRule(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What happens to messages on a link, in addition to the link's ordinary delay. Probabilities in ppm."""
+    """The faults on a network link, such as extra delay or loss. Probabilities are in parts per million."""
 
     delay_us: int = 0
     jitter_us: int = 0
@@ -47,7 +47,10 @@ class DiskTrouble(msgspec.Struct, frozen=True):
 
 
 class Damage(msgspec.Struct, frozen=True):
-    """Damage to a node's data: to all of it, or to its largest file, at ``position_ppm`` of the file's length."""
+    """A corruption of a node's disk: either total data loss, or damage to its largest file.
+
+    ``position_ppm`` is the offset of the damage, in millionths of the file's length.
+    """
 
     how: str
     """``bit-flip``: one bit is changed; ``lost-sector``: 512 bytes are zero; ``truncated``: the file ends at
@@ -141,7 +144,7 @@ class FaultPort(Protocol):
 
     @property
     def may_fail(self) -> int:
-        """Return the number of members that may fail at a time while the others continue."""
+        """Return how many simultaneous member failures the cluster tolerates."""
         ...
 
     def now(self) -> int:
@@ -161,7 +164,7 @@ class FaultPort(Protocol):
     async def cut(self, links: Iterable[Link]) -> int:
         """Drop all messages on these links, and return a handle for ``release``. Cuts may overlap.
 
-        For many nodes the links are named by groups (nemeses/links.py).
+        In large clusters, ``links`` is a compact set from nemeses/links.py rather than a list.
         """
         ...
 
@@ -174,17 +177,17 @@ class FaultPort(Protocol):
         ...
 
     async def leave(self, node: str) -> None:
-        """Ask a node to tell the others that it leaves. Does nothing if the node does not support this."""
+        """Ask a node to announce that it is leaving the cluster. Does nothing if the system does not support this."""
         ...
 
     async def expel(self, node: str) -> None:
-        """Have another node remove this one from the cluster. Does nothing if none supports this."""
+        """Ask the other nodes to remove ``node`` from the cluster. Does nothing if unsupported."""
         ...
 
     async def regroup(self, members: Sequence[str], deadline_ns: int) -> list[str]:
-        """Change the cluster until exactly these nodes belong to it, one change after the other.
+        """Add and remove nodes one at a time until the membership equals ``members`` or the deadline passes.
 
-        Returns the requests with their answers, even if these are errors. Ends soon after the deadline at the latest.
+        Returns a log line for each request and its outcome, including errors.
         """
         ...
 
@@ -207,17 +210,17 @@ class FaultPort(Protocol):
         ...
 
     async def set_clock(self, node: str, offset_ns: int, rate_ppm: int) -> None:
-        """Set the node's clock: wall offset in ns, and rate error of both clocks in parts per million."""
+        """Set the node's wall-clock offset, and the drift of its wall and monotonic clocks in parts per million."""
         ...
 
     async def set_disk(self, node: str, trouble: DiskTrouble) -> None:
-        """Replace all faults of the node's disk by ``trouble``, which also lasts when the node starts again."""
+        """Set the node's disk faults to ``trouble``, replacing any previous ones. They persist across restarts."""
         ...
 
     async def damage(self, node: str, damage: Damage) -> int:
-        """Kill a node that is up and change its data. Nothing can start the node between the kill and the change.
+        """Kill a running node and corrupt its data, without allowing a restart in between.
 
-        Returns the number of bytes that differ, as read back; 0 for a node that is down, which is left alone.
+        Returns the number of bytes actually changed. If the node is already down, does nothing and returns 0.
         """
         ...
 
@@ -230,11 +233,14 @@ class FaultPort(Protocol):
         ...
 
     async def limit_memory(self, node: str, headroom_kb: int | None) -> None:
-        """Let the node take at most this much more memory than it uses now, or at its next start. None: no limit."""
+        """Limit the node's memory to its current usage plus ``headroom_kb``. None removes the limit.
+
+        After a restart, the limit is relative to the node's usage at startup.
+        """
         ...
 
     async def visit(self, node: str, act: Callable[[str, int], Any]) -> Any:
-        """Call ``act(host, port)``, which blocks, with the address at which clients reach the node."""
+        """Call the blocking function ``act(host, port)`` with the node's client address."""
         ...
 
     async def lie(self, node: str, lie: Lie) -> None:
@@ -243,12 +249,12 @@ class FaultPort(Protocol):
 
     async def observe(self) -> dict[str, NodeState]: ...
     async def refresh(self) -> None:
-        """Update the counts that ``links`` returns. Some environments have to ask their nodes' machines."""
+        """Update the message counters that ``links()`` returns, fetching them from remote machines if necessary."""
         ...
 
     def links(self) -> dict[Link, LinkCount]:
-        """Return counters since the start of the run. Links that never carried a frame may be absent.
+        """Return each link's message counters since the start of the run. Unused links may be omitted.
 
-        With more than ``EACH_MAX`` nodes they may be summed by sender: ``(node, ANY)``.
+        In clusters larger than ``EACH_MAX``, counters may be summed per sender, under the key ``(node, ANY)``.
         """
         ...

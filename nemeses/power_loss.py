@@ -1,7 +1,7 @@
-"""Power loss: machines stop at once, and lose what was not fsynced. They start again when the fault ends.
+"""Power-loss faults: nodes crash, lose their unsynced writes, and restart when the fault ends.
 
-The targets ``all`` and ``majority`` have large weights: a write that was acknowledged before it was durable is lost
-only if too many nodes that have it lose power together.
+The faults often target a majority or all of the nodes, because a missing fsync loses acknowledged data only when
+several replicas lose power together.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The registry of fault families: built-in ones and plugins (entry-point group ``splitbrain.nemeses``).
 
-A nemesis is named ``family`` or ``family:shape``. The family's name is the capability that its environment must have.
-A family whose name ends with ``.py`` is in the file of that path.
+Faults are named by family (``partition``) or by family and variant (``partition:halves``). An environment must list
+the family among its capabilities. A name ending in ``.py`` is the path of a user-defined family.
 """
 
 from __future__ import annotations

@@ -1,9 +1,8 @@
-"""Schedules: the timed list of faults of one run, as data. ``plan`` makes one, ``load`` and ``dump`` keep it as YAML.
+"""Generates a run's fault schedule, and reads and writes it as YAML.
 
-Faults of one family never overlap; those of different families may. The faults of a family start about one *interval*
-apart, or later if the last fault has not ended. A fault lasts 20 to 120 % of its interval. The interval is given, or
-drawn for each fault around the time that the system takes to recover. In the latter case faults of two families often
-hit the same members at the same moment (nemeses/together.py). All faults end before the time limit.
+Faults of one family never overlap. They start roughly one interval apart and last 20 to 120 % of it. The interval is
+either fixed or a random multiple of the system's recovery time. Faults of different families may overlap
+(nemeses/together.py). All faults end before the run's time limit.
 """
 
 from __future__ import annotations
@@ -44,20 +43,20 @@ class MalformedScheduleError(ValueError):
 
 
 class Schedule(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Faults in the order of their start. A fault's number is its position."""
+    """A list of faults sorted by start time. Faults are identified by their index in this list."""
 
     format: Literal[1] = 1
     faults: list[Fault] = []
 
     def dump(self, path: Path) -> None:
-        """Write the schedule as YAML. The file is replaced as a whole."""
+        """Write the schedule to ``path`` as YAML, replacing the file atomically."""
         scratch = path.with_name(f".{path.name}.tmp")
         scratch.write_text(to_yaml(self), encoding="utf-8")
         scratch.replace(path)
 
     @staticmethod
     def load(path: Path) -> Schedule:
-        """Read a schedule. Raises OSError, or MalformedScheduleError if the file's content is no schedule."""
+        """Read a schedule from a YAML file. Raises OSError or MalformedScheduleError."""
         return parse_yaml(path.read_bytes(), str(path))
 
 
@@ -77,18 +76,18 @@ def plan(
     may_fail: int | None = None,
     bears: Collection[str] = (),
 ) -> Schedule:
-    """Plan faults of the named families (``family`` or ``family:shape``) for a cluster of ``nodes``.
+    """Generate a random schedule of the faults named in ``nemesis``, such as ``kill`` or ``partition:halves``.
 
     | parameter | meaning |
     |---|---|
-    | ``liars`` | how many members lie, if some do |
+    | ``liars`` | how many members Byzantine faults target |
     | ``led`` | whether the system has a leader |
     | ``scale_ms`` | how long the system takes to recover; if known, it replaces ``interval_ms`` |
     | ``may_fail`` | how many members may fail while the rest still serves; None: a minority |
-    | ``bears`` | shapes, like ``disk:lost``, that this system survives though not every system does |
+    | ``bears`` | optional fault variants, such as ``disk:lost``, that this system tolerates |
 
-    A family named without a shape uses all of its shapes. Raises ValueError, with a one-line message, for an unknown
-    name, and for a shape that is impossible with so few nodes or without a leader.
+    If a name has no variant, variants are chosen at random. Raises ValueError if a name is unknown, or if a variant
+    needs more nodes or a leader.
     """
     wanted: dict[str, tuple[Family, list[Shape]]] = {}
     for name in nemesis:
@@ -161,10 +160,10 @@ class _PlannedFamily(NamedTuple):
 def _plan_track(
     track: Sequence[_PlannedFamily], time_limit_ms: int, spans: tuple[int, ...], stream: Draws, scale_ms: int
 ) -> list[tuple[int, Fault]]:
-    """Plan successive faults up to the time limit for the one or two families in ``track``, as (rank, fault) pairs.
+    """Plan faults of the one or two families in ``track`` up to the time limit. Return (family index, fault) pairs.
 
-    The interval between them is picked at random from ``spans``. ``scale_ms``, the system's recovery time or 0 if
-    unknown, lengthens the fault-free gaps.
+    Each interval between faults is picked at random from ``spans``. ``scale_ms`` is the system's recovery time (0 if
+    unknown); a larger value allows longer fault-free gaps.
     """
     out: list[tuple[int, Fault]] = []
     start = min(FIRST_MS, time_limit_ms // 4)
@@ -188,8 +187,9 @@ def _bouts(
     stream: Draws,
     scale_ms: int,
 ) -> list[tuple[_PlannedFamily, list[Fault]]]:
-    """Plan the next fault or fault series of each family in ``track``. A second family starts together with the
-    first, or just after it ends.
+    """Plan the next fault, or series of faults, for each family in ``track``.
+
+    With two families, their faults either start simultaneously or run back to back.
     """
     found: list[tuple[_PlannedFamily, list[Fault]]] = []
     length = 0
@@ -221,7 +221,7 @@ _DUMPER = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
 
 
 def to_yaml(schedule: Schedule) -> str:
-    """Return the schedule as YAML, the same on every Python."""
+    """Serialize the schedule as YAML. The output is identical on all Python versions."""
     return yaml.dump(msgspec.to_builtins(schedule), Dumper=_DUMPER, sort_keys=False, width=110)
 
 
@@ -245,7 +245,7 @@ def parse_yaml(text: str | bytes, source: str = "schedule") -> Schedule:
 
 
 def check_faults(faults: Sequence[Fault], source: str = "faults") -> None:
-    """Check what the types cannot express: names, bounds and order. Raises MalformedScheduleError."""
+    """Validate the faults' names, value ranges and order. Raises MalformedScheduleError."""
     for number, fault in enumerate(faults):
         _check(fault, f"{source}[{number}]")
 

@@ -1,4 +1,4 @@
-"""The YAML reader for files that people write: schedules, and all files of the harness."""
+"""A YAML loader that rejects duplicate keys, used for all user-written files."""
 
 from __future__ import annotations
 

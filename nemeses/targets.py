@@ -1,21 +1,21 @@
-"""Targets: the nodes on which a fault acts, chosen when it acts.
+"""Resolves a fault's symbolic target to concrete nodes at injection time.
 
 | target | nodes |
 |---|---|
-| ``one`` | a drawn node |
-| ``leader`` | the leader; if none is known, or it is down or paused, a drawn node |
-| ``follower`` | a drawn node that is not the leader |
-| ``followers`` | all but the leader |
-| ``minority`` | as many as may fail, and fewer than half, drawn |
-| ``leader-minority`` | as many as ``minority``, the leader among them |
-| ``half`` | half of them, rounded down, drawn |
-| ``first-half`` | half of them, rounded down, in the cluster's order |
-| ``majority`` | the smallest majority, drawn |
-| ``all`` | all |
-| ``random`` | a drawn number of drawn nodes, at least one |
+| ``one`` | a random node |
+| ``leader`` | the leader, or a random node if the leader is unknown, down or paused |
+| ``follower`` | a random node other than the leader |
+| ``followers`` | all nodes except the leader |
+| ``minority`` | a random minority, as large as the system can tolerate losing |
+| ``leader-minority`` | like ``minority``, but including the leader |
+| ``half`` | a random half of the nodes, rounded down |
+| ``first-half`` | the first half of the nodes, rounded down |
+| ``majority`` | a random bare majority |
+| ``all`` | all nodes |
+| ``random`` | a random non-empty subset |
 
-Draws take only members, no spares, and prefer those that are up and not paused, because a fault on a dead node would
-test nothing.
+Random choices include only current cluster members and prefer running ones, since a fault on a dead node tests
+nothing.
 """
 
 from __future__ import annotations
@@ -31,9 +31,9 @@ from nemeses.port import FaultPort, NodeState
 
 
 class Resolved(msgspec.Struct, frozen=True):
-    """The ``nodes`` that a fault's target stands for at this moment, in the cluster's order.
+    """The concrete ``nodes`` selected for a fault's target, such as ``leader``, in cluster order.
 
-    ``states``: the state of every node just before the choice. ``detail``: how the nodes were chosen.
+    ``states`` holds every node's state just before the selection, and ``detail`` records how it was made.
     """
 
     nodes: tuple[str, ...]
@@ -48,7 +48,8 @@ def able(states: dict[str, NodeState], node: str) -> bool:
 
 Pick = Callable[[list[str], str, int], list[str]]
 
-# target name -> function that picks nodes from (shuffled members with running ones first, leader, minority size)
+# Maps each target name to a function ``(members, leader, minority size) -> selected nodes``. The members are passed
+# in random order, running ones first.
 WAYS: dict[str, Pick] = {
     "one": lambda order, *_: order[:1],
     "leader": lambda _, leader, __: [leader],
@@ -68,7 +69,7 @@ NAMED_MAX = 20
 
 
 def check(target: Target, nodes: Sequence[str] | None = None) -> None:
-    """Raise ValueError, with a one-line message, if this is no target or names nodes that are not in ``nodes``."""
+    """Raise ValueError if ``target`` is invalid or names a node that is not in ``nodes``."""
     if isinstance(target, str):
         if target not in NAMES:
             raise ValueError(f"no target {target!r}, expected a list of nodes or one of {', '.join(NAMES)}")

@@ -1,16 +1,14 @@
-"""Combines faults of several families in one schedule, seldom more at once than the cluster can tolerate.
+"""Merges faults of several families into one schedule, limiting how many nodes are disabled at once.
 
-If more members have failed than the cluster tolerates, it answers no requests, and the effects of other faults cannot
-be seen. So these rules hold:
+An unavailable cluster hides the effects of further faults, so these rules apply:
 
-- Three in four faults wait until enough members have recovered from the faults of other families.
-- A cluster that cannot lose a member gets one fault at a time.
-- A fault that disables too many members by itself was requested by the user. So it is planned, but never at the same
-  time as another one.
-- If faults remove members, the smallest size of the cluster counts: a cluster of two tolerates no failure.
+- With probability 3/4, a fault is postponed until the cluster can tolerate it.
+- A cluster that tolerates no failures gets one fault at a time.
+- A requested fault that alone exceeds the cluster's tolerance is still scheduled, but on its own.
+- During membership changes, the tolerance is computed from the smallest cluster size.
 
-Many defects show only on a member that is slow, or has a wrong clock, while it is cut off or killed, or that is hit
-again as it comes back. So two families often act together, on the same member.
+Two faults are often aimed at the same node, because many bugs need a combination, such as clock skew during a
+partition.
 """
 
 from __future__ import annotations
@@ -75,7 +73,10 @@ def _same_members(
     nodes: Sequence[str],
     stream: Draws,
 ) -> tuple[Target, Target]:
-    """Return targets by which both faults hit the same members, or ``targets`` unchanged if that is impossible."""
+    """Adjust two faults' ``targets`` to select the same nodes, or return them unchanged if that is impossible.
+
+    ``ways`` lists the targets that each fault allows.
+    """
     one, two = targets
     if one == LEADING and "leader" in ways[1]:
         return one, "leader"
@@ -93,7 +94,7 @@ def _same_members(
 
 
 def _on_the_same(fault: Fault, other: Fault) -> bool:
-    """Return whether a fault certainly hits the same members as the other one, at the same time or after it."""
+    """Return whether ``fault`` is certain to hit the same nodes as ``other``, and starts with it or after it ends."""
     if fault.target != other.target:
         return False
     if fault.start_ms == other.start_ms:
@@ -112,9 +113,10 @@ class Together:
         """(family, fault, how many members it disables, how many it leaves in the cluster)"""
 
     def place(self, family: Family, fault: Fault) -> Fault | None:
-        """Add a fault to the schedule, delayed if it would otherwise disable too many members together with others.
+        """Add ``fault`` to the schedule, postponing it if too many nodes would be disabled at once.
 
-        Returns the fault, or None if no time is left for it. Faults must be added in the order of their starts.
+        Returns the fault as scheduled, or None if too little time remains before its ``stop_ms``. Faults must be
+        added in order of start time.
         """
         lost = self._lost(family, fault)
         shape = family.shape(fault.shape)
@@ -130,8 +132,7 @@ class Together:
                 and start < other.end_ms + RESTART_MS
             ]
             members = min([fewest, *(left for _, _, left in others)])
-            # A fault on all members would hide the effect of another one that begins during it. So delay the former
-            # until no other fault begins during it.
+            # Postpone a fault that disables every node if it would mask another fault that starts later.
             hides = lost == self._nodes and any(other.start_ms > start for other, _, _ in others)
             gone = [disabled for _, disabled, _ in others]
             if not others or (not hides and self._bearable(lost, gone, members, crowded=crowded)):
@@ -146,8 +147,10 @@ class Together:
         return fault
 
     def _bearable(self, lost: int, gone: Sequence[int], members: int, *, crowded: bool) -> bool:
-        """Return whether a fault that disables ``lost`` members may overlap with faults that disable ``gone``
-        members each. ``crowded`` permits exceeding the cluster's fault tolerance.
+        """Return whether a new fault may overlap with the active ones.
+
+        ``lost`` is the number of nodes that the new fault disables; ``gone`` has that number for each active fault.
+        ``crowded`` permits exceeding the cluster's fault tolerance.
         """
         if not self._may_fail or self._nodes in gone:
             return False  # the cluster tolerates no failure, or another fault already disables every node

@@ -11,7 +11,10 @@ SECOND = 1_000_000_000
 
 
 class Phrase(msgspec.Struct, frozen=True):
-    """A fault as a clause: "n0 and n1" + "were" + "cut off from n2". Tables leave out the verb."""
+    """A fault's description, split into subject, verb and rest: "n0 and n1", "were", "cut off from n2".
+
+    The verb is separate so that report tables can omit it.
+    """
 
     subject: str
     verb: str
@@ -49,7 +52,7 @@ def listing(items: Sequence[str], limit: int = 6) -> str:
 
 
 def duration(ns: int) -> str:
-    """Return a time as text: ``5 ms``, ``1.2 s``, ``365 d``, ``40 \u00b5s``: three significant digits at most."""
+    """Format a duration with at most three significant digits, such as ``5 ms``, ``1.2 s`` or ``365 d``."""
     size = abs(ns)
     sign = "\u2212" if ns < 0 else ""
     for unit, name in ((86_400 * SECOND, "d"), (SECOND, "s"), (1_000_000, "ms"), (1_000, "\u00b5s")):

@@ -3,15 +3,9 @@
 A harness bug could fail a correct system or pass a broken one, so key facts are tracked in two independent places.
 If they disagree, the run ends with a ``HarnessError`` instead of a verdict.
 
-| account | is compared with | by |
-|---|---|---|
-| what was handed to the recorder | the file, and the ops that checkers get | `harness/accounts/ledger.py` |
-| the rules of a history | the ops | `checkers/runs/well_formed.py` |
-| outcomes seen by requests | completions that claim a known outcome | `Attempts`, `Outcomes` |
-| the faults that the nemesis says it healed | nodes and links after the last heal | `unhealed` |
-| operations of the history | what a checker says it looked at | `uncovered` |
-| events of the trace | events that monitors saw | `Tally`, `unseen` |
-| frames sent | frames delivered, refused, lost or in flight (simulation) | `harness/sim/frame_balance.py` |
+This module checks that operation outcomes match the replies received, that all faults were healed, and that the
+checkers saw every operation and trace event. Other self-checks are in harness/accounts/ledger.py,
+checkers/runs/well_formed.py and harness/sim/frame_balance.py.
 """
 
 from __future__ import annotations
@@ -103,8 +97,8 @@ class Attempts:
 
 
 class Outcomes:
-    """An op sink that raises HarnessError if an op is completed as ``ok`` or ``fail`` although its outcome is
-    unknown.
+    """A self-check on recorded operations: raises HarnessError if one is marked ``ok`` or ``fail`` although its
+    request got no definite reply.
 
     The operations named in ``reads`` are exempt: they have no side effects, so a timeout may count as ``fail``.
     """
@@ -190,7 +184,7 @@ def unhealed(
 
 
 def _crashed(applied: Sequence[Fault], node: str) -> int:
-    """Return the node's highest start count (incarnation) in the faults' recorded evidence, or 0 if there is none."""
+    """Return the highest incarnation (process start count) of ``node`` observed during these faults, or 0."""
     seen = [
         state.get("incarnation_after", 0)
         for fault in applied
@@ -214,7 +208,7 @@ def uncovered(results: Sequence[Result], ops: Sequence[Op]) -> str:
 
 
 def _linearizability(found: Sequence[Operation], result: Result) -> dict[str, int]:
-    """Return the counts that the linearizability checker should report: all operations except unanswered reads."""
+    """Count the keys and operations that the linearizability checker should examine. It skips unanswered reads."""
     model = MODELS.get(str(result.coverage.get("model")))
     reads = model.reads if model is not None else frozenset()
     seen = [o for o in found if o.type != "info" or o.invoke.f not in reads]

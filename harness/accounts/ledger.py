@@ -43,7 +43,7 @@ class Ledger:
         return op
 
     def nemesis(self, time: int, f: str, value: dict[str, Any]) -> Op:
-        """Record an op of the nemesis. Its type is always ``info``."""
+        """Record a fault-injection event in the history, as an ``info`` operation."""
         op = self.record(Op(-1, time, NEMESIS, "info", f, value=value))
         self.faults.append(op)
         return op

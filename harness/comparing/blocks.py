@@ -1,14 +1,14 @@
 """A non-parametric test of whether the second of two groups of runs has greater values.
 
-This is a permutation test on aligned ranks (Hodges and Lehmann, 1962). Values are compared within blocks only: the
-two runs of one seed, or all runs of one kind.
+This is a permutation test on aligned ranks (Hodges and Lehmann, 1962). Values are compared only within a block: a
+pair of runs with the same seed, or all runs with the same configuration.
 
 1. Subtract each block's mean from its values, and rank all values together.
 2. Sum up the ranks of the second group.
 3. Assign the runs of each block to the two groups at random, many times, and sum up again each time. The p-value is
    the share of these sums that are at least as great as the real one.
 
-With pairs this comes close to Wilcoxon's signed-rank test, and with one block it is Mann and Whitney's.
+For paired runs this approximates the Wilcoxon signed-rank test; for a single block it is the Mann-Whitney test.
 """
 
 from __future__ import annotations
@@ -34,11 +34,10 @@ Floats = NDArray[np.float64]
 
 
 class Sample(msgspec.Struct, frozen=True):
-    """One metric over many runs, as parallel arrays: its value, whether the run is in the second group, and its
-    block.
+    """The input of a permutation test that compares one metric between two groups of runs.
 
-    Runs are compared only within a block. The test statistic is a sum of ranks or, if ``ranked`` is false, of the
-    values themselves (for 0/1 data).
+    Parallel arrays give each run's value, group and block; runs are compared only within a block. The test statistic
+    is the sum of ranks, or the sum of raw values if ``ranked`` is false (for 0/1 data).
     """
 
     values: Floats
@@ -47,8 +46,9 @@ class Sample(msgspec.Struct, frozen=True):
     ranked: bool = True
 
     def scores(self, shift: float) -> Floats:
-        """Return the aligned ranks after subtracting ``shift`` from the second group; the raw values if not
-        ``ranked``.
+        """Return each run's score for the permutation test: its rank, or its raw value if ``ranked`` is false.
+
+        Before ranking, ``shift`` is subtracted from the second group's values and each block is centred on its mean.
         """
         if not self.ranked:
             return self.values
@@ -60,8 +60,8 @@ class Sample(msgspec.Struct, frozen=True):
         return (np.cumsum(alike) - (alike - 1) / 2)[place]
 
     def z_score(self, shift: float = 0.0) -> float:
-        """Return the z-score of the second group's sum: by how many standard deviations the sum exceeds the mean that
-        it has if runs are assigned to the groups at random.
+        """Return the z-score of the test statistic, under the null hypothesis that the two groups differ by
+        ``shift``.
         """
         scores = self.scores(shift)
         size, second = np.bincount(self.block), np.bincount(self.block, self.second)
@@ -72,9 +72,7 @@ class Sample(msgspec.Struct, frozen=True):
         return excess / math.sqrt(variance) if variance > 1e-9 else 0.0
 
     def chance(self, shift: float = 0.0) -> float:
-        """Return the one-sided p-value: how probable a sum as great as the second group's is under random
-        assignment.
-        """
+        """Return the one-sided p-value for the second group exceeding the first by more than ``shift``."""
         if self.ranked and len(self.values) > MANY:
             return math.erfc(self.z_score(shift) / math.sqrt(2)) / 2
         scores = self.scores(shift)
@@ -115,11 +113,10 @@ class Sample(msgspec.Struct, frozen=True):
         return math.exp(-permutations)
 
     def shift_at(self, z_score: float) -> float:
-        """Return the shift to subtract from the second group's values so that its z-score becomes ``z_score``; it may
-        be infinite.
+        """Invert ``self.z_score(shift)`` by bisection. The resulting shift may be infinite.
 
-        The shift for 0 estimates the difference of the groups. Those for 1.96 and -1.96 are the ends of its 95 %
-        interval.
+        A z-score of 0 gives the estimated difference between the two groups; 1.96 and -1.96 give the bounds of its
+        95 % confidence interval.
         """
         most = float(np.ptp(self.values)) + 1e-6
         low, high = -most, most
@@ -139,9 +136,7 @@ class Sample(msgspec.Struct, frozen=True):
 
 
 def adjusted(chances: list[float]) -> list[float]:
-    """Correct the p-values of several tests, so that a false alarm in any of them is no more likely than in a single
-    test (Holm, 1979).
-    """
+    """Adjust p-values for multiple comparisons with the Holm-Bonferroni method (Holm, 1979)."""
     raised, most = list(chances), 0.0
     for rank, at in enumerate(sorted(range(len(chances)), key=chances.__getitem__)):
         most = max(most, min(1.0, chances[at] * (len(chances) - rank)))

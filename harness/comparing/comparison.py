@@ -107,8 +107,9 @@ class Comparison(msgspec.Struct, kw_only=True):
 
 
 class _Matched(msgspec.Struct):
-    """The comparable runs as parallel lists: each run's side (0 or 1), statistical block and configuration
-    (``kind``).
+    """The runs of two campaigns, grouped for statistical comparison.
+
+    Parallel lists give each run's campaign (``side``, 0 or 1), group number (``block``) and configuration (``kind``).
     """
 
     runs: list[Measured] = []
@@ -161,8 +162,9 @@ def compare(first: Side, second: Side, tolerance: float = TOLERANCE) -> Comparis
 
 
 def _match(first: Side, second: Side) -> _Matched:
-    """Group runs into statistical blocks: one per pair with equal configuration and seed, and one per
-    configuration for the unpaired rest.
+    """Group the runs into blocks of comparable runs.
+
+    Two runs with the same configuration and seed form a block. The remaining runs are grouped by configuration.
     """
     by_kind: dict[tuple[str, ...], tuple[list[Measured], list[Measured]]] = defaultdict(lambda: ([], []))
     for number, (side, kinds_) in enumerate(zip((first, second), kinds((first, second)), strict=True)):
@@ -230,14 +232,12 @@ def _measure(question: Question, matched: _Matched, tolerance: float) -> tuple[A
 
 
 def _limit(sample: Sample, tolerance: float) -> float:
-    """Convert the relative ``tolerance`` to the sample's scale: logarithmic for ranked samples, zero for counts."""
+    """Return the relative ``tolerance`` on the log scale used by ranked samples. For counts, the tolerance is 0."""
     return math.log1p(tolerance) if sample.ranked else 0.0
 
 
 def _chance(sample: Sample, tolerance: float) -> float:
-    """Return the one-sided p-value of the difference that was seen: the probability of a difference at least as great
-    if the sides really differ by no more than ``tolerance``.
-    """
+    """Return the one-sided p-value under the null hypothesis that the two groups differ by at most ``tolerance``."""
     limit = _limit(sample, tolerance)
     if sample.z_score(limit) > 0:
         return sample.chance(limit)
@@ -246,8 +246,9 @@ def _chance(sample: Sample, tolerance: float) -> float:
 
 
 def _judge(answer: Answer, sample: Sample, tolerance: float, sure: float) -> None:
-    """Set ``answer.outcome`` to worse, better or same or, if inconclusive, estimate the extra runs needed
-    (``answer.more``).
+    """Set ``answer.outcome`` to "worse", "better" or "same".
+
+    If the data are inconclusive, set ``answer.more`` to the estimated number of additional runs needed.
     """
     limit, z_score = _limit(sample, tolerance), sample.z_score()
     deviations = NormalDist().inv_cdf(1 - sure)

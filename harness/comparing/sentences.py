@@ -23,7 +23,7 @@ def headline(found: Comparison) -> str:
 
 
 def _suspicious(answer: Answer) -> bool:
-    """Return whether a metric looks worse on the second side without being statistically significant."""
+    """Return whether a metric appears to have regressed, but not by a statistically significant amount."""
     if answer.outcome != "unsure":
         return False
     if answer.unit == "runs":

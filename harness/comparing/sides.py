@@ -32,10 +32,10 @@ class Measured(msgspec.Struct, frozen=True):
 
 
 class Side(msgspec.Struct):
-    """One side of a comparison: ``name`` as the user gave it, and the campaign's folder.
+    """One of the two sets of runs being compared, loaded from the campaign in ``folder``.
 
-    ``chosen``: the field and value by which the user chose some cells of the campaign (``:field=value``); empty for
-    the whole campaign. ``hunt``: whether the settings of each run were drawn at random.
+    ``name`` is the command-line argument that selected the runs, and ``chosen`` its optional (field, value) filter.
+    ``hunt`` is true if the runs had random settings.
     """
 
     name: str
@@ -98,8 +98,9 @@ def side(store: Store, text: str) -> Side:
 
 
 def campaign_folder(store: Store, text: str) -> Path:
-    """Find a campaign by its folder, by the word ``latest``, or by the name of its campaign file. A name stands for
-    the campaign's newest execution.
+    """Resolve ``text`` to a campaign's result folder.
+
+    ``text`` is a path, the word ``latest``, or a campaign name, which selects that campaign's most recent results.
     """
     if "/" not in text and (found := store.campaigns(text)):
         return found[0]

@@ -2,8 +2,8 @@
 
 | module | what |
 |---|---|
-| `ground` | the workloads that a system answers, and the faults that it can have |
-| `draw` | the specification of one run, drawn by its seed |
-| `hunter` | makes runs until the hunt is over |
+| `ground` | determines which workloads and faults a system supports |
+| `draw` | generates a random run specification from a seed |
+| `hunter` | executes runs until a limit is reached |
 | `display` | the progress of a hunt on a terminal |
 """

@@ -23,8 +23,8 @@ ABSENCE = frozenset({LIFE, MOTION, MESSAGES})
 def drawn(ground: Ground, seed: int, stated: Container[str] = (), number: int = 0) -> RunSpec:
     """Generate a run with a random workload, faults and settings. Fields named in ``stated`` keep their values.
 
-    ``number`` counts runs from 0. Real clusters have time for few runs, so their first runs each inject one of the
-    most severe faults.
+    ``number`` is the run's index, from 0. On real clusters, where runs are slow, the most severe faults are tried
+    first, one per run.
     """
     draws = Streams(seed).stream("hunt")
     first = [] if ground.base.simulated else ground.gravest[number : number + 1]
@@ -38,12 +38,11 @@ def drawn(ground: Ground, seed: int, stated: Container[str] = (), number: int = 
 
 
 def _nemesis(draws: Stream, faults: dict[str, list[str]]) -> list[str]:
-    """Pick random fault families for a run. Half are restricted to one variant, so that rare variants get tested.
+    """Pick random fault families for a run.
 
-    Faults that remove members for a time are mixed with others, because the damage of a wrong clock or a slow disk
-    often shows only when another member has to take over.
-
-    If the system claims to tolerate lying members, most runs have some: its promises must hold in spite of them.
+    Each family has a 50 % chance of being restricted to one variant, so that rare variants get tested. Faults that
+    make nodes unavailable are paired with other kinds, because clock or disk faults often cause harm only during a
+    failover. Byzantine faults are included in most runs if the system claims to tolerate them.
     """
     count = weighted(draws, FAMILIES)
     first, *others = draws.shuffle(list(faults))
@@ -54,7 +53,7 @@ def _nemesis(draws: Stream, faults: dict[str, list[str]]) -> list[str]:
 
 
 def _shape(draws: Stream, names: list[str]) -> str:
-    """Pick one of the fault variants in ``names``, favouring those that are scheduled only when named explicitly."""
+    """Pick a random fault variant from ``names``, favouring opt-in variants, which default schedules omit."""
     shapes = [(name, nemeses.parse(name)[1]) for name in names]
     return weighted(draws, [(name, s.weight if s is not None and s.by_name else 1) for name, s in shapes])
 

@@ -25,7 +25,10 @@ LIVE_NODES = 3
 
 
 class Ground(msgspec.Struct, frozen=True):
-    """The search space of a hunt. ``base``: settings shared by all runs. ``faults``: fault family -> its variants."""
+    """The search space of ``splitbrain hunt``.
+
+    ``base`` holds the settings shared by all runs. ``faults`` maps each fault family to its variants.
+    """
 
     base: RunSpec
     workloads: list[str]
@@ -33,8 +36,9 @@ class Ground(msgspec.Struct, frozen=True):
 
     @property
     def gravest(self) -> list[str]:
-        """The most severe fault variants: per family one that targets all nodes, then per family one that targets
-        the leader. The most disruptive families come first.
+        """The most severe fault variants: first those that target all nodes, then those that target the leader.
+
+        Each of the two groups has at most one variant per fault family, and is sorted by severity.
         """
         families = sorted((nemeses.get(name) for name in self.faults), key=lambda family: family.words.rank)
         gravest = []
@@ -86,11 +90,10 @@ def _faults(one: RunSpec) -> dict[str, list[str]]:
 
 
 def in_fair_weather(ground: Ground) -> Ground:
-    """Try each workload in a short run without faults, and leave out what does not work with the system.
+    """Try each workload in a short fault-free run, and return the search space without the unsupported ones.
 
-    The names of the requests that a system supports do not show which workloads it supports: a counter and a set both
-    get ``add``, and a system that supports transactions on lists need not support those on registers. If no member
-    reports that it leads, faults that begin when a new leader appears are left out too.
+    A trial is needed because request names are ambiguous: both counters and sets use ``add``, for example. If no
+    trial reports a leader, faults triggered by leader elections are removed too.
     """
     from harness.run import execute  # noqa: PLC0415 (imports every environment)
 
@@ -124,15 +127,15 @@ def in_fair_weather(ground: Ground) -> Ground:
 
 
 def _unled(shapes: list[str]) -> list[str]:
-    """Leave out variants of faults that begin when a new leader appears."""
+    """Return ``shapes`` without the fault variants that are triggered by a leader election."""
     parsed = {name: nemeses.parse(name)[1] for name in shapes}
     return [name for name, shape in parsed.items() if shape is None or not shape.succession]
 
 
 def measured(ground: Ground) -> Ground:
-    """Measure how long the system takes to recover, and set it as ``recovery_s`` of all runs.
+    """Measure the system's recovery time and return ``ground`` with ``recovery_s`` set to it.
 
-    The project's own systems state how long an election takes, but not how long their members take to start again.
+    Built-in systems are measured too, because their declared recovery time covers elections but not process restarts.
     """
     subject = looked_up(
         msgspec.structs.replace(
@@ -155,9 +158,7 @@ def _can(spec: RunSpec, **fields: object) -> bool:
 
 
 def tried(ground: Ground, entries: Iterable[Entry]) -> Tried:
-    """Count for each workload and each fault of the hunt how many of these runs tested it, and list what none of them
-    did.
-    """
+    """Count how many runs in ``entries`` tested each workload and fault, and list those that remain untested."""
     judged = dict.fromkeys(ground.workloads, 0)
     bit = {shape: 0 for shapes in ground.faults.values() for shape in shapes}
     changes: list[int] = []

@@ -20,8 +20,8 @@ from harness.store import Store
 
 
 class Bounds(msgspec.Struct, frozen=True):
-    """The limits of a hunt: it ends after ``seconds`` or after ``runs`` runs and, if ``first``, at the first run that
-    fails.
+    """The limits of a search: it stops after ``seconds``, after ``runs`` runs, or at the first failure if
+    ``first`` is set.
     """
 
     seconds: float
@@ -30,7 +30,10 @@ class Bounds(msgspec.Struct, frozen=True):
 
 
 class Hunter(Conductor):
-    """A campaign runner that generates random runs from ``seed`` upwards. ``stated``: fields fixed by the user."""
+    """A campaign runner that generates random runs with consecutive seeds, starting at ``seed``.
+
+    ``stated`` names the settings that the user fixed, which are not randomized.
+    """
 
     def __init__(
         self,
@@ -77,12 +80,12 @@ class Hunter(Conductor):
             return None
         run = self._planned(self._made)
         self._made += 1
-        # ``campaign.json`` needs only the first and the last seed.
+        # Keep only the first and the latest run: ``campaign.json`` records just the range of seeds.
         self.planned = [self.planned[0], run]
         return run
 
     def _remaining(self) -> int:
-        """Return 0: runs are generated on demand, so none is ever outstanding."""
+        """Return the number of planned runs left, which is always 0 because runs are generated on demand."""
         return 0
 
     def gate(self) -> Gate:
@@ -90,12 +93,12 @@ class Hunter(Conductor):
         return Gate(unknown=len(self._runs()) // 2)
 
     def tried(self) -> Tried:
-        """Count what the runs so far have tested."""
+        """Count how often each workload and fault has been tested so far."""
         return tried(self._ground, self._runs())
 
     def asks(self, failure: RunSpec) -> bool:
-        """Return whether this hunt could reproduce a known failure: it covers its workload, faults and checker
-        options.
+        """Return whether the search space includes the workload, faults and checker options of the failed run
+        ``failure``.
         """
         ground = self._ground
         judged = {setting for setting in settings(failure) if setting.startswith("checker.")}

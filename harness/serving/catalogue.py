@@ -40,7 +40,7 @@ class _Gate(msgspec.Struct, frozen=True):
 
 
 class _State(msgspec.Struct):
-    """The parts of ``campaign.json`` that are shown."""
+    """The fields of ``campaign.json`` that the web interface displays."""
 
     state: str = "running"
     started: str = ""
@@ -54,7 +54,7 @@ class _Runs(msgspec.Struct):
 
 
 class Campaign(msgspec.Struct, frozen=True, kw_only=True):
-    """One execution of a campaign, or a hunt. ``folder`` is relative to the store."""
+    """The index entry for one execution of a campaign. ``folder`` is relative to the store's root."""
 
     folder: str
     name: str

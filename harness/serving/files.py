@@ -28,13 +28,13 @@ def inside(root: Path, name: str) -> Path | None:
     try:
         path = (root / name.lstrip("/")).resolve(strict=True)
     except (OSError, ValueError, RuntimeError):
-        # the path does not exist, has a NUL in its name, or its symbolic links form a circle
+        # missing file, NUL byte in the name, or symlink loop
         return None
     return path if path.is_relative_to(root.resolve()) else None
 
 
 def opened(root: Path, path: Path) -> BinaryIO | None:
-    """Open a regular file of the store; None for anything else, such as a pipe or a link that leads out of it."""
+    """Open ``path`` for reading if it resolves to a regular file under ``root``; otherwise return None."""
     try:
         file = os.fdopen(os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK), "rb")
     except OSError:
@@ -48,8 +48,9 @@ def opened(root: Path, path: Path) -> BinaryIO | None:
 
 
 def is_ours(root: Path, folder: Path) -> bool:
-    """Return whether ``folder`` is a run or campaign folder, rather than one that tested systems or clients can
-    write to.
+    """Return whether ``folder`` is a run or campaign folder created by the harness.
+
+    Folders that the system under test or its clients can write to are untrusted and never qualify.
     """
     if not any((folder / name).is_file() for name in (RUN_FILE, CAMPAIGN_FILE)):
         return False
@@ -68,8 +69,7 @@ def archive(root: Path, folder: Path, sink: Sink) -> None:
                 info = zipfile.ZipInfo.from_file(path, name, strict_timestamps=False)
                 info.compress_type = zipfile.ZIP_DEFLATED
                 with out.open(info, "w") as packed:
-                    # A run that goes on may append to the file. Copy only as many bytes as the file had when it was
-                    # opened.
+                    # A run in progress may still append to the file, so copy only up to its initial size.
                     left = info.file_size
                     while left and (block := file.read(min(BLOCK, left))):
                         packed.write(block)

@@ -24,8 +24,8 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
     """The index entry of a run. ``folder`` and ``campaign`` are relative to the store; ``campaign`` is empty for a
     standalone run.
 
-    ``when`` is the time when the run started, as ``20261122T174500Z``; for a run of a campaign, when the campaign
-    started. ``text`` is what a search looks through. ``verdict`` is None for a run that is not judged yet.
+    ``when`` is the start time of the run or its campaign, formatted like ``20261122T174500Z``. ``text`` is the
+    searchable text. ``verdict`` is None until the run has been checked.
     """
 
     folder: str

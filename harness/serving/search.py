@@ -89,7 +89,8 @@ def _fits(row: Row, query: Query) -> bool:
 def _closest(there: Sequence[Row], rows: Sequence[Row], wanted: Sequence[str]) -> list[Row]:
     """Return the rows that best match the search words in ``wanted``.
 
-    Rare words count more than frequent ones. A word that more than half of the store's runs have does not count.
+    Words are weighted by their rarity in ``there``, the list of all rows. Words found in over half of them are
+    ignored.
     """
     counts = {word: sum(word in row.text for row in there) for word in wanted}
     weights = {word: 1 / count for word, count in counts.items() if 0 < count <= len(there) / 2}

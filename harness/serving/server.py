@@ -1,8 +1,7 @@
 """The read-only HTTP server for the run list, stored files, zip archives and comparisons.
 
-It listens on the loopback interface alone, and answers only requests whose ``Host`` is a name of that interface. This
-prevents DNS rebinding, by which a page of another site could read the store. Files that systems wrote are sent as
-plain text; only reports are sent as pages.
+It listens only on loopback, and rejects non-local ``Host`` headers to prevent DNS rebinding. Only reports are served
+as HTML; files written by the system under test are served as plain text.
 """
 
 from __future__ import annotations
@@ -184,7 +183,7 @@ class Handler(BaseHTTPRequestHandler):
             while size and (block := file.read(min(size, files.BLOCK))):
                 self.wfile.write(block)
                 size -= len(block)
-            # if the file became shorter meanwhile, closing the connection tells the browser that the end is missing
+            # If the file shrank while being sent, close the connection so the client does not wait for the rest.
             self.close_connection |= bool(size)
 
     def _pack(self, name: str) -> None:

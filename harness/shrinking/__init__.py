@@ -1,9 +1,9 @@
-"""Shrinking: finding the smallest run that still fails, and writing a test of it.
+"""Shrinking: finding the smallest run that still fails, and generating a regression test from it.
 
 | module | what |
 |---|---|
-| `search` | tries smaller runs side by side and keeps the smallest that fails |
+| `search` | tries smaller runs in parallel and keeps the smallest that fails |
 | `candidates` | proposes smaller runs |
-| `shrunk` | the file `shrunk.json` of a result |
+| `shrunk` | the format of the result file, `shrunk.json` |
 | `regression` | writes the test |
 """

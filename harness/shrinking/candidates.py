@@ -1,14 +1,9 @@
-"""Candidates for the smallest run that still fails in the same way: delta debugging (Zeller and Hildebrandt, TSE
-2002).
+"""Reduces a failing run by delta debugging (Zeller and Hildebrandt, TSE 2002).
 
-First a run is written out as data: its faults with the nodes that they hit, and its operations with their times. Then
-steps leave parts out or make them smaller, as long as the run still shows the same anomaly:
+The run's random faults and operations are first converted to explicit lists. Then faults, operations, nodes and
+clients are removed, and the remaining faults are weakened, as long as the same anomaly still occurs.
 
-1. faults and operations, in ever smaller groups; 2. nodes and clients; 3. the length, strength, nodes and links of
-each fault.
-
-Each step takes the first candidate in order that still fails. So the result does not depend on how many are tried at
-the same time.
+Each step keeps the first failing candidate in a fixed order, so parallel execution does not change the result.
 """
 
 from __future__ import annotations
@@ -60,8 +55,8 @@ def minimize(items: Sequence[T], first_failing: Callable[[Iterable[list[T]]], li
             smaller = first_failing(parts)
             if smaller is None:
                 break
-            # Go on with the parts before the one that was just left out. The parts behind it were tried already, and
-            # are needed.
+            # Resume at the position of the removed chunk. The scan runs backwards, so later chunks were already
+            # tried.
             end = next(
                 (i for i, (a, b) in enumerate(zip(found, smaller, strict=False)) if a is not b), len(smaller)
             )
@@ -131,8 +126,8 @@ def _invocations(spec: RunSpec, history: Sequence[Op]) -> Iterator[Invocation]:
 def focused(spec: RunSpec, history: Sequence[Op], proof: Anomaly, until_ms: int) -> Iterator[RunSpec]:
     """Yield copies of ``spec`` cut off at ``until_ms``, the time at which the anomaly ``proof`` was observed.
 
-    ``spec`` must list its operations explicitly. The first copies keep only the operations that the anomaly cites,
-    the next all operations on the same keys, and the last all operations.
+    ``spec`` must list its operations explicitly. Three sets of operations are tried, in this order: those cited by
+    the anomaly, those on the same keys, and all of them.
     """
     number, last, proving = -1, {}, set()
     for op in history:
@@ -154,9 +149,9 @@ def focused(spec: RunSpec, history: Sequence[Op], proof: Anomaly, until_ms: int)
 def reseeded(
     spec: RunSpec, planned: Schedule, until_ms: int, faults_max: int = LAST_FAULTS_MAX
 ) -> Iterator[RunSpec]:
-    """Yield short runs with only the last faults before ``until_ms``, each with several seeds.
+    """Yield short candidate runs that keep only the last few faults before ``until_ms``.
 
-    They do not repeat the original run, but one of them may fail in the same way.
+    Each is yielded with several seeds, in the hope that one reproduces the failure.
     """
     before = [fault for fault in planned.faults if fault.start_ms < until_ms]
     for count in range(1, faults_max + 1):
@@ -173,7 +168,7 @@ def reseeded(
 
 
 def shorter(spec: RunSpec, find: Find) -> RunSpec:
-    """Return the shortest prefix of the run that ``find`` shows to fail, with or without the final reads."""
+    """Return the shortest prefix of the run that still fails. The final reads are dropped too if possible."""
     while True:
         mains = [a for a in spec.operations if not a.final]
         end_ms = max([a.at_us // 1_000 for a in mains] + [f.start_ms for f in spec.faults], default=0)
@@ -226,7 +221,7 @@ def fewer_clients(spec: RunSpec, find: Find) -> RunSpec:
 
 
 def fewer_nodes(spec: RunSpec, find: Find) -> RunSpec:
-    """Leave out nodes, first two at a time, because most clusters have an odd number of nodes."""
+    """Remove nodes while the run still fails. Pairs are tried first, to keep an odd cluster size odd."""
     while True:
         smaller = (
             msgspec.structs.replace(candidate, seed=spec.seed + offset)
@@ -243,7 +238,10 @@ def fewer_nodes(spec: RunSpec, find: Find) -> RunSpec:
 
 
 def _without_nodes(spec: RunSpec, removed: Sequence[str]) -> RunSpec | None:
-    """Return the run without some nodes, the others renumbered, or None if a fault would lose all its targets."""
+    """Return ``spec`` with the ``removed`` nodes deleted and the rest renumbered.
+
+    Returns None if that would leave a fault without targets.
+    """
     smaller = msgspec.structs.replace(spec, nodes=spec.nodes - len(removed))
     left = [name for name in spec.node_names() if name not in removed]
     names = dict(zip(left, smaller.node_names(), strict=True))

@@ -1,4 +1,4 @@
-"""Writes the smallest run as a short test. The test fails as long as the system has the defect."""
+"""Generates a regression test from a minimized failing run."""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
-"""The search for the smallest run that still fails. It tries several candidates at the same time.
+"""Minimizes a failing run by executing smaller candidates in parallel.
 
-The smallest run lands in ``shrunk/`` of the original run's folder, with a test that fails as long as the defect is
-there.
+The result and a regression test are written to the ``shrunk/`` subfolder of the original run.
 """
 
 from __future__ import annotations
@@ -61,8 +60,8 @@ def shown(run: RunSpec | Mapping[str, Any], repeats: int = 1) -> list[str]:
 def fails(sign: str, kept: Path | None, spec: RunSpec) -> bool:
     """Execute ``spec`` and return whether it shows the anomaly ``sign``, given as ``checker:type``.
 
-    With a planted bug, the anomaly must also disappear when the bug is removed. If the run fails and ``kept`` is
-    given, its files replace that folder.
+    If ``spec`` enables a deliberate bug, the anomaly counts only if it does not occur without that bug. When the
+    result is True, the run's files are copied to the folder ``kept``, if given, replacing its contents.
     """
     from harness.run import execute  # noqa: PLC0415 (imports every environment)
 
@@ -77,7 +76,7 @@ def fails(sign: str, kept: Path | None, spec: RunSpec) -> bool:
                 shutil.copytree(scratch, kept)
             return True
     except (UsageError, HarnessError):
-        return False  # this smaller run is not possible, or has no verdict
+        return False  # a candidate that cannot be run or checked does not reproduce the failure
 
 
 def never() -> bool:
@@ -139,10 +138,9 @@ class Search:
         return self.tried >= self._tries or self._ends()
 
     def __call__(self, specs: Iterable[RunSpec]) -> RunSpec | None:
-        """Return the first of these runs that fails, or None.
+        """Execute ``specs`` in parallel and return the first that fails, or None.
 
-        Several runs are made at a time. The result is the first failing run in the order of ``specs``, even if a
-        later one has ended earlier, so it does not depend on how fast runs are.
+        "First" means input order, not completion order, so the result does not depend on timing.
         """
         source, waiting = iter(specs), deque[tuple[RunSpec, bytes, Future[bool] | None]]()
         while not self.over:
@@ -171,7 +169,7 @@ class Search:
         return None
 
     def _one_fails(self, spec: RunSpec) -> bool:
-        """Return whether the run fails in one of its repeats. Stop repeating when the search is over."""
+        """Execute ``spec`` repeatedly, within the search's limits, and return whether any attempt fails."""
         return any(not self.over and self._fails(spec) for _ in range(self._repeats))
 
 
@@ -269,10 +267,10 @@ def _smallest(spec: RunSpec, sign: str, search: Search) -> RunSpec:
 
 
 def _starting_points(spec: RunSpec, record: _Record) -> Iterator[RunSpec]:
-    """Yield starting points for shrinking, most promising first.
+    """Yield initial candidates for minimizing a failed run, most promising first.
 
-    These are truncated replays of the recorded faults and operations, then short runs with other seeds, and finally
-    replays with the original fault schedule.
+    The order is: truncated replays with the faults as they actually occurred, short runs with other seeds, and
+    replays with the faults as they were scheduled.
     """
     recorded = pinned(spec, record.planned, record.history)
     planned = msgspec.structs.replace(recorded, faults=record.planned.faults)

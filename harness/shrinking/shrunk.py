@@ -1,4 +1,4 @@
-"""``shrunk.json``: the outcome of making a run small (harness/shrinking/search.py)."""
+"""The format of ``shrunk.json``, which summarizes the minimization of a failing run."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class Shrunk(msgspec.Struct, kw_only=True):
 
 
 def read_shrunk(folder: Path) -> Shrunk | None:
-    """Read ``shrunk.json`` of a smallest run's folder, or return None for any other folder."""
+    """Read ``shrunk.json`` from ``folder``. Return None if the folder does not hold a minimized run."""
     try:
         return msgspec.json.decode((folder / SHRUNK_FILE).read_bytes(), type=Shrunk)
     except (OSError, msgspec.MsgspecError):

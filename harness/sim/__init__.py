@@ -11,7 +11,7 @@
 | `storage` | a node's write-ahead log: one fsync at a time |
 | `processor` | CPU throttling |
 | `skew` | a node's clocks, which may jump or run at a wrong rate |
-| `pace` | the limit on how much nodes do in a virtual second |
+| `pace` | detection of message storms |
 | `frame_balance` | the check that every frame sent was delivered, lost or refused |
 | `environment` | the environment `sim` |
 | `cluster` | the cluster that faults and clients see |

@@ -44,7 +44,7 @@ OWN_STREAMS_MAX = 1_000
 
 
 def option(spec: RunSpec, name: str) -> Any:
-    """Decode one of the environment's options. Raises UsageError if it is wrong."""
+    """Decode the simulator option ``name`` from ``spec``. Raises UsageError if it is invalid."""
     kind = OPTIONS[name]
     return decode(spec.options.get(name, {}), kind, f"options.{name}", lambda _: kind.__struct_fields__)
 
@@ -61,9 +61,9 @@ def _as_set(links: Iterable[Link]) -> Container[Link]:
 
 
 class OutgoingLinks(dict[str, SimLink]):
-    """The links of one node, each made at its first use, because a thousand nodes have a million links.
+    """One node's outgoing links, by destination. An unknown destination raises KeyError.
 
-    Raises KeyError for a name that no node has.
+    Links are created lazily, because a thousand nodes would need a million of them.
     """
 
     def __init__(self, make: Callable[[str], SimLink]) -> None:
@@ -109,7 +109,7 @@ class SimCluster:
         pace = Pace(limit(spec), self.world.trace)
 
         def link(src: str, dst: str) -> SimLink:
-            # in large clusters a stream for each pair of nodes would take most of the memory
+            # To save memory in large clusters, all links from one node share a random number stream.
             stream = f"{src}>{dst}" if spec.nodes <= OWN_STREAMS_MAX else src
             receive = self._nodes[dst].receive
             return SimLink(

@@ -1,4 +1,4 @@
-"""A simulated disk behind the node's ``Files`` port (nodes/files.py). It holds real bytes, and its fsync is reliable.
+"""A simulated disk behind the node's ``Files`` port (nodes/files.py). A successful fsync is always durable.
 
 Faults can make it full, read-only or unable to sync, or change its data (nemeses/disk.py).
 
@@ -44,13 +44,13 @@ class SimFile:
         self.pending_undo = 0
 
     def rewritten(self) -> None:
-        """Make the present data durable, after a fault has changed it."""
+        """Mark the file's current content as durable, so that injected corruption survives a power loss."""
         self.durable_length = self.pending_length = len(self.data)
         self.undo.clear()
         self.pending_undo = 0
 
     def lose_power(self, stream: Stream) -> int:
-        """Lose or tear what is not durable. Return how many bytes were lost."""
+        """Simulate power loss by randomly dropping or tearing unsynced writes. Return the number of bytes lost."""
         lost = 0
         for offset, before in reversed(self.undo):
             if stream.chance(500_000):
@@ -137,7 +137,7 @@ class SimFiles:
         self._syncing = []
 
     def abandon_syncs(self) -> None:
-        """Forget the syncs under way, as the process that waited for them is gone."""
+        """Discard pending syncs when the node's process dies."""
         self._syncing = []
 
     def rename(self, old: str, new: str) -> None:
@@ -194,7 +194,7 @@ class SimFiles:
         return self.damaged
 
     def mend(self, *, down: bool) -> None:
-        """Undo ``damage``, if the node is ``down`` and has not changed the data since."""
+        """Revert injected file corruption, provided that the node is ``down`` and has not modified the file since."""
         backup, self._backup, self.damaged = self._backup, None, 0
         if backup is None or not down:
             return
@@ -212,7 +212,7 @@ class SimFiles:
             raise OSError(number, os.strerror(number))
 
     def _append_refused(self, name: str, data: bytes) -> None:
-        """Raise OSError if the disk refuses to append. A full disk still writes half of the data."""
+        """Raise OSError if a disk fault prevents appending. On a full disk, half of ``data`` is written first."""
         try:
             self._check_allowed("append")
         except OSError:

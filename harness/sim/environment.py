@@ -1,4 +1,4 @@
-"""The environment ``sim``: the project's own nodes in a simulated world."""
+"""The ``sim`` environment, which runs the built-in systems in a deterministic simulator."""
 
 from __future__ import annotations
 

@@ -6,7 +6,7 @@
 | a node received as many frames as links delivered to it | `balance` |
 | no frame reaches a node over a link that is cut | `leaked` |
 
-Both ends count: nodes count the frames that they send and receive, and links count what they do with them.
+Nodes and links keep independent counters, which are compared.
 """
 
 from __future__ import annotations

@@ -25,11 +25,10 @@ _encode = msgspec.msgpack.Encoder().encode
 
 
 class Latency(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The ordinary one-way delay of every link, in microseconds.
+    """The one-way delay of a fault-free link, in microseconds.
 
-    ``dist`` is ``constant`` (the mean), ``uniform`` (from min to 2 * mean - min) or ``exponential`` (min plus an
-    exponential variate with the mean ``mean - min``, cut off at six times that). Frames of a link stay in order, as
-    on a connection, unless a rule changes that.
+    ``dist`` selects the distribution: ``constant`` (always the mean), ``uniform`` (from min to 2 * mean - min) or
+    ``exponential`` (starting at min, capped at min + 6 * (mean - min)). Latency alone never reorders messages.
     """
 
     dist: str = "uniform"
@@ -44,12 +43,10 @@ class Latency(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def exponential(bits: int, mean_ns: int) -> int:
-    """Return an exponential variate, computed with integers only, so that all machines agree.
+    """Convert 64 random bits to an exponentially distributed delay with mean ``mean_ns``.
 
-    The result is ``-ln(u) * mean_ns``, where ``bits`` are the 64 random bits of u, a number between 0 and 1. The
-    logarithm is computed from log2(u). The whole part of log2(u) follows from the number of leading zeros. The rest
-    is log2(1 + f), where f is the fraction that the bits after the leading one make. It is approximated by f + 0.346
-    f (1 - f), with an error below 0.009.
+    This computes ``-ln(bits / 2**64) * mean_ns`` in integer arithmetic, so the result is identical on all machines.
+    For the mantissa 1 + f, log2(1 + f) is approximated by f + 0.346 * f * (1 - f), with an error below 0.009.
     """
     bits |= 1
     length = bits.bit_length()
@@ -101,7 +98,7 @@ class ActiveFaults:
         return found
 
     def passed(self, link: Link) -> None:
-        """Check a frame that reaches its node. If its link is cut, count it as a leak, which must never happen."""
+        """Record a leak if a frame was just delivered over a partitioned link, which would be a simulator bug."""
         if self.is_cut(link):
             self.leaks[link] = self.leaks.get(link, 0) + 1
 

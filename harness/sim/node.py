@@ -1,5 +1,7 @@
-"""The simulated machine of one node. It runs the node's protocol logic (the *core*) and carries out in order what the
-core wants, such as sending a message. It can be killed, paused and limited.
+"""A simulated node, which can be killed, paused or resource-limited.
+
+It feeds events to the protocol's state machine (the *core*) and executes the resulting effects, such as sends, in
+order.
 """
 
 from __future__ import annotations
@@ -163,7 +165,7 @@ class SimNode:
             self._world.trace(self.name, "paused", {})
 
     def resume(self) -> None:
-        """Continue, and handle what arrived during the pause in the order of arrival."""
+        """Resume the paused node and process its queued events in arrival order."""
         if not self.paused:
             return
         self.paused = False
@@ -187,9 +189,7 @@ class SimNode:
         self._storage.hinder(trouble)
 
     def damage(self, damage: Damage) -> int:
-        """Kill the node and change its data on the disk. When the node starts again, it finds the changed data.
-        Return how many bytes changed.
-        """
+        """Kill the node and corrupt its files. Return the number of bytes changed."""
         self.kill()
         changed = self._storage.files.damage(damage)
         if damage.how == LOST:
@@ -203,7 +203,7 @@ class SimNode:
         self._processor.limit(percent)
 
     def limit_memory(self, headroom_kb: int | None) -> None:
-        """Limit the node's memory. The growth of its log counts as the memory that it uses."""
+        """Limit further memory use to ``headroom_kb`` (None: no limit). Memory use is modelled as log growth."""
         self._headroom = None if headroom_kb is None else headroom_kb << 10
         self._memory_left = self._headroom or 0
 

@@ -1,9 +1,7 @@
-"""The limit on how many events a simulated node handles in a virtual second.
+"""Detects message storms by limiting the events that a simulated node may handle per virtual second.
 
-Without it, nodes that answer one another without pause would make a run endless and fill the memory. When a node goes
-over the limit, the harness counts for ``SAMPLE`` more events who sends what to whom. It writes that to the trace as
-``storm``, and from then on no node does anything. The limit counts virtual time, so a seed ends in the same way on
-every machine.
+A storm would otherwise run forever and exhaust memory. Once a node exceeds the limit, the next ``SAMPLE`` events are
+summarized in a ``storm`` trace event, and all nodes are halted. The limit uses virtual time, so it is deterministic.
 """
 
 from __future__ import annotations
@@ -61,8 +59,10 @@ class Pace:
         return made
 
     def allows(self, node: str, budget: Budget, event: Event, time: int) -> bool:
-        """Return whether a node that has spent its budget may handle one more event. It gets a new budget if the old
-        one has lasted for a second.
+        """Return whether a node that has exhausted its event budget may handle ``event``.
+
+        The budget is refilled if it lasted at least one virtual second. Otherwise this is a message storm, and only
+        ``SAMPLE`` more events are allowed, for diagnosis.
         """
         if not self._stormy:
             if time - budget.since >= SECOND:

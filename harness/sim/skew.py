@@ -1,4 +1,4 @@
-"""A node's simulated clocks: the wall clock may be off, and both may run at a wrong rate. Integers only."""
+"""A node's simulated wall and monotonic clocks. Both can drift, and the wall clock can also jump."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class SimClock:
         self.rate_ppm = 0
 
     def monotonic(self, time: int) -> int:
-        """Return the node's monotonic clock when the world's time is ``time``."""
+        """Return the reading of the node's monotonic clock at simulation time ``time``."""
         elapsed = time - self._since
         return self._local + elapsed + elapsed * self.rate_ppm // MILLION
 
@@ -37,10 +37,10 @@ class SimClock:
         self.offset_ns, self.rate_ppm = offset_ns, rate_ppm
 
     def to_world(self, duration_ns: int) -> int:
-        """Return how long a duration on this clock lasts in world time: at least 1 ns, unless it is 0.
+        """Convert a duration on this drifting clock to simulation time.
 
-        If it were 0 instead of 1 ns, virtual time could stop. A timer that fires 1 ns too early is set again for the
-        1 ns that remains. If that took no time, the timer would fire too early again, and so on forever.
+        A positive duration never rounds down to 0. Otherwise a timer with 1 ns left could be rescheduled forever
+        without time advancing.
         """
         if not self.rate_ppm or not duration_ns:
             return duration_ns

@@ -19,7 +19,7 @@ MakeWal = Callable[[SimFiles, Any, str], Wal]
 
 
 class DiskLatency(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The time that an fsync takes, in microseconds: uniform, and sometimes much longer."""
+    """The fsync latency in microseconds: uniformly distributed, with occasional long stalls."""
 
     min_us: int = 200
     max_us: int = 1_500
@@ -80,7 +80,7 @@ class Storage:
         return self._wal.size
 
     def open(self, make_wal: MakeWal, records: Any) -> tuple[Any, ...]:
-        """Return the records that the log holds. Raises WalCorruptError and OSError."""
+        """Open the write-ahead log and return its records. Raises WalCorruptError or OSError."""
         self._syncs = self._sync_ns = self._token = 0
         self.files.deferred = False
         self._wal = make_wal(self.files, records, WAL)
@@ -100,7 +100,7 @@ class Storage:
         self.files.refuses = trouble.refuses
 
     def lose_power(self) -> int:
-        """Lose or tear what was not synced. Return how many bytes were lost."""
+        """Simulate power loss by dropping or tearing unsynced writes. Return the number of bytes lost."""
         return self.files.lose_power(self._loss_stream)
 
     def write(self, records: Sequence[Any], compaction: Compaction) -> int:

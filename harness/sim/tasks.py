@@ -1,8 +1,8 @@
-"""The harness's coroutines in virtual time: the simulation's implementation of harness/runtime.py.
+"""Runs the harness's coroutines in virtual time, implementing harness/runtime.py for the simulator.
 
-To wait, a coroutine yields a function that arranges its waking. The coroutine's task calls this function, and gives
-it a ``Wake``: a callback that resumes the coroutine. The function registers the callback with all that may end the
-wait, such as a reply and a deadline. The first call resumes the coroutine, and later calls do nothing.
+A coroutine suspends by yielding a function ``arm``. The scheduler calls ``arm(wake)``, which registers the callback
+``wake`` with every event that can end the wait, such as a reply or a timeout. The first call to ``wake`` resumes the
+coroutine; later calls are ignored.
 """
 
 from __future__ import annotations
@@ -37,12 +37,12 @@ Arm = Callable[[Wake], None]
 
 @types.coroutine
 def wait(arm: Arm) -> Generator[Arm, Any, Any]:
-    """Suspend the running task until the ``Wake`` given to ``arm`` is called. Return the value of that call."""
+    """Call ``arm(wake)`` and suspend the current task until ``wake(value)`` is called. Return ``value``."""
     return (yield arm)
 
 
 class Task:
-    """A coroutine of the harness."""
+    """A coroutine scheduled in virtual time, analogous to ``asyncio.Task``."""
 
     __slots__ = ("_coroutine", "done")
 
@@ -51,7 +51,7 @@ class Task:
         self.done = False
 
     def step(self, value: Any, _: Any = None) -> None:
-        """Run until the next wait. An exception of the coroutine passes through and ends the simulation."""
+        """Resume the coroutine with ``value`` until it next suspends. Exceptions propagate and end the simulation."""
         if self.done:
             return
         try:
@@ -87,7 +87,7 @@ class SimMailbox:
 
 
 class Tasks:
-    """The running coroutines of the harness. They can wait for times and mailboxes."""
+    """A virtual-time scheduler for coroutines, which can sleep or wait for messages."""
 
     def __init__(self, world: World) -> None:
         self._world = world
@@ -123,7 +123,7 @@ class Tasks:
         return None if item is EXPIRED else item
 
     def close(self) -> None:
-        """Close all waiting coroutines, so that their ``finally`` blocks run. These blocks wake no other task."""
+        """Close all coroutines, running their ``finally`` blocks. No task can be resumed during this cleanup."""
         for task in self._tasks:
             task.done = True
         for task in self._tasks:

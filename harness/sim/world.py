@@ -1,8 +1,8 @@
 """The discrete-event scheduler. Every simulated event is a heap entry ``(time, sequence, call)``.
 
 There is no real time, no thread and no socket. Entries with the same time are ordered by ``sequence``, which counts
-all entries, so the order is always the same. The rolling hash covers the time and sequence of every step, and each
-trace line carries it. So two runs of a seed have the same hash until they first differ.
+all entries, so the order is always the same. Each trace line includes a rolling hash of the time and sequence of all
+steps so far, which shows where two runs diverge.
 """
 
 from __future__ import annotations
