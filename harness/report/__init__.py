@@ -14,6 +14,9 @@
 | `suspicion` | the diagnosis of a failure, and the evidence it is drawn from |
 | `wrong_steps` | diagnoses a failure from the first protocol violation in the trace |
 | `wrong_answers` | diagnoses a failure from a wrong response to a client |
+| `leadership` | diagnoses conflicting answers by which members led |
+| `effects` | what the faults did before the failure |
+| `logs` | which members held an entry of the log, and had synced it |
 | `anomalies` | each anomaly with everything that the page shows of it |
 | `rows` | the witnesses of an anomaly, row by row, in words |
 | `timeline` | the small timeline of an anomaly |

@@ -43,6 +43,8 @@ LOSSES = ("lost", "missing-update")
 """Anomaly types for lost data. They cite the acknowledged write first, then the reads that lack it."""
 RESURRECTIONS = ("resurrected", "resurrected-element")
 """anomalies in which removed data was read again"""
+UNDATED = ("lost-transfer",)
+"""Anomaly types that only the final reads show. The history does not tell when or where the damage was done."""
 
 
 class View(msgspec.Struct):
@@ -55,6 +57,7 @@ class View(msgspec.Struct):
     | ``damaged`` | when the damage was done, or ``seen`` if that is unknown |
     | ``ops`` | indexes of the clients' ops that prove it |
     | ``marks`` | time and node of its trace events |
+    | ``events`` | indexes of these trace events |
     | ``wrong`` | index of the invocation whose answer cannot be right, if known |
     | ``answered`` | nodes that gave the wrong answers; for lost data, the node that acknowledged it |
     | ``lacking`` | nodes that lack the lost data |
@@ -81,6 +84,7 @@ class View(msgspec.Struct):
     ops: list[int]
     data: list[tuple[str, str]]
     marks: list[tuple[int, str]]
+    events: list[int]
     ring: Ring | None
     wrong: int | None
     answered: list[str]
@@ -205,7 +209,9 @@ def _view(
     if (since := silent_since(case.history, anomaly, faults)) is not None:
         damaged = since
     wrong, answered, lacking = _answers(anomaly, ordered)
-    accountable = suspects(faults, start, damaged, seen, are_needed=case.is_smallest and number == 1)
+    began = damaged if anomaly.type == "dead-key" else start
+    candidates = _could_lose(faults, answered, damaged, seen) if lacking and not case.is_smallest else faults
+    accountable = suspects(candidates, began, damaged, seen, are_needed=case.is_smallest and number == 1)
     near = [fault for fault in accountable if fault in active]
     around = [fault for fault in _first_distinct([*near, *by_relevance(active)]) if fault not in cited_faults]
     drawn_to = max([stop, *(row.start + int(row.width) for row in shown)])
@@ -233,6 +239,7 @@ def _view(
         ops=[line for o in ordered for line in history_indexes(o)],
         data=_details(anomaly, exclude=() if drawn is None else ("cycle",)),
         marks=[(event.time, event.node) for event in traced],
+        events=[event.index for event in traced],
         ring=drawn,
         wrong=wrong,
         answered=answered,
@@ -242,6 +249,13 @@ def _view(
         keys=_keys(anomaly),
         suspects=accountable,
     )
+
+
+def _could_lose(faults: Sequence[Fault], nodes: Sequence[str], written: int, missed: int) -> Sequence[Fault]:
+    """Drop the faults that ended before a lost write, if a later one hit the ``nodes`` that acknowledged it."""
+    later = [fault for fault in faults if fault.active(written, missed)]
+    hit = [fault for fault in later if not fault.gap(written) or set(nodes) & set(fault.targets)]
+    return hit or faults
 
 
 def _times(

@@ -10,15 +10,15 @@ import msgspec
 
 from checkers.columns import NIL, History
 from checkers.result import Result
+from harness.report import words
 from harness.report.operations import Operations, last_time
 from nodes.description import LED, Roles
 
 
 class Smallest(msgspec.Struct):
-    """The result of shrinking a failed run: its data, its size as text, its report's URL, and its replay command."""
+    """The result of shrinking a failed run: its data, its report's URL, and its replay command."""
 
     case: Case
-    size: str
     page: str
     command: str
 
@@ -64,6 +64,14 @@ class Case(msgspec.Struct, kw_only=True):
     @property
     def history(self) -> History:
         return self.operations.history
+
+    @property
+    def size(self) -> str:
+        """Return the run's size, as in ``3 operations, 2 nodes and no fault``."""
+        faults = words.count(len(self.schedule), "fault") if self.schedule else "no fault"
+        return words.listing(
+            [words.count(len(self.operations), "operation"), words.count(len(self.nodes), "node"), faults]
+        )
 
     @property
     def has_keys(self) -> bool:

@@ -46,6 +46,8 @@ class Fault(msgspec.Struct):
     """The capabilities that the targets lose during the fault, such as ``MESSAGES`` for a partition."""
     rank: int = 0
     """Faults with a low rank are shown first."""
+    lost_writes: list[str] = []
+    """The targets that lost data which they had written but not synced."""
 
     @property
     def what(self) -> str:
@@ -118,6 +120,11 @@ def _fault(
         indexes=[op.index for op in (fault.start, fault.stop, fault.unfired) if op is not None],
         takes=fault.takes,
         rank=wording.rank,
+        lost_writes=[
+            node
+            for node, effect in mapping(evidence.get("nodes")).items()
+            if fault.family == "power-loss" and mapping(effect).get("lost_bytes")
+        ],
     )
 
 

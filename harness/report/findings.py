@@ -11,8 +11,11 @@ from harness.report import faults as faults_
 from harness.report import roles as roles_
 from harness.report.anomalies import View
 from harness.report.case import Case
+from harness.report.effects import FAULTS_MAX, effects
 from harness.report.faults import Fault
 from harness.report.roles import Roles
+from harness.report.silence import SILENCES
+from harness.report.suspected_faults import suspects
 from harness.report.suspected_node import fallback_suspicion
 from harness.report.suspicion import Evidence, Suspicion
 from harness.report.wrong_answers import from_answer
@@ -29,6 +32,10 @@ class Findings(msgspec.Struct):
     labels: list[str]
     views: list[View]
     suspicion: Suspicion
+    blamed: list[Fault]
+    """The faults that the summary names for the worst anomaly."""
+    effect: str
+    """One sentence on what these faults did before the failure; empty if the record shows nothing."""
 
 
 def findings(case: Case, notes: list[str]) -> Findings:
@@ -41,10 +48,18 @@ def findings(case: Case, notes: list[str]) -> Findings:
     operations = case.operations.by_index(op_indexes)
     by_index = {event.index: event for event in events if event.index in trace_indexes}
     views = anomalies.views(case, operations, by_index, faults)
-    suspicion = Suspicion()
-    if case.verdict == "invalid" and views:
-        suspicion = _diagnose(views, Evidence(case, roles, labels, events, operations))
-    return Findings(faults, roles, labels, views, suspicion)
+    if case.verdict != "invalid" or not views:
+        return Findings(faults, roles, labels, views, Suspicion(), [], "")
+    run, worst = Evidence(case, roles, labels, events, operations), views[0]
+    suspicion = _diagnose(views, run)
+    step = suspicion.step
+    if step is not None and step.time < min(worst.start, worst.damaged) and worst.type not in SILENCES:
+        time = worst.damaged = step.time  # name the faults around the cause, not those around its symptom
+        worst.suspects = suspects(faults, time, time, time, are_needed=case.is_smallest)
+    earlier = [fault for fault in faults if fault.active(0, worst.seen)]
+    is_left = case.is_shrunk and len(worst.suspects) < len(earlier) <= FAULTS_MAX
+    blamed = earlier if is_left else worst.suspects
+    return Findings(faults, roles, labels, views, suspicion, blamed, effects(blamed, worst, suspicion, run))
 
 
 def is_first(views: Sequence[View]) -> bool:

@@ -1,11 +1,12 @@
 """The summary at the top of a failed run's report: the guarantee, the violation, and the fault behind it.
 
 A fault is called the cause only if shrinking showed that the run passes without it. Otherwise the summary lists the
-faults that were active at the time. If the run was shrunk, the fault and the diagnosis come from the shrunk run.
+faults that were active at the time. If the run was shrunk, the whole summary describes the shrunk run.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Sequence
 
 import msgspec
@@ -13,7 +14,7 @@ import msgspec
 from checkers.result import Result
 from harness.failure_signs import signs, worst_first
 from harness.report import words
-from harness.report.anomalies import View, count_of_type, sentence, sentences
+from harness.report.anomalies import UNDATED, View, count_of_type, sentence, sentences
 from harness.report.case import Case
 from harness.report.faults import Fault
 from harness.report.findings import Findings, is_first
@@ -40,6 +41,10 @@ class Headline(msgspec.Struct):
     cause: str
     suspicion: Suspicion
     planted: str
+    caveat: str
+    """A warning that the faults in ``cause`` may be innocent; empty if that is settled."""
+    effect: str
+    """What the faults did before the failure."""
 
     @property
     def also(self) -> list[str]:
@@ -52,7 +57,8 @@ class Headline(msgspec.Struct):
         rows = [
             ("Promised: ", self.promise),
             ("", sentence(first)),
-            ("", self.cause),
+            ("", f"{self.cause} {self.caveat}".strip()),
+            ("Effect: ", self.effect),
             ("", self.suspicion.how),
             ("Suspect: ", self.suspicion.who),
             ("Likely defect: ", self.suspicion.defect),
@@ -62,22 +68,18 @@ class Headline(msgspec.Struct):
         return [f"{label}{text}" for label, text in rows if text]
 
 
-def headline(case: Case, found: Findings, smallest: Findings | None = None) -> Headline | None:
-    """Summarize a failed run. Return None if it did not fail or has no anomalies.
-
-    If ``smallest``, the analysis of the shrunk run, is given, it supplies the cause and the diagnosis.
-    """
+def headline(case: Case, found: Findings) -> Headline | None:
+    """Summarize a failed run. Return None if it did not fail or has no anomalies."""
     if case.verdict != "invalid" or not found.views:
         return None
-    analysis, source = (
-        (found, case) if smallest is None or case.smallest is None else (smallest, case.smallest.case)
-    )
     return Headline(
         promise(worst_first(case.results)[0][0]),
         _describe_anomalies(case, found.views),
-        _cause(source, analysis),
-        analysis.suspicion,
+        _cause(case, found),
+        found.suspicion,
         case.defect,
+        _caveat(case, found),
+        found.effect,
     )
 
 
@@ -189,12 +191,21 @@ def _cause(case: Case, found: Findings) -> str:
     descriptions = [describe_fault(fault, found.roles) for fault in view.suspects]
     if case.is_smallest:
         return _proven_cause(descriptions)
+    if found.blamed != view.suspects:
+        return f"Left after shrinking: {'; '.join(describe_fault(fault, found.roles) for fault in found.blamed)}."
     earlier = [fault for fault in faults if fault.active(0, view.seen)]
-    if case.is_shrunk and len(view.suspects) < len(earlier) <= CAUSES_MAX:
-        remaining = "; ".join(describe_fault(fault, found.roles) for fault in earlier)
-        return f"Left after shrinking, but not proved necessary: {remaining}."
+    if earlier and view.type in UNDATED and found.suspicion.step is None:
+        families = Counter(fault.family for fault in earlier)
+        counts = words.listing([words.count(n, f"{family} fault") for family, n in families.items()])
+        latest = describe_fault(max(earlier, key=lambda fault: fault.start or 0), found.roles)
+        return f"Only the final reads show it, so any fault may be the cause: {counts}. The last: {latest}."
     if not descriptions:
-        return f"No fault was in force then, at {when}."
+        when = (
+            f"{words.seconds(view.damaged)} s" if view.type in SILENCES or view.damaged < view.start else when
+        )
+        gaps = [fault.gap(view.damaged) for fault in earlier if fault.active(0, view.damaged)]
+        ended = f"; the last one had ended {words.duration(min(gaps))} before" if gaps else ""
+        return f"No fault was in force then, at {when}{ended}."
     moment, last = view.damaged, view.suspects[0]
     if view.type in SILENCES:
         order = "after" if last.stop is not None and last.stop < moment else "when"
@@ -204,9 +215,18 @@ def _cause(case: Case, found: Findings) -> str:
     else:
         # The fault may begin after the damage was done: a write that was acknowledged just before the fault may not
         # have reached the other members.
-        order = "just before" if (last.start or 0) > moment else "after"
+        order = "before" if (last.start or 0) > moment else "after"
         text = f"at {words.seconds(moment)} s, {order} {descriptions[0]}"
     return f"It began {text}." if is_first(found.views) else f"{text[:1].upper()}{text[1:]}."
+
+
+def _caveat(case: Case, found: Findings) -> str:
+    if case.is_smallest or not (found.blamed and case.is_timed):
+        return ""
+    it = "it" if len(found.blamed) == 1 else "them"
+    if case.is_shrunk:
+        return f"Shrinking did not settle whether the failure needs {it}."
+    return f"Whether the failure needs {it} was not tested."
 
 
 def _proven_cause(descriptions: Sequence[str]) -> str:

@@ -18,6 +18,7 @@ from harness.report.headline import headline, missed_target_warnings
 from harness.report.lies import lies
 from harness.report.scene import Scene
 from harness.report.silence import SILENCES, around
+from nemeses.family import HONESTY
 
 MS = 1_000_000
 
@@ -28,8 +29,8 @@ _SCRIPTS = ("decode.js", "view.js", "draw.js", "charts.js", "table.js", "main.js
 
 def first_lines(case: Case) -> list[str]:
     """Return the report's summary as lines for a terminal, with warnings about anything not tested as planned."""
-    found = findings(case, [])
-    summary = headline(case, found, _shrunk_findings(case))
+    case, found = _smallest(case) or (case, findings(case, []))
+    summary = headline(case, found)
     warnings = missed_target_warnings(found.faults) if case.roles.leader is not None else []
     untested = [
         f"warning: {result.why}" for result in case.results if result.checker == "takeover" and result.why
@@ -40,10 +41,12 @@ def first_lines(case: Case) -> list[str]:
     return [*untested, *lines, *warnings]
 
 
-def _shrunk_findings(case: Case) -> Findings | None:
-    """Return the findings about the smallest run that fails in the same way, or None if there is none."""
-    found = None if case.smallest is None else findings(case.smallest.case, [])
-    return found if found is not None and found.views else None
+def _smallest(case: Case) -> tuple[Case, Findings] | None:
+    """Return the smallest run that fails in the same way and its analysis, or None if there is none."""
+    if case.smallest is None:
+        return None
+    found = findings(case.smallest.case, [])
+    return (case.smallest.case, found) if found.views else None
 
 
 def draw(case: Case) -> str:
@@ -51,7 +54,8 @@ def draw(case: Case) -> str:
     notes = list(case.notes)
     found = findings(case, notes)
     faults, roles, views, looks = found.faults, found.roles, found.views, found.labels
-    smallest = _shrunk_findings(case)
+    smallest = _smallest(case)
+    summarized = smallest or (case, found)
     op_indexes, _ = anomalies.witnesses(case.results)
     spreading = _spreading(case.results)
     extra = {
@@ -80,21 +84,22 @@ def draw(case: Case) -> str:
         "case.html.j2",
         _SCRIPTS,
         case=case,
-        headline=headline(case, found, smallest),
+        headline=headline(*summarized),
+        smallest=case.smallest if smallest else None,
+        original=headline(case, found) if smallest else None,
         sentence=verdict.sentence(case, faults),
         notes=notes,
         views=views,
         kinds=kinds,
         total=sum(1 + others for _, others in kinds),
         lies=lies(case.results),
+        liars={node for fault in faults if HONESTY in fault.takes for node in fault.targets},
         faults=[_fault_row(fault) for fault in faults],
         hidden=any(fault.bite == "hidden" for fault in faults),
         results=[_result_row(result) for result in case.results],
         broken="What was broken" if case.verdict == "invalid" else "What is in doubt",
         has_spreading=bool(spreading),
-        scene=_scene(case, found)
-        if smallest is None or case.smallest is None
-        else _scene(case.smallest.case, smallest),
+        scene=_scene(*summarized),
         has_roles=bool(roles.lanes),
         elections=len(roles.leaders),
         usage=[]
@@ -110,9 +115,9 @@ def _scene(case: Case, found: Findings) -> Scene | None:
     if case.verdict != "invalid" or not found.views or case.trace is None:
         return None
     view = found.views[0]
-    if view.type in SILENCES:
+    if view.type in SILENCES and view.type != "dead-key":
         view = msgspec.structs.replace(view, ops=around(case.operations, view.damaged))
-    proving = case.operations.by_index(frozenset(view.ops))
+    proving = case.operations.by_index(found.suspicion.decisive.union(view.ops))
     events = folder.trace(case.trace, scenes.KINDS, frozenset(), [])
     return scenes.scene(view, proving, events, found, case.roles.epoch)
 

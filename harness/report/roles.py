@@ -14,7 +14,9 @@ from checkers.record import TraceEvent
 from nodes.description import LED
 from nodes.description import Roles as RoleNames
 
-KINDS = frozenset({"started", "role", "killed", "power_lost", "paused", "resumed", "clock", "silent"})
+KINDS = frozenset(
+    {"started", "role", "killed", "power_lost", "panic", "paused", "resumed", "clock", "silent"}
+)
 LOOKS = ("leader", "candidate", "follower", "down", "paused", "unknown")
 
 # Limits the size of the page. Beyond this many role periods, the shortest are dropped.
@@ -71,7 +73,7 @@ class _Lane:
             self.change_role(time, "follower", term)
         elif event.kind == "role":
             self.change_role(time, _style(str(data.get("role")), self.role_names), term)
-        elif event.kind in ("killed", "power_lost"):
+        elif event.kind in ("killed", "power_lost", "panic"):
             self.close(time)
             self.paused = False
             self.change_role(time, "down", self.term)
@@ -127,8 +129,11 @@ def roles(events: Iterable[TraceEvent], nodes: list[str], end: int, role_names: 
     lanes: dict[str, _Lane] = {node: _Lane(role_names) for node in nodes}
     leaders: list[tuple[int, str, int]] = []
     silent: dict[str, tuple[int, int]] = {}
+    last_op = end
     for event in events:
-        if event.kind not in KINDS:
+        # After the last op the harness kills the members of a real cluster. That is no part of the test.
+        is_teardown = event.kind == "killed" and "exit_status" in event.data and event.time > last_op
+        if event.kind not in KINDS or is_teardown:
             continue
         end = max(end, event.time)
         if event.kind == "silent":

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Collection
 from typing import Any
 
 import msgspec
 
 from checkers.record import TraceEvent
+from checkers.requests import SETUP_CLIENT, ordinal, parse
 from harness.report import words
 from harness.report.faults import Fault
 from harness.report.operations import Operation
@@ -128,6 +130,9 @@ def fault_row(fault: Fault, end: int) -> Row:
 
 
 def event_row(event: TraceEvent) -> Row:
+    text = trace_words(event)
+    if event.kind == "apply" and "state" in event.data:
+        text += f" (checksum of its data: {event.data['state']})"
     return Row(
         index=f"trace {event.index}",
         start=event.time,
@@ -136,8 +141,8 @@ def event_row(event: TraceEvent) -> Row:
         node=event.node,
         what=event.kind.replace("_", " "),
         key="",
-        value=words.shorten(trace_words(event), VALUE_CHARS),
-        label=trace_words(event),
+        value=words.shorten(text, VALUE_CHARS),
+        label=text,
         outcome="",
         kind="trace",
     )
@@ -173,10 +178,34 @@ def _abbreviate_to_duplicate(value: Any) -> Any:
 # --- trace events in words --------------------------------------------------------------------------------
 
 
+def _request(identity: str) -> str:
+    """Describe the request behind a log entry: ``c4:12`` gives ``process 4's 12th operation``."""
+    if found := parse(str(identity)):
+        return f"process {found[0]}'s {ordinal(found[1])} operation"
+    return "a setup request" if str(identity).startswith(f"{SETUP_CLIENT}:") else identity
+
+
+def _update(identity: str) -> str:
+    """Describe an update by its origin and number: ``n3/65fc39a4:6`` gives ``n3's update no. 6``."""
+    found = re.fullmatch(r"([^/:]+)(?:/\w+)?:(\d+)", str(identity))
+    return f"{found[1]}'s update no. {found[2]}" if found else f"update {identity}"
+
+
+def _describe_statement(event: TraceEvent) -> str:
+    """Describe a signed proposal or vote: the node's own, or one that it received."""
+    data = event.data
+    did = "signed a" if data["by"] == event.node else f"heard {data['by']}'s"
+    block = f"block {data['value'][:8]}" if data["value"] else "no block"
+    return f"{did} {data['kind']} for {block} in round {data['round']} of height {data['height']}"
+
+
 def _appended(data: dict[str, Any]) -> str:
     entries, first = data.get("entries", []), data.get("index", 0)
-    shown = [f"{first + n} (term {term}{f', {who}' if who else ''})" for n, (term, who) in enumerate(entries)]
-    return f"appended to its log: {words.listing(shown, 5)}"
+    shown = [
+        f"{first + n} (term {term}{f', {_request(who)}' if who else ''})"
+        for n, (term, who) in enumerate(entries)
+    ]
+    return f"appended {'entry' if len(shown) == 1 else 'entries'} {words.listing(shown, 5)}"
 
 
 def _started(data: dict[str, Any]) -> str:
@@ -203,7 +232,14 @@ _EVENT_FORMATTERS: dict[str, Callable[[dict[str, Any]], str]] = {
         "no longer said whether it leads"
         if d["role"] == "unknown"
         else " in ".join(
-            [f"became {d['role']}", *(f"{name} {value}" for name, value in d.items() if name != "role")]
+            [
+                f"became {d['role']}",
+                *(
+                    f"{name} {value}"
+                    for name, value in d.items()
+                    if name != "role" and (name, value) != ("term", 0)
+                ),
+            ]
         )
     ),
     "unsynced": lambda d: (
@@ -215,22 +251,23 @@ _EVENT_FORMATTERS: dict[str, Callable[[dict[str, Any]], str]] = {
     "append": _appended,
     "truncate": lambda d: f"removed the entries after {d['after']} from its log",
     "snapshot": lambda d: f"took a snapshot in the place of its log up to entry {d['last_index']}",
-    "commit": lambda d: f"commit index {d['index']} (entry of term {d['entry_term']}) in term {d['term']}",
-    "apply": lambda d: f"applied up to entry {d['index']}, state {d['state']}",
+    "commit": lambda d: f"committed up to entry {d['index']} (of term {d['entry_term']}) in term {d['term']}",
+    "apply": lambda d: f"applied its log up to entry {d['index']}",
     "started": _started,
-    "heard": lambda d: (
-        f"heard {d['by']}'s {d['kind']} for {(d['value'] or 'nil')[:8]} in round {d['round']} of height {d['height']}"
-    ),
     "decide": lambda d: (
-        f"decided {d['id'][:8]} in round {d['round']} of height {d['height']}: "
-        f"{words.listing(d['value'] or ['no request'], 6)}"
+        f"decided block {d['id'][:8]} in round {d['round']} of height {d['height']}: "
+        f"{words.listing([_request(one) for one in d['value']] or ['no request'], 6)}"
     ),
-    "update": lambda d: f"took an update, {d['id']}: {d['f']} {words.compact(d['value'])}",
-    "learned": lambda d: f"took {d['id']} from {d['from']}",
-    "forgot": lambda d: f"dropped its record of the remove {d['id']}",
+    "update": lambda d: (
+        f"accepted {'add' if d['f'] == 'count' else d['f']} {words.compact(d['value'])} as {_update(d['id'])}"
+    ),
+    "learned": lambda d: f"received {_update(d['id'])} from {d['from']}",
+    "forgot": lambda d: f"dropped its record of a remove ({_update(d['id'])})",
     "usage": lambda d: (
         f"held {d['data_bytes'] or 0:,} bytes of data and {d['log_bytes']:,} of log, and had sent {d['sent_bytes']:,}"
     ),
+    "panic": lambda d: f"crashed: {d['why']}",
+    "state": lambda d: f"held data with checksum {d['state']} after entry {d['index']}",
     "killed": lambda _: "killed",
     "disk_lost": lambda d: f"lost its disk, and {d.get('lost_bytes', 0):,} bytes with it",
     "power_lost": lambda d: f"lost power and {d.get('lost_bytes', 0):,} unsynced bytes",
@@ -245,6 +282,8 @@ def trace_words(event: TraceEvent) -> str:
     try:
         if event.kind == "member":
             return _describe_membership(event)
+        if event.kind == "heard":
+            return _describe_statement(event)
         return formatter(event.data) if formatter else words.compact(event.data)
     except (KeyError, TypeError, ValueError):
         return words.compact(event.data)

@@ -78,14 +78,8 @@ def _case(run: Run) -> Case:
 
 def _smallest(folder_: Path) -> Smallest:
     case = _case(folder.read(folder_))
-    parts = (
-        words.count(len(case.operations), "operation"),
-        words.count(len(case.nodes), "node"),
-        words.count(len(case.schedule), "fault") if case.schedule else "no fault",
-    )
     return Smallest(
         case=case,
-        size=words.listing(parts),
         page=f"{FOLDER}/report.html",
         command=f"splitbrain replay {shlex.quote(shown_path(folder_))}",
     )

@@ -12,24 +12,27 @@ import msgspec
 
 from checkers.record import TraceEvent
 from harness.report import words
-from harness.report.anomalies import View
+from harness.report.anomalies import UNDATED, View
 from harness.report.faults import Fault
 from harness.report.findings import Findings
 from harness.report.operations import Operation
 from harness.report.roles import LOOKS, Roles, Span
 from harness.report.rows import answered_by, end_time, history_indexes, operation_row, steps_on, trace_words
+from harness.report.suspected_faults import relevance_key
 from harness.report.suspicion import Suspicion
-from nemeses.family import MESSAGES, TIMELY_MESSAGES
+from nemeses.family import LIFE, MESSAGES, MOTION
 
 WIDTH, LEFT, RIGHT = 1180, 60, 204
 """width of the picture, and of its margins for the nodes' names and for their logs"""
 BAR, LINE, GAP = 20, 17, 14
-CHAR, TICK = 6.6, 70
+CHAR, TICK = 6.6, 90
 """approximate width of a letter, and of a time that is written at the axis"""
 BEFORE_NS, AFTER_NS = 1_500_000_000, 250_000_000
 AFTERMATH_NS = 10_000_000_000
 NODES_MAX, ARROWS_MAX, OPERATIONS_MAX = 9, 24, 12
-TEXT_MAX = 60
+FAULTS_MAX, EVENTS_MAX = 3, 3
+"""The maximum numbers of faults and of marked trace events in one node's row."""
+TEXT_MAX = 76
 
 KINDS = frozenset(
     {"vote", "update", "learned", "heard", "append", "truncate", "commit", "snapshot", "started"}
@@ -37,10 +40,10 @@ KINDS = frozenset(
 
 
 class Piece(msgspec.Struct):
-    """A horizontal bar in a node's row of the diagram, showing a role, an operation or a network fault.
+    """A horizontal bar in a node's row of the diagram, showing a role, an operation or a fault.
 
-    ``look`` is its CSS class: the role, the operation's outcome, ``cut`` for a full partition, or ``bent`` for a
-    degraded or one-way link. ``text`` is its label and ``title`` its tooltip.
+    ``look`` is the role, the operation's outcome, ``step`` or ``fault``. ``text`` is its label and
+    ``title`` its tooltip.
     """
 
     x: int
@@ -57,6 +60,8 @@ class Piece(msgspec.Struct):
     def extent(self) -> tuple[int, int]:
         """Return the x range of the bar and its label. A label that does not fit on the right goes on the left."""
         label, end = int(len(self.text) * CHAR + 14), self.x + self.width
+        if self.look == "fault":  # the label of a fault lies on its bar
+            return min(self.x, WIDTH - label), max(end, self.x + label)
         return (self.x - label, end) if end + label > WIDTH and label < self.x else (self.x, end + label)
 
 
@@ -80,6 +85,8 @@ class Lane(msgspec.Struct):
     operations: list[Piece]
     log: str
     is_suspect: bool
+    faults: list[Piece]
+    height: int
 
 
 class Scene(msgspec.Struct):
@@ -100,7 +107,7 @@ class Scene(msgspec.Struct):
     @property
     def looks(self) -> frozenset[str]:
         """Return the styles and marks in the picture, which the legend must explain."""
-        pieces = [piece for lane in self.lanes for piece in (*lane.pieces, *lane.operations)]
+        pieces = [piece for lane in self.lanes for piece in (*lane.pieces, *lane.faults, *lane.operations)]
         marks = {"wrong" for piece in pieces if piece.wrong} | {
             "decides" for piece in pieces if piece.decides
         }
@@ -173,34 +180,37 @@ def scene(
     if step is not None and not start <= step.time <= stop:  # show the cause rather than its distant symptom
         moment = step.time
         start, stop = max(0, moment - BEFORE_NS), min(moment + AFTER_NS, roles.end)
+    causes = [event.time for event in suspicion.earlier]
+    causes += [end_time(operations[index]) for index in suspicion.decisive if index in operations]
+    start = min([start, *(max(0, time - AFTER_NS) for time in causes if moment - time < AFTERMATH_NS)])
 
     def x_of(time: int) -> int:
         inside = min(max(time, start), stop)
         return LEFT + (inside - start) * (WIDTH - LEFT - RIGHT) // max(1, stop - start)
 
-    shown = [operations[index] for index in view.ops if index in operations]
+    shown = list(operations.values())
     messages, logs = _messages_and_logs(events, shown, start, moment, stop, suspicion.votes)
     shown = list(
         {o.invoke.index: o for o in shown if start <= end_time(o) and o.invoke.time <= stop}.values()
     )
     nodes, left_out = _nodes(roles, shown, messages, faults, suspicion.nodes)
     around = [fault for fault in faults if fault.active(start, stop)]
+    around.sort(key=lambda fault: (fault not in found.blamed, relevance_key(fault)))
     lanes, y = [], 24
     for node in nodes:
         own = [o for o in shown if o.invoke.node == node][:OPERATIONS_MAX]
         pieces = [
             _role(s, x_of, y, labels, epoch) for s in roles.lanes[node] if s.stop > start and s.start < stop
         ]
-        pieces += [
-            _fault_bar(fault, look, x_of, y) for fault in around if (look := _fault_style(fault, node))
-        ]
+        bars = [_fault_bar(fault, x_of) for fault in around if node in _rows_of(fault, found.blamed)]
+        bars = _stack(bars[:FAULTS_MAX], y + BAR + 1)
+        below = max([y + BAR, *(bar.y + LINE for bar in bars)])
         marks = [_operation(o, x_of, view, suspicion) for o in own]
-        if step is not None and step.node == node:
-            text = trace_words(step)
-            marks.append(Piece(x_of(step.time), 0, 4, "step", _label(text), text, wrong=True))
-        placed = _stack(marks, y + BAR + 4)
-        lanes.append(Lane(node, y, pieces, placed, str(logs.get(node, "")), node in suspicion.nodes))
-        y = max([y + BAR, *(piece.y + LINE for piece in placed)]) + GAP
+        placed = _stack(marks + _steps(node, suspicion, x_of, start, stop), below + 2)
+        below = max([below, *(piece.y + LINE for piece in placed)])
+        log = str(logs.get(node, ""))
+        lanes.append(Lane(node, y, pieces, placed, log, node in suspicion.nodes, bars, below - y))
+        y = below + GAP
     arrows = _arrows(messages, around, x_of, {lane.node: lane.y for lane in lanes}, suspicion.nodes)
     ticks = [(x_of(time), f"{words.seconds(time)} s") for time in (start, moment, stop)]
     ticks = [tick for tick in ticks if tick[0] == x_of(moment) or abs(tick[0] - x_of(moment)) > TICK]
@@ -222,8 +232,10 @@ def scene(
 def _time_window(view: View, faults: Sequence[Fault], roles: Roles) -> tuple[int, int]:
     """Return the (start, stop) times in ns of the diagram: a window around the moment when the anomaly was caused."""
     moment = view.damaged
+    if view.type in UNDATED and moment >= view.start:  # it may have been caused at any time
+        return 0, roles.end
     start, stop = max(0, max(min(view.start, moment), moment - BEFORE_NS) - AFTER_NS), moment + AFTER_NS
-    if view.seen - moment <= BEFORE_NS:
+    if view.seen - moment <= (AFTERMATH_NS if view.type == "dead-key" else BEFORE_NS):
         stop = max(stop, view.seen + AFTER_NS)
     else:  # go on until the faults that were in force at the damage have ended: they show how it came about
         ends = [fault.stop or view.seen for fault in faults if fault.active(moment, stop)]
@@ -344,35 +356,44 @@ def cut_off(fault: Fault) -> list[str]:
     if MESSAGES not in fault.takes or not isinstance(groups, list) or not groups:
         return []
     if fault.detail.get("direction") in ("in", "out"):
-        return []  # a cut in one direction is shown in another way
+        return []  # a cut in one direction isolates nobody
     return [str(node) for node in min(groups[:2], key=len)]
 
 
-def _fault_style(fault: Fault, node: str) -> str:
-    """Return the CSS class for the fault's effect on the node's network: ``cut`` (partitioned), ``bent`` (degraded)
-    or "".
-    """
-    if node in cut_off(fault):
-        return "cut"
-    is_one_way = MESSAGES in fault.takes and fault.detail.get("direction") in ("in", "out")
-    is_link = (TIMELY_MESSAGES in fault.takes or is_one_way) and fault.detail.get("shape") != "between"
-    return "bent" if is_link and node in fault.targets else ""
+def _rows_of(fault: Fault, blamed: Sequence[Fault]) -> list[str]:
+    """Return the nodes in whose rows the fault gets a bar."""
+    if MOTION in fault.takes or (LIFE in fault.takes and fault not in blamed):
+        return []  # the bar of roles already says "paused" or "down"
+    return cut_off(fault) or fault.targets
 
 
 def _role(span: Span, x_of: Callable[[int], int], y: int, labels: Sequence[str], epoch: str) -> Piece:
     x, end = x_of(span.start), x_of(span.stop)
     label = labels[span.role] if span.role < len(labels) else LOOKS[span.role]
     text = f"{label}, {epoch} {span.term}" if span.term else label
-    fitting = next((t for t in (text, label, str(span.term or "")) if len(t) * CHAR + 8 < end - x), "")
+    fitting = next((t for t in (text, label) if len(t) * CHAR + 8 < end - x), "")
     return Piece(
         x, y, max(1, end - x), LOOKS[span.role], fitting, f"{text}, {words.span(span.start, span.stop, 3)}"
     )
 
 
-def _fault_bar(fault: Fault, look: str, x_of: Callable[[int], int], y: int) -> Piece:
+def _fault_bar(fault: Fault, x_of: Callable[[int], int]) -> Piece:
     start, stop = fault.start or 0, fault.stop
     x, end = x_of(start), WIDTH - RIGHT if stop is None else x_of(stop)
-    return Piece(x, y - 9, max(2, end - x), look, "", f"{fault.what}, {words.span(start, stop, 3)}")
+    return Piece(
+        x, 0, max(3, end - x), "fault", _label(fault.what), f"{fault.what}, {words.span(start, stop, 3)}"
+    )
+
+
+def _steps(node: str, suspicion: Suspicion, x_of: Callable[[int], int], start: int, stop: int) -> list[Piece]:
+    """Return marks for the node's wrong step, and for its events with which a wrong step conflicts."""
+    marks = []
+    for event in (*suspicion.earlier, suspicion.step):
+        if event is not None and event.node == node:
+            when = "" if start <= event.time <= stop else f"at {words.seconds(event.time)} s: "
+            text, wrong = when + trace_words(event), event is suspicion.step
+            marks.append(Piece(x_of(event.time), 0, 4, "step", _label(text), text, wrong, not wrong))
+    return marks[-EVENTS_MAX:]
 
 
 def _operation(operation: Operation, x_of: Callable[[int], int], view: View, suspicion: Suspicion) -> Piece:
@@ -381,7 +402,8 @@ def _operation(operation: Operation, x_of: Callable[[int], int], view: View, sus
     what, label = row.what, row.label
     if about := steps_on(operation, view.keys):
         what, label = "", ", ".join(about)
-    text = _label(" ".join(part for part in (what, row.key, label) if part))
+    key = f"key {row.key}{':' if label else ''}" if row.key else ""
+    text = _label(" ".join(part for part in (what, key, label) if part))
     text += f" (answered by {other})" if (other := answered_by(operation)) else ""
     title = f"process {row.process}: {text}, {row.when}, {row.outcome}"
     wrong = operation.invoke.index == view.wrong

@@ -25,16 +25,20 @@ def silent_since(history: History, anomaly: Anomaly, faults: Sequence[Fault]) ->
     """Return the time in ns at which an outage began, or None if the anomaly is not an outage.
 
     This is the time of the last successful operation, or the start of a fault that began between that operation and
-    the next completion.
+    the next completion. For a key on which nothing ever succeeded, it is the time of the first request.
     """
     field = SILENCES.get(anomaly.type)
     if field is None:
         return None
     done = (history.process != NEMESIS) & (history.type != INVOKE)
+    first = 0
     if field:
-        done &= _matching_lines(history, field, anomaly.data.get(field))
+        matching = _matching_lines(history, field, anomaly.data.get(field))
+        done &= matching
+        if field == "key" and matching.any():
+            first = int(history.time[matching].min())
     good = history.time[done & (history.type == OK)]
-    last = int(good.max()) if len(good) else 0
+    last = int(good.max()) if len(good) else first
     bad = history.time[done & (history.time > last)]
     noticed = int(bad.min()) if len(bad) else last
     return min((f.start for f in faults if f.start is not None and last < f.start <= noticed), default=last)

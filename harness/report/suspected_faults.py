@@ -42,7 +42,7 @@ def suspects(
 
 def describe_fault(fault: Fault, roles: Roles) -> str:
     """Describe a fault, as in ``n0 (leader) was cut off from n1 and n2 (partition, 1.1-6.1 s)``."""
-    leader, subject, also = _targeted_leader(fault, roles), fault.phrase.subject, ""
+    leader, subject, also = targeted_leader(fault, roles), fault.phrase.subject, ""
     if leader is not None:
         subject, found = re.subn(
             rf"(?<![\w.-]){re.escape(leader)}(?![\w.-])", f"{leader} (leader)", subject, count=1
@@ -52,7 +52,7 @@ def describe_fault(fault: Fault, roles: Roles) -> str:
     return f"{clause}{also} ({fault.family}, {words.span(fault.start or 0, fault.stop)})"
 
 
-def _targeted_leader(fault: Fault, roles: Roles) -> str | None:
+def targeted_leader(fault: Fault, roles: Roles) -> str | None:
     """Return the fault's target that was the leader when the fault began, or None."""
     if fault.leader is not None or fault.start is None:
         return fault.leader

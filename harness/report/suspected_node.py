@@ -4,8 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+import msgspec
+
 from harness.report import words
 from harness.report.anomalies import View
+from harness.report.leadership import from_leadership
 from harness.report.roles import LOOKS
 from harness.report.silence import SILENCES
 from harness.report.suspicion import Evidence, Suspicion
@@ -14,6 +17,8 @@ from harness.report.wrong_steps import first_sentence
 
 LATER_NS = 30_000_000_000
 """An election may explain why a write was lost. One that came later than this after the write is not considered."""
+STARTUP_NS = 100_000_000
+"""A first crash within this time after a restart counts as a failure to start."""
 UNANSWERED_MIN = 3
 """a node that leaves this many messages without a reply counts as silent"""
 
@@ -32,13 +37,18 @@ def fallback_suspicion(view: View, run: Evidence, *, is_first: bool = False) -> 
         last = max(view.marks)[1]
         guilty = sorted({node for _, node in view.marks}) if view.type == "disagreement" else [last]
         how = f"{first_sentence(view.explanation[0])}{_term_regression(view, run)}"
-        return Suspicion(how=how, who=run.suspects(guilty, moment), nodes=frozenset(guilty))
+        cited = [event for event in run.events if event.index in view.events]
+        return Suspicion(how=how, who=run.suspects(guilty, moment), nodes=frozenset(guilty), earlier=cited)
     who = run.suspects(view.answered, moment)
     rival = _newer_leader_clause(view.answered, moment, run)
     if view.lacking:
         return _diagnose_loss(view, run, who, rival, is_first=is_first)
     if view.wrong is None:
-        return Suspicion(how=f"It was seen at {who}{rival}.")
+        found = from_leadership(view, run) or Suspicion(how=f"It was seen at {who}{rival}.")
+        evidence = [first_sentence(part) for part in view.explanation[:1] if view.ring is None]
+        return msgspec.structs.replace(
+            found, how=" ".join([*evidence, found.how]), decisive=frozenset(view.ops)
+        )
     nodes = frozenset(view.answered)
     if view.type in _MISREAD_DIAGNOSES and view.written:
         led, taker = run.roles.leader(view.start), words.listing(view.written)
@@ -94,10 +104,10 @@ def _diagnose_loss(view: View, run: Evidence, who: str, rival: str, *, is_first:
 
 
 def _diagnose_outage(view: View, run: Evidence) -> Suspicion:
-    """Diagnose an outage: blame a node that stopped sending, or else report the lack of a leader and the failed
-    requests.
-    """
+    """Diagnose an outage by members that crashed or fell silent, the lack of a leader, or the failed requests."""
     roles = run.roles
+    if crashed := _diagnose_crashes(view, run):
+        return crashed
     quiet = [(count, since, node) for node, (since, count) in roles.silent.items() if count >= UNANSWERED_MIN]
     if quiet:
         count, since, node = max(quiet)
@@ -110,11 +120,19 @@ def _diagnose_outage(view: View, run: Evidence) -> Suspicion:
             nodes=frozenset({node}),
         )
     leaderless = ""
-    if roles.leaders and roles.leader(roles.end - 1) is None:
+    if view.type == "no-progress-after-heal" and roles.leaders and roles.leader(roles.end - 1) is None:
         led = [span.stop for spans in roles.lanes.values() for span in spans if LOOKS[span.role] == "leader"]
         leaderless = f"No member was {run.leader} from {words.seconds(max(led))} s on. " if led else ""
-    contacted = sorted({row.node for row in view.rows if row.process and row.node})
-    errors = sorted({row.error for row in view.rows if row.process and row.error})
+    requests = [row for row in view.rows if row.process]
+    if view.type == "dead-key" and {row.kind for row in requests[1:]} == {"fail"} and requests[0].open:
+        first, last = requests[0], requests[-1]
+        return Suspicion(
+            how=f"The outcome of the {first.what} at {words.seconds(first.start)} s is unknown "
+            f"({first.error or 'no reply'}); the next requests were refused ({last.error or 'no reason given'}).",
+            defect="A request whose reply was lost took effect, and blocks the key.",
+        )
+    contacted = sorted({row.node for row in requests if row.node})
+    errors = sorted({row.error for row in requests if row.error})
     error_text = f" ({words.listing(errors, 3)})" if errors else ""
     how = (
         f"{leaderless}Asked in vain: {words.listing(contacted)}{error_text}."
@@ -122,6 +140,32 @@ def _diagnose_outage(view: View, run: Evidence) -> Suspicion:
         else leaderless.rstrip()
     )
     return Suspicion(how=how, defect="The members elect no leader." if leaderless else "")
+
+
+def _diagnose_crashes(view: View, run: Evidence) -> Suspicion | None:
+    """Blame the members that exited by themselves and stayed down. Return None if there are none."""
+    last = {event.node: event for event in run.events if event.kind in ("started", "panic")}
+    asked = {row.node for row in view.rows if row.process}
+    nodes = sorted(
+        node
+        for node, event in last.items()
+        if event.kind == "panic" and (view.type == "no-progress-after-heal" or node in asked)
+    )
+    if not nodes:
+        return None
+    who, first = words.listing(nodes), last[nodes[0]]
+    why = words.shorten(str(first.data.get("why", "no reason given")), 200)
+    crashes = [next(e for e in run.events if (e.kind, e.node) == ("panic", node)) for node in nodes]
+    at_start = all(run.was_down(e.node, e.time - STARTUP_NS, e.time - 1) for e in crashes)
+    return Suspicion(
+        how=f"{who} crashed{' on restart' if at_start else ''} and stayed down ({first.node}: {why}).",
+        who=who,
+        defect="A member cannot start from the files that it left behind."
+        if at_start
+        else "A member crashes.",
+        earlier=crashes,
+        nodes=frozenset(nodes),
+    )
 
 
 def _term_regression(view: View, run: Evidence) -> str:
@@ -146,7 +190,7 @@ def _newer_leader_clause(answered: Sequence[str], time: int, run: Evidence) -> s
         (s.term for n in answered for s in run.roles.lanes.get(n, ()) if s.start <= time < s.stop), default=0
     )
     led = run.roles.leader(time)
-    if led is None or led[0] in answered or led[1] <= known:
+    if led is None or led[0] in answered or not 0 < known < led[1]:
         return ""
     return f", while {led[0]} was already {run.leader} of {run.term(led[1])}"
 

@@ -29,6 +29,8 @@ class Suspicion(msgspec.Struct, kw_only=True):
     votes: int | None = None
     step: TraceEvent | None = None
     """The trace event that shows the protocol violation, if there is one. The diagram marks it."""
+    earlier: Sequence[TraceEvent] = ()
+    """The trace events with which the violation conflicts. The diagram marks them too."""
 
 
 class Evidence(msgspec.Struct):

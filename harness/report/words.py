@@ -8,6 +8,7 @@ from typing import Any
 import msgspec
 
 import nemeses.words
+from checkers import requests
 from checkers.history import Op
 
 SECOND = 1_000_000_000
@@ -92,6 +93,7 @@ _MEANINGS: dict[str, str] = {
     "duplicateid": "one id was handed out twice",
     "slowrecovery": "the system took too long to answer again after a fault was healed",
     "noprogressafterheal": "nothing succeeded any more after the last fault was healed",
+    "deadkey": "requests kept failing after the last fault was healed, while other keys worked",
     "didnotbite": "a fault was applied, and nothing on the affected side shows it",
     "duplicated": "an element was returned more often than it was added",
     "readyourwrites": "a client read a value older than what it had written itself",
@@ -202,6 +204,12 @@ def value(f: str, v: Any) -> str:
     return compact(v)
 
 
+def deed(op: Op) -> str:
+    """Describe an invocation as a noun phrase. Name its key only if it has one."""
+    text = requests.deed(op)
+    return text if op.key is not None else text.replace(" to key null", "").replace(" of key null", "")
+
+
 def value_of(op: Op) -> str:
     """Return the value of an op in words. A read that found nothing gives ``null``."""
     return seen(op.f, op.value, ok=op.type == "ok")
@@ -240,7 +248,7 @@ def error(e: Any) -> str:
     if e is None:
         return ""
     if isinstance(e, list) and len(e) == 2 and isinstance(e[0], int) and isinstance(e[1], str):
-        return f"{e[1]}, code {e[0]}"  # an error as Maelstrom's protocol writes it
+        return f"{e[1].rstrip(': ')}, code {e[0]}"  # an error as Maelstrom's protocol writes it
     return e if isinstance(e, str) else compact(e)
 
 

@@ -5,18 +5,20 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Sequence
+from itertools import pairwise
 from typing import Any
 
 import numpy as np
 
 from checkers.columns import INVOKE
 from checkers.record import TraceEvent
-from checkers.requests import deed
 from harness.report import folder, words
-from harness.report.anomalies import MISREADS, View
+from harness.report.anomalies import MISREADS, UNDATED, View
 from harness.report.operations import Operation
+from harness.report.roles import LOOKS
 from harness.report.rows import answered_by, end_time, steps_on
 from harness.report.suspicion import Evidence, Suspicion
+from harness.report.words import deed
 from harness.report.wrong_steps import STALE_LEADER, first_sentence
 
 REPEATED = "A request that arrives twice is executed twice."
@@ -29,6 +31,8 @@ def from_answer(view: View, run: Evidence) -> Suspicion | None:
         return None
     if {view.kind, view.type} & {"counter-overshoot", "counter-undershoot"}:
         return _diagnose_counter(view, run)
+    if view.type in UNDATED:
+        return _diagnose_balances(view, run)
     found = {o.invoke.index: o for index in view.ops if (o := run.operations.get(index)) is not None}
     others = [o for o in found.values() if o is not wrong]
     value = _value_read(wrong)
@@ -57,6 +61,28 @@ def from_answer(view: View, run: Evidence) -> Suspicion | None:
             decisive=decisive | {source.invoke.index},
         )
     return _diagnose_stale_read(view, wrong, missed, run, decisive)
+
+
+def _diagnose_balances(view: View, run: Evidence) -> Suspicion:
+    """Diagnose wrong final balances. Suspect the leaders that went down, not the node that served the read."""
+    how = " ".join(first_sentence(part) for part in view.explanation[:2])
+    restarted = [node for node in run.roles.lanes if run.was_down(node, 0, view.seen)]
+    if not restarted:
+        return Suspicion(
+            how=how, defect="An acknowledged transfer is lost, or a transfer takes effect twice."
+        )
+    leaders = [
+        node
+        for node in restarted
+        if ("leader", "down") in pairwise(LOOKS[span.role] for span in run.roles.lanes[node])
+    ]
+    unknown = "" if run.roles.leaders else "; the record does not say which member led"
+    return Suspicion(
+        how=f"{how} {words.listing(restarted)} had been restarted before{unknown}.",
+        who=f"{words.listing(leaders)} (went down as {run.leader})" if leaders else "",
+        defect="An acknowledged transfer does not survive a restart, or takes effect twice.",
+        nodes=frozenset(leaders),
+    )
 
 
 def _diagnose_counter(view: View, run: Evidence) -> Suspicion:

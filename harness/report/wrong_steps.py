@@ -10,9 +10,10 @@ from typing import NamedTuple
 import msgspec
 
 from checkers.record import TraceEvent
+from checkers.requests import ENTRIES
 from checkers.result import Anomaly
 from harness.failure_signs import worst_first
-from harness.report import folder, words
+from harness.report import folder, logs, words
 from harness.report.anomalies import View
 from harness.report.suspicion import Evidence, Suspicion
 
@@ -59,12 +60,16 @@ def first_wrong_step(worst: View, run: Evidence) -> Suspicion | None:
     event = suspicion.step or first.events[-1]
     # Checkers also cite role changes and other nodes' events as context. Those must not be marked as wrong.
     is_wrong = event.node in suspicion.nodes and event.kind != "role"
-    return msgspec.structs.replace(suspicion, step=event if is_wrong else None)
+    cited = [e for e in first.events if e.kind != "started" and not (is_wrong and e is event)]
+    earlier = suspicion.earlier or cited
+    return msgspec.structs.replace(suspicion, step=event if is_wrong else None, earlier=earlier)
 
 
 def first_sentence(text: str) -> str:
     """Return the first sentence of a checker's explanation, without request ids and with times cut to 1 ms."""
     text = re.sub(r" \(c\d+:[^)]*\)", "", text.split(". ", 1)[0].rstrip("."))
+    text = re.sub(r"\bc\d+:\d+: (?=process)", "", text)
+    text = re.sub(r"the state of (?=\S+ is [0-9a-f]+\b)", "the checksum of the data of ", text)
     text = re.sub(r"(\d\.\d{3})\d+ s\b", r"\1 s", text)
     return f"{words.shorten(text, CHARS_MAX)}."
 
@@ -133,23 +138,48 @@ def _not_durable(step: _Step, run: Evidence) -> Suspicion:
         how = f"{event.node} had acknowledged {entry}, and came back from its restart without it."
         defect = "An entry is acknowledged before it is safe on disk, or dropped when the log is read again."
         return _suspect(step, run, how, defect)
-    how = f"{event.node} committed {entry} when fewer than a majority of the members had it on disk."
-    defect = (
-        "An entry is acknowledged before it is synced to disk, or the leader counts copies that it must not."
+    stored, unsynced = logs.copies(step.anomaly.data["index"], step.anomaly.data.get("term"), event, run)
+    holders = f" (only {words.listing(stored)})" if stored else ""
+    how = f"{event.node} committed {entry} when fewer than a majority of the members had it on disk{holders}."
+    nodes = [append.node for append in unsynced]
+    if nodes:
+        how += f" {words.listing(nodes)} had it in the log, but had not synced it yet."
+    members = [e.data["voters"] for e in logs.before(event, run, "members") if e.node == event.node]
+    voters = set(members[-1] if members else run.case.nodes)
+    if nodes and 2 * len(voters & {*stored, *nodes}) > len(voters):
+        suspects = sorted({*nodes, event.node})
+        return Suspicion(
+            how=how,
+            who=run.suspects(suspects, step.time),
+            defect="An entry is acknowledged, or counted by the leader, before it is synced to disk.",
+            nodes=frozenset(suspects),
+            earlier=unsynced,
+        )
+    return _suspect(
+        step, run, how, "The leader commits with too few copies, or counts copies that it must not."
     )
-    return _suspect(step, run, how, defect)
 
 
 def _executed_twice(step: _Step, run: Evidence) -> Suspicion:
     how = f"A request was retried or duplicated, and logged twice: {first_sentence(step.anomaly.explanation)}"
-    return _suspect(step, run, how, "A request that is in the log twice is executed twice.")
+    requests = step.anomaly.data.get(ENTRIES, ())
+    appends = [e for e in _own_appends(step, run) if any(entry[1] in requests for entry in e.data["entries"])]
+    found = _suspect(step, run, how, "A request that is in the log twice is executed twice.")
+    return msgspec.structs.replace(found, earlier=appends)
+
+
+def _own_appends(step: _Step, run: Evidence) -> list[TraceEvent]:
+    """Return what the member that took the wrong step had appended to its log before."""
+    last = step.events[-1]
+    return [event for event in logs.before(last, run, "append") if event.node == last.node]
 
 
 def _voted_for_outdated(step: _Step, run: Evidence) -> Suspicion:
     """Diagnose a vote for a candidate with an outdated log, quoting where each of the two logs ends."""
     how = " ".join(first_sentence(part) for part in step.anomaly.explanation.split(". ")[:2])
     defect = "A member votes for a candidate whose log is older than its own."
-    return _suspect(step, run, how, defect, votes=step.anomaly.data.get("term"))
+    found = _suspect(step, run, how, defect, votes=step.anomaly.data.get("term"))
+    return msgspec.structs.replace(found, earlier=_own_appends(step, run)[-1:])
 
 
 def _incomplete_leader(step: _Step, run: Evidence) -> Suspicion:

@@ -151,7 +151,7 @@ def test_the_picture_shows_each_node_and_what_cannot_be_right(page, tmp_path):
     page.open(run_report(tmp_path), width=390)
     names = page.eval("[...document.querySelectorAll('.scene .name')].map((name) => name.textContent)")
     assert names == list(synthetic.NODES)
-    assert page.eval("document.querySelectorAll('.scene .cut').length") > 0
+    assert page.eval("document.querySelectorAll('.scene .hit').length") > 0
     assert page.eval("document.querySelectorAll('.scene .op').length") > 0
     assert page.eval("document.documentElement.scrollWidth") <= 390
     quiet(page)
@@ -164,7 +164,7 @@ def test_the_first_screen_works_by_keyboard_on_a_phone(page, tmp_path):
     judged = {"verdict": "invalid", "seed": 7, "results": made.results}
     (tmp_path / "results.json").write_bytes(msgspec.json.encode(judged))
     page.open(run_report(tmp_path), width=390)
-    assert "seen at n1" in page.eval("document.querySelector('header .how').textContent")
+    assert "n0 and n2 each acted as leader" in page.eval("document.querySelector('header .how').textContent")
     wide = "[...document.querySelectorAll('header *')].filter((e) => e.getBoundingClientRect().right > 390).length"
     assert page.eval(wide) == 0
     reached = []

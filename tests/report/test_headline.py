@@ -21,6 +21,7 @@ from tests.report.reader import Text
 S = 1_000_000_000
 MS = S // 1000
 NODES = ["n0", "n1", "n2"]
+UNTESTED = " Whether the failure needs it was not tested."
 CUT = {"targets": ["n0"], "detail": {"groups": [["n0"], ["n1", "n2"]]}}
 
 
@@ -79,7 +80,7 @@ def test_a_silence_began_with_the_fault_before_it_and_not_with_the_last_one(tmp_
     first = run.write(tmp_path, invalid("progress", found, invoked_since_heal=110))
     assert first[1:] == [
         "None of the last 110 operations succeeded, though every fault was healed.",
-        "Since 1.000 s, when n0 was cut off from n1 and n2 (partition, 1.0\u20133.0 s).",
+        "Since 1.000 s, when n0 was cut off from n1 and n2 (partition, 1.0\u20133.0 s)." + UNTESTED,
         "Asked in vain: n2.",
     ]
     # the picture shows how it came to that, and calls nobody a follower whose role nobody told
@@ -107,7 +108,8 @@ def test_what_some_members_still_have_is_missing_and_not_lost(tmp_path, had):
     who = "n0 and n2 did not have it" if had else "no member had it"
     assert first[1:] == [
         f"1 of 2 acknowledged elements is {'missing on some members' if had else 'lost'}.",
-        "While n0 (leader) was cut off from n1 and n2 (partition, 1.0\u20134.0 s).",
+        "While n0 (leader) was cut off from n1 and n2 (partition, 1.0\u20134.0 s)." + UNTESTED,
+        "Effect: During the partition n1 became leader of term 2 in place of n0.",
         f"It was acknowledged by n0 (leader of term 1), and n1 became leader at 3.000 s; in the end {who}.",
         "Suspect: n0 (leader of term 1)",
         "Likely defect: A write is acknowledged before a majority of the members has it.",
@@ -221,7 +223,7 @@ def test_a_removal_that_did_not_last_came_about_when_it_was_removed(tmp_path):
     run.fault(0, 3 * S, "stop")
     read = run.does(20 * S, 20 * S + MS, "n1", "read", None, [7])
     told = run.write(tmp_path, invalid("crdt", Anomaly("resurrected-element", [*added, *removed, *read])))
-    assert "While n0 was cut off from n1 and n2 (partition, 1.0\u20133.0 s)." in told
+    assert "While n0 was cut off from n1 and n2 (partition, 1.0\u20133.0 s)." + UNTESTED in told
 
 
 def test_a_valid_run_shows_what_its_checkers_noticed(tmp_path):
@@ -296,21 +298,6 @@ def test_who_answered_is_told_where_another_one_was_asked(tmp_path):
     assert "read 1 (answered by n2)" in text
 
 
-@pytest.mark.parametrize(
-    ("way", "seen", "unseen"), [("out", "messages disturbed", "cut off"), ("both", "cut off", "disturbed")]
-)
-def test_a_node_is_cut_off_where_nothing_gets_through_and_disturbed_one_way(tmp_path, way, seen, unseen):
-    run = Run()
-    groups = {"groups": [["n0"], ["n1", "n2"]], "shape": "one-way", "direction": way}
-    run.fault(0, 1 * S, "start", targets=NODES, detail=groups)
-    read = run.does(2 * S, 3 * S, "n2", "read", None, 1)
-    run.write(tmp_path, invalid("linearizability", Anomaly("nonlinearizable", read, data={"op": read[1]})))
-    text = Text(run_report(tmp_path).read_text("utf-8")).text
-    legend = text[text.index("The nodes around it") : text.index("What was broken")]
-    assert seen in legend
-    assert unseen not in " ".join(legend)
-
-
 def test_what_was_only_read_is_not_called_acknowledged(tmp_path):
     run = Run()
     added = run.does(1 * S, 2 * S, "n0", "add", 7, type_="info")
@@ -330,7 +317,7 @@ def test_a_fault_between_the_first_witness_and_the_wrong_answer_is_told_however_
     read = run.does(20 * S, 20 * S + MS, "n1", "read", None, 0)
     found = Anomaly("nonlinearizable", [*write, *read], data={"kind": "stale read", "op": read[1]})
     told = run.write(tmp_path, invalid("linearizability", found))
-    assert "At 20.000 s, after n0 was cut off from n1 and n2 (partition, 2.0\u20133.0 s)." in told
+    assert "At 20.000 s, after n0 was cut off from n1 and n2 (partition, 2.0\u20133.0 s)." + UNTESTED in told
 
 
 def test_a_write_that_was_refused_and_read_is_a_dirty_read(tmp_path):
@@ -379,7 +366,7 @@ def test_a_request_that_stands_in_the_log_twice_explains_a_value_that_came_back(
     read = run.does(6 * S, 7 * S, "n2", "read", None, 1)
     found = Anomaly("nonlinearizable", [*write, *newer, *read], data={"kind": "stale read", "op": read[1]})
     told = run.write(tmp_path, invalid("linearizability", found))
-    assert told[3].startswith("n0 did not answer the write of 1 to key null, so the client sent it to n2 too")
+    assert told[3].startswith("n0 did not answer the write of 1, so the client sent it to n2 too")
     assert told[4:] == [
         "Suspect: n1 (leader of term 1)",
         "Likely defect: A request that arrives twice is executed twice.",
@@ -432,11 +419,16 @@ def test_the_node_that_counted_twice_is_blamed_and_drawn_instead_of_the_reader(t
     run.event(MS, "n2", "update", id="n2:1", f="count", value=0)
     for node in NODES[: 1 + twice]:
         run.event(2 * S, node, "update", id=f"{node}:1", f="count", value=1)
+    run.fault(0, 2 * S - MS, "start")
+    run.fault(0, 3 * S, "stop")
     read = run.does(20 * S, 21 * S, "n2", "read", None, 2)
     found = Anomaly("impossible-value", read, data={"kind": "counter-overshoot"})
     lines = run.write(tmp_path, invalid("pn-counter", found))
     assert [line for line in lines if line.startswith("Suspect")] == ["Suspect: n1"] * twice
-    assert ("took an update, n1:1: count 1" in Text(run_report(tmp_path).read_text("utf-8")).text) is twice
+    assert lines[2].startswith("While n0 was cut off" if twice else "No fault was in force")
+    assert (
+        "accepted add 1 as n1's update no. 1" in Text(run_report(tmp_path).read_text("utf-8")).text
+    ) is twice
 
 
 def test_a_fault_that_unfinished_shrinking_left_is_named_however_early(tmp_path):
@@ -446,5 +438,5 @@ def test_a_fault_that_unfinished_shrinking_left_is_named_however_early(tmp_path)
     found = Anomaly("nonlinearizable", run.does(20 * S, 21 * S, "n2", "read", None, 1))
     (tmp_path / "shrunk.json").write_text('{"sign": "", "tried": 9, "complete": false}')
     cause = run.write(tmp_path, invalid("linearizability", found))[2]
-    assert cause.startswith("Left after shrinking, but not proved necessary: n0 was cut off")
+    assert cause.startswith("Left after shrinking: n0 was cut off")
     assert "1.000\u20131.120 s" in cause

@@ -42,7 +42,7 @@ def page(tmp_path, result):
 
 def test_the_page_names_the_guilty_and_shows_where_the_stories_part(tmp_path):
     text = " ".join(Text(page(tmp_path, fork()).read_text("utf-8")).text)
-    assert "Who lied (2)" in text
+    assert "Who broke the voting rules (2)" in text
     assert (
         "n2 and n3 told different members different things, first in round 0; n0 decided A and n1 decided B"
         in text

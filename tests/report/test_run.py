@@ -37,7 +37,7 @@ def test_an_invalid_run_says_first_what_was_promised_what_broke_and_under_which_
     )
     first = page.text.index("Promised")
     assert page.text[first + 1].strip().startswith("Linearizability: every operation seems to happen")
-    cause = "While n2 (leader) was cut off from all others (partition, 0.5\u20131.0 s)."
+    cause = "While n2 (leader) was cut off from all others (partition, 0.5\u20131.0 s). "
     assert first < page.text.index(cause) < page.text.index(f"splitbrain replay {tmp_path}")
 
 

@@ -1,0 +1,87 @@
+"""Link faults to a failure: say what the record shows that each fault did before the failure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from harness.report import words
+from harness.report.anomalies import View, sentence
+from harness.report.faults import Fault
+from harness.report.rows import answered_by, end_time, trace_words
+from harness.report.suspected_faults import targeted_leader
+from harness.report.suspicion import Evidence, Suspicion
+
+FAULTS_MAX = 3
+ELECTION_NS = 1_000_000_000
+"""An election that ends within this time after a fault on the leader is reported with that fault."""
+
+
+def effects(faults: Sequence[Fault], view: View, suspicion: Suspicion, run: Evidence) -> str:
+    """Return one sentence on what ``faults`` did before the anomaly ``view``, or "" if the record shows nothing."""
+    until = view.seen if suspicion.step is None else suspicion.step.time
+    if suspicion.votes is not None and (elected := run.elected(suspicion.votes)):
+        until = max(until, elected[0])
+    before = [fault for fault in faults if fault.active(0, until)][-FAULTS_MAX:]
+    clauses = []
+    for fault in before:
+        name = f"the {fault.family.replace('-', ' ')}"
+        if fault.family not in ("partition", "kill", "pause", "power-loss"):
+            name += " fault"
+        if sum(other.family == fault.family for other in faults) > 1:
+            name += f" at {words.seconds(fault.start or 0)} s"
+        clause = (
+            _retry(fault, name, suspicion, run)
+            or _lost_writes(fault, name)
+            or _takeover(fault, name, until, run)
+            or _conflict(fault, name, suspicion)
+        )
+        if clause:
+            clauses.append(clause)
+    if not clauses and run.case.is_shrunk and before:
+        seen = "; ".join(dict.fromkeys(fault.seen for fault in before))
+        return f"{sentence(seen)} The record shows no closer link to the failure."
+    return sentence("; ".join(clauses)) if clauses else ""
+
+
+def _retry(fault: Fault, name: str, suspicion: Suspicion, run: Evidence) -> str:
+    """Describe a decisive request that a target of the fault left unanswered, and that another node answered."""
+    for index in sorted(suspicion.decisive & run.operations.keys()):
+        operation = run.operations[index]
+        invoke, other = operation.invoke, answered_by(operation)
+        if other and invoke.node in fault.targets and fault.active(invoke.time, end_time(operation)):
+            return (
+                f"during {name} {invoke.node} did not serve a request, so the client sent it to {other} too"
+            )
+    return ""
+
+
+def _lost_writes(fault: Fault, name: str) -> str:
+    """Name the targets that lost unsynced data in a power loss."""
+    lost = fault.lost_writes
+    return f"in {name} {words.listing(lost)} lost writes that were not synced to disk" if lost else ""
+
+
+def _takeover(fault: Fault, name: str, until: int, run: Evidence) -> str:
+    """Describe the election of another leader after the fault had hit the leader."""
+    start = fault.start or 0
+    old = targeted_leader(fault, run.roles)
+    stop = until if fault.stop is None else min(until, fault.stop + ELECTION_NS)
+    for time, node, term in run.roles.leaders:
+        if old is not None and node != old and start <= time <= stop:
+            of_term = f" of {run.term(term)}" if term else ""
+            order = "after" if fault.gap(time) else "during"
+            return f"{order} {name} {node} became {run.leader}{of_term} in place of {old}"
+    return ""
+
+
+def _conflict(fault: Fault, name: str, suspicion: Suspicion) -> str:
+    """Relate the fault to the earlier event with which the wrong step conflicts."""
+    step = suspicion.step
+    if step is None or not suspicion.earlier or step.node not in fault.targets:
+        return ""
+    event = suspicion.earlier[0]
+    if event.kind == "member" and not fault.gap(event.time):
+        return f"during {name} {event.node} {trace_words(event)}"
+    if (event.node, event.kind) == (step.node, step.kind) and event.time <= (fault.start or 0):
+        return f"{name} hit {step.node} between its two conflicting steps"
+    return ""

@@ -1,0 +1,46 @@
+"""Diagnose conflicting answers, such as two grants of one lock, by which members led when they were given."""
+
+from __future__ import annotations
+
+from harness.report import words
+from harness.report.anomalies import View
+from harness.report.roles import LOOKS
+from harness.report.suspicion import Evidence, Suspicion
+
+POLL_NS = 250_000_000
+"""Roles of foreign systems are polled, so a member may lead for this long before the trace says so."""
+
+
+def from_leadership(view: View, run: Evidence) -> Suspicion | None:
+    """Blame a leader that had just come back, or two leaders at once. Return None if there were neither."""
+    moment = min(view.seen, run.roles.end - 1)
+    for node in _leaders(run, moment, moment + POLL_NS):
+        for away in reversed(run.roles.lanes[node]):
+            if LOOKS[away.role] not in ("down", "paused") or not view.start <= away.stop <= moment:
+                continue
+            if others := _leaders(run, away.start, away.stop - 1):
+                return Suspicion(
+                    how=f"{words.listing(others)} led while {node} was {LOOKS[away.role]}; {node} came back at "
+                    f"{words.seconds(away.stop)} s, between the conflicting answers, and acted as {run.leader}.",
+                    who=node,
+                    defect="A member that comes back leads with its old data, without catching up first.",
+                    nodes=frozenset({node}),
+                )
+    leaders = _leaders(run, moment, moment)
+    if len(leaders) < 2:
+        return None
+    return Suspicion(
+        how=f"{words.listing(leaders)} each acted as {run.leader} at {words.seconds(moment)} s.",
+        who=run.suspects(leaders, moment),
+        defect="Several members lead at once (split brain): a leader answers without a majority behind it.",
+        nodes=frozenset(leaders),
+    )
+
+
+def _leaders(run: Evidence, start: int, stop: int) -> list[str]:
+    """Return the members that led at some time in [start, stop]."""
+    return [
+        node
+        for node, spans in run.roles.lanes.items()
+        if any(LOOKS[span.role] == "leader" and span.start <= stop and start < span.stop for span in spans)
+    ]
