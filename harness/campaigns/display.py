@@ -12,6 +12,7 @@ from rich.table import Table
 from rich.text import Text
 
 from harness.campaigns.journal_entry import Entry, Figures, figures
+from nemeses.words import count
 
 LINES_MAX = 200
 """A campaign with more runs than this prints a line only for about this many of them, and for each unexpected
@@ -39,10 +40,7 @@ def run_line(entry: Entry) -> str:
         text += f"  faults up to {entry.late_s:.0f} s late"
     if not surprising(entry):
         return text
-    first = entry.sign.partition(":")[0]
-    others = [sign for sign in entry.anomalies if first and sign.partition(":")[0] != first]
-    also = f"\n         also: {', '.join(others)}" if others else ""
-    return f"{text}\n         {entry.brief}{also}\n         {entry.replay}"
+    return "\n         ".join(line for line in (text, entry.why, entry.also, entry.replay) if line)
 
 
 def surprising(entry: Entry) -> bool:
@@ -130,7 +128,9 @@ class LiveProgress:
             self._live.stop()
 
     def _draw(self) -> RenderableType:
-        table = Table(title=f"{self._name}: {self._done} of {self._total} runs", title_justify="left")
+        table = Table(
+            title=f"{self._name}: {self._done} of {count(self._total, 'run')}", title_justify="left"
+        )
         for head in ("group", "system", "workload", "nemesis", "env"):
             table.add_column(head, overflow="fold")
         for head in ("valid", "invalid", "unknown", "operations", "ok"):

@@ -5,6 +5,7 @@ An `Entry` is a line of `runs.jsonl` and an element of `runs` in `campaign.json`
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Sequence
 from textwrap import shorten
 from typing import Any, Literal
@@ -13,8 +14,9 @@ import msgspec
 
 from checkers.result import Result, Verdict
 from harness.failure_signs import worst_first
+from nemeses.words import count
 
-WHY_MAX = 600
+WHY_MAX = 2000
 BRIEF_MAX = 200
 MORE = " \u2026"
 """marks where a text was cut"""
@@ -95,8 +97,14 @@ class Entry(msgspec.Struct, kw_only=True):
 
     @property
     def brief(self) -> str:
-        """The reason for the verdict (``why``), shortened for display."""
+        """The reason for the verdict (``why``), shortened for a list of many runs."""
         return shorten(self.why, BRIEF_MAX, placeholder=MORE)
+
+    @property
+    def also(self) -> str:
+        """A line that lists the anomaly types of an invalid run other than the worst; empty if there are none."""
+        others = [sign for sign in self.anomalies if self.sign and sign != self.sign]
+        return f"also: {', '.join(others)}" if others else ""
 
 
 class Figures(msgspec.Struct, kw_only=True):
@@ -116,6 +124,13 @@ class Figures(msgspec.Struct, kw_only=True):
     max_convergence_s: float | None = None
     bite: dict[str, Bite] = {}
     elapsed_s: float = 0.0
+
+    @property
+    def verdicts(self) -> str:
+        """The runs by verdict, as in ``4 runs: 1 valid, 3 invalid, 0 unknown``."""
+        return (
+            f"{count(self.runs, 'run')}: {self.valid} valid, {self.invalid} invalid, {self.unknown} unknown"
+        )
 
     def bite_rate(self, family: str) -> float | None:
         """Return the fraction of a family's injected faults that had an observable effect; None if none was
@@ -168,6 +183,18 @@ def why(results: Sequence[Result], verdict: Verdict) -> str:
         if result.verdict == verdict and (verdict != "valid" or result.checker == "takeover") and result.why:
             return f"{result.checker}: {shorten(result.why, WHY_MAX, placeholder=MORE)}"
     return ""
+
+
+def warnings(entries: Iterable[Entry]) -> list[str]:
+    """Return a line for each kind of warning of the valid runs. Warnings that differ only in numbers are one kind."""
+    kinds: dict[str, list[Entry]] = {}
+    for entry in entries:
+        if entry.verdict == "valid" and entry.why:
+            kinds.setdefault(re.sub(r"\d[\d.,]*", "", entry.why), []).append(entry)
+    return [
+        f"warning in {count(len(runs), 'valid run')}, first in {runs[0].folder}: {runs[0].why}"
+        for runs in kinds.values()
+    ]
 
 
 def convergence(results: Sequence[Result]) -> dict[str, Any]:

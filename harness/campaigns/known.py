@@ -134,6 +134,11 @@ def of_systems(store: Store, specs: Iterable[RunSpec]) -> list[Failure]:
     ]
 
 
+def _attempts(spec: RunSpec) -> int:
+    """Return how often a run must pass before its failure counts as gone. Real clusters do not fail every time."""
+    return 1 if spec.simulated else REPEATS
+
+
 def tries(known: Sequence[Failure]) -> list[Planned]:
     """Plan the runs that try to reproduce known failures. Once a failure reproduces, its remaining attempts are
     skipped.
@@ -141,7 +146,7 @@ def tries(known: Sequence[Failure]) -> list[Planned]:
     return [
         Planned(FIRST - REPEATS * number - repeat, -1 - number, PLACE, "invalid", one.spec, [one.known.sign])
         for number, one in enumerate(known)
-        for repeat in range(min(one.known.repeats, REPEATS))
+        for repeat in range(_attempts(one.spec))
     ]
 
 
@@ -221,7 +226,7 @@ def _keep(store: Store, run: Path, sign: str, now: str) -> None:
     old = next((f for f in failures(store) if store.root / PLACE / f.name == folder), None)
     if old is not None and not old.known.gone:
         return
-    repeats = shrunk.repeats if shrunk is not None else 1
+    repeats = _attempts(spec)
     found = now if old is None else old.known.found
     folder.mkdir(parents=True, exist_ok=True)
     write_atomic(folder / RUN_FILE, msgspec.yaml.encode(spec))

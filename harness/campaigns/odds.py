@@ -10,6 +10,7 @@ import numpy as np
 from harness.campaigns.journal_entry import Entry
 
 SURE = 0.95
+USEFUL_BOUND = 0.25
 
 
 def odds(runs: Iterable[Entry]) -> str:
@@ -22,13 +23,16 @@ def odds(runs: Iterable[Entry]) -> str:
 
 
 def said(failed: int, judged: int) -> str:
-    """Format a failure count with the 95 % upper confidence bound of its rate: ``0 of 500 failed: below 0.6 %
-    with 95 %``.
+    """Format a failure count, as in ``0 of 500 failed: below 0.6 % with 95 % confidence``.
+
+    If runs failed, the bound on the failure rate is given only if it is low enough to tell more than the count.
     """
     if not judged:
         return ""
-    counted, most = f"{failed:,} of {judged:,} failed", _percent(bound(failed, judged))
-    return counted if most == "100" else f"{counted}: below {most} % with 95 %"
+    counted, most = f"{failed:,} of {judged:,} failed", bound(failed, judged)
+    if failed and most > USEFUL_BOUND:
+        return counted
+    return f"{counted}: below {_percent(most)} % with 95 % confidence"
 
 
 def bound(failed: int, judged: int) -> float:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from harness.campaigns.gate import Judgement
-from harness.campaigns.journal_entry import Entry, Figures, figures
+from harness.campaigns.journal_entry import Entry, Figures, figures, warnings
 from harness.campaigns.odds import odds
 from harness.campaigns.recurrence import Recurrence
 
@@ -101,7 +101,7 @@ def summary(
     lines = [f"# {name}: {'passed' if judgement.passed else 'NOT passed'}", ""]
     lines += [
         (
-            f"{total.runs} runs: {total.valid} valid, {total.invalid} invalid, {total.unknown} unknown; "
+            f"{total.verdicts}; "
             f"{total.operations:,} operations, {100 * total.ok_fraction:.1f} % of them succeeded."
         ),
         *([f"{said}."] if (said := odds(entries)) else []),
@@ -112,6 +112,7 @@ def summary(
         ),
         "",
         *(f"- {line}" for line in judgement.lines),
+        *(f"- {_cell(line)}" for line in warnings(entries)),
         "",
     ]
     if known:
@@ -121,7 +122,15 @@ def summary(
     if bad:
         lines += [f"## Runs to look at ({len(bad)})", ""]
         shown = [
-            [e.verdict, e.group, e.task, str(e.seed), e.brief, f"`{e.replay}`"] for e in bad[:FAILURES_MAX]
+            [
+                e.verdict,
+                e.group,
+                e.task,
+                str(e.seed),
+                "; ".join(filter(None, (e.why, e.also))),
+                f"`{e.replay}`",
+            ]
+            for e in bad[:FAILURES_MAX]
         ]
         lines += _table(FAILURES, shown)
     if baseline:

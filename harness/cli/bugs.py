@@ -31,20 +31,22 @@ HEAD = ("bug", "no", "defect", "caught by", "fault", "seeds", "history alone", "
 
 
 def register(app: typer.Typer) -> None:
-    app.command("bugs", help="Every planted bug: caught, by whom, after how many seeds.")(bugs)
+    app.command("bugs", help="Test the harness: try to catch each bug planted in the built-in systems.")(bugs)
 
 
 def bugs(
-    bug: Annotated[list[str] | None, typer.Argument(help="These bugs only.", metavar="[BUG]...")] = None,
+    bug: Annotated[list[str] | None, typer.Argument(help="Test only these bugs.", metavar="[BUG]...")] = None,
     seeds: Annotated[
-        int | None, typer.Option(min=1, help="At most so many seeds for each.", metavar="N")
+        int | None, typer.Option(min=1, help="Maximum number of seeds to try per bug.", metavar="N")
     ] = None,
     jobs: Annotated[
-        int | None, typer.Option(min=1, help="Runs at a time; all processors.", metavar="N")
+        int | None, typer.Option(min=1, help="Number of parallel runs (default: one per CPU).", metavar="N")
     ] = None,
     campaign: Annotated[
         Path | None,
-        typer.Option(help="A campaign with planted bugs; the ready one that has them.", metavar="CAMPAIGN"),
+        typer.Option(
+            help="Campaign file that lists the bugs (default: the built-in one).", metavar="CAMPAIGN"
+        ),
     ] = None,
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:

@@ -18,7 +18,9 @@ Rows = list[tuple[str, ...]]
 
 
 def register(app: typer.Typer) -> None:
-    app.command("list", help="Systems, workloads, nemeses, checkers, models, bugs or campaigns.")(catalogue)
+    app.command(
+        "list", help="List systems, workloads, nemeses (faults), checkers, models, bugs or campaigns."
+    )(catalogue)
 
 
 def _systems() -> Rows:
@@ -105,14 +107,14 @@ LISTINGS: dict[str, Callable[[], Rows]] = {
 def catalogue(
     what: Annotated[str, typer.Argument(help=", ".join(LISTINGS), metavar="WHAT")],
     selftest: Annotated[
-        bool, typer.Option("--selftest", help="Try each checker on its pairs of histories.")
+        bool, typer.Option("--selftest", help="Test each checker on its valid and invalid example histories.")
     ] = False,
     markdown: Annotated[
-        bool, typer.Option("--markdown", help="The checkers as a table with their anomalies.")
+        bool, typer.Option("--markdown", help="Print the checkers and their anomalies as a Markdown table.")
     ] = False,
     into: Annotated[
         Path | None,
-        typer.Option(help="Put that table into a page, in the place of the one there.", metavar="FILE"),
+        typer.Option(help="Replace the table of checkers in this Markdown file.", metavar="FILE"),
     ] = None,
 ) -> int:
     """Print a listing, one line each, in columns."""

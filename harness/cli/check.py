@@ -57,7 +57,7 @@ class Found(NamedTuple):
 
 
 def register(app: typer.Typer) -> None:
-    app.command("check", help="Judge a history.")(check)
+    app.command("check", help="Check a recorded history of operations for violations.")(check)
 
 
 def check(
@@ -66,34 +66,44 @@ def check(
     ],
     model: Annotated[
         str | None,
-        typer.Option(help="A sequential model, one of consistency, or FILE.py:NAME.", metavar="NAME"),
+        typer.Option(
+            help="Data type or consistency model (see: splitbrain list models), or FILE.py:NAME.",
+            metavar="NAME",
+        ),
     ] = None,
     workload: Annotated[
         str | None,
         typer.Option(
-            "--workload", "--checker", help="The checkers of this workload, or this one.", metavar="NAME"
+            "--workload",
+            "--checker",
+            help="Use the checkers of this workload, or the checker of this name.",
+            metavar="NAME",
         ),
     ] = None,
     json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
     budget_s: Annotated[
-        float | None, typer.Option(help="Give up after so many seconds: unknown.", metavar="S")
+        float | None,
+        typer.Option(help="Time limit in seconds; beyond it the verdict is unknown.", metavar="S"),
     ] = None,
     budget_mb: Annotated[
-        float | None, typer.Option(help="Give up beyond so much memory: unknown.", metavar="MB")
+        float | None, typer.Option(help="Memory limit in MB; beyond it the verdict is unknown.", metavar="MB")
     ] = None,
     engine: Annotated[
-        str | None, typer.Option(help="The only engine of linearizability to ask.", metavar="NAME")
+        str | None, typer.Option(help="Use only this algorithm to check linearizability.", metavar="NAME")
     ] = None,
-    format: Annotated[str, typer.Option(help=f"{', '.join(FORMATS)}.", metavar="NAME")] = AUTO,  # noqa: A002
+    format: Annotated[str, typer.Option(help=f"Input format: {', '.join(FORMATS)}.", metavar="NAME")] = AUTO,  # noqa: A002
     trace: Annotated[
-        Path | None, typer.Option(help="A trace, JSON lines; of a run's folder its own.", metavar="FILE")
+        Path | None,
+        typer.Option(
+            help="File of the nodes' events, as JSON lines (default: the run's own trace).", metavar="FILE"
+        ),
     ] = None,
     option: Annotated[
         list[str] | None,
-        typer.Option(help="An option of a checker; its value as JSON.", metavar="NAME=VALUE"),
+        typer.Option(help="Set a checker option; the value is JSON. Repeatable.", metavar="NAME=VALUE"),
     ] = None,
     report: Annotated[
-        Path | None, typer.Option(help="Write a page with pictures: HTML, one file.", metavar="FILE")
+        Path | None, typer.Option(help="Write an HTML report to this file.", metavar="FILE")
     ] = None,
 ) -> int:
     """Judge a history and print the verdict. Returns the verdict's exit code."""

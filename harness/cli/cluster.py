@@ -25,36 +25,42 @@ NODES_MAX = 50
 REFRESHES_S = 2.0
 PLACES = ("docker", "process")
 
-NameOption = Annotated[str, typer.Option(help="Of the cluster.", metavar="NAME")]
-EnvOption = Annotated[str, typer.Option(help="docker or process.", metavar="ENV")]
+NameOption = Annotated[str, typer.Option(help="Name of the cluster.", metavar="NAME")]
+EnvOption = Annotated[str, typer.Option(help="Where the nodes run: docker or process.", metavar="ENV")]
 
 
 def register(app: typer.Typer) -> None:
-    group = typer.Typer(help="A cluster to play with.", rich_markup_mode=None)
-    group.command("up", help="Start one.")(up)
-    group.command("add", help="Start one more node, and take it in as a member.")(add)
-    group.command("remove", help="Let a member go, and remove its node, data and all.")(remove)
-    group.command("replace", help="Have a new node take the place of a member.")(replace)
-    group.command("status", help="Its nodes: role, term, commit index, members.")(status)
-    group.command("watch", help="The same, live, until ctrl-C.")(watch)
-    group.command("down", help="Remove it, data and all.")(down)
-    group.command("image", help="Build the nodes' image; for compose.")(image)
-    group.command("sweep", help="Remove what killed harnesses left: containers, networks, files.")(sweep)
+    group = typer.Typer(
+        help="Start and manage a local cluster for experiments by hand.", rich_markup_mode=None
+    )
+    group.command("up", help="Start a cluster.")(up)
+    group.command("add", help="Start a new node and add it to the cluster.")(add)
+    group.command("remove", help="Remove a member from the cluster and delete its data.")(remove)
+    group.command("replace", help="Replace a member with a new node.")(replace)
+    group.command("status", help="Show each node's role, term, commit index and list of members.")(status)
+    group.command("watch", help="Show the status continuously, until Ctrl-C.")(watch)
+    group.command("down", help="Stop the cluster and delete its data.")(down)
+    group.command("image", help="Build the nodes' container image, for use with Docker Compose.")(image)
+    group.command("sweep", help="Remove containers, networks and files left behind by killed runs.")(sweep)
     app.add_typer(group, name="cluster")
 
 
 def up(
-    nodes: Annotated[int, typer.Option(help="Members.", min=1, max=NODES_MAX, metavar="N")] = 5,
-    system: Annotated[str, typer.Option(help="See: splitbrain list systems.", metavar="NAME")] = "raft",
+    nodes: Annotated[int, typer.Option(help="Number of nodes.", min=1, max=NODES_MAX, metavar="N")] = 5,
+    system: Annotated[
+        str, typer.Option(help="System to run; see: splitbrain list systems.", metavar="NAME")
+    ] = "raft",
     bug: Annotated[
-        str | None, typer.Option(help="Plant this bug; see: splitbrain list bugs.", metavar="BUG")
+        str | None, typer.Option(help="Enable this deliberate bug; see: splitbrain list bugs.", metavar="BUG")
     ] = None,
     config: Annotated[
         str, typer.Option(help="The system's parameters, as a JSON object.", metavar="JSON")
     ] = "{}",
     name: NameOption = "play",
     env: EnvOption = "docker",
-    base_image: Annotated[str | None, typer.Option(help="Any image with python3.", metavar="IMAGE")] = None,
+    base_image: Annotated[
+        str | None, typer.Option(help="Base container image; it must have python3.", metavar="IMAGE")
+    ] = None,
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
     """Start a cluster. Returns when it can be used: all nodes answer, and one leads if the system has leaders."""
@@ -87,7 +93,9 @@ def up(
 
 
 def add(
-    node: Annotated[str, typer.Argument(help="Its name; the next that is free.", metavar="[NODE]")] = "",
+    node: Annotated[
+        str, typer.Argument(help="Name of the new node (default: the next unused name).", metavar="[NODE]")
+    ] = "",
     name: NameOption = "play",
     env: EnvOption = "docker",
     store: StoreOption = Path(DEFAULT_STORE),
@@ -96,7 +104,7 @@ def add(
 
 
 def remove(
-    node: Annotated[str, typer.Argument(help="Who goes; it may be dead.", metavar="NODE")],
+    node: Annotated[str, typer.Argument(help="Member to remove; it need not be running.", metavar="NODE")],
     name: NameOption = "play",
     env: EnvOption = "docker",
     store: StoreOption = Path(DEFAULT_STORE),
@@ -105,8 +113,10 @@ def remove(
 
 
 def replace(
-    node: Annotated[str, typer.Argument(help="Who goes; it may be dead.", metavar="NODE")],
-    by: Annotated[str, typer.Option(help="Who comes; the next that is free.", metavar="NODE")] = "",
+    node: Annotated[str, typer.Argument(help="Member to remove; it need not be running.", metavar="NODE")],
+    by: Annotated[
+        str, typer.Option(help="Name of the new node (default: the next unused name).", metavar="NODE")
+    ] = "",
     name: NameOption = "play",
     env: EnvOption = "docker",
     store: StoreOption = Path(DEFAULT_STORE),
@@ -138,7 +148,9 @@ def status(
 def watch(
     name: NameOption = "play",
     env: EnvOption = "docker",
-    seconds: Annotated[float | None, typer.Option(help="Stop after so long.", min=0, metavar="S")] = None,
+    seconds: Annotated[
+        float | None, typer.Option(help="Stop after this many seconds.", min=0, metavar="S")
+    ] = None,
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
     """Show a live table; without a terminal, print a new table at each refresh."""
@@ -171,7 +183,9 @@ def down(
 
 
 def image(
-    base_image: Annotated[str | None, typer.Option(help="Any image with python3.", metavar="IMAGE")] = None,
+    base_image: Annotated[
+        str | None, typer.Option(help="Base container image; it must have python3.", metavar="IMAGE")
+    ] = None,
 ) -> int:
     """Build the node container image, tag it with a content digest and ``latest``, and print the digest tag."""
     from harness.live.containers import engine  # noqa: PLC0415
@@ -191,10 +205,11 @@ def image(
 
 def sweep(
     hosts: Annotated[
-        Path | None, typer.Option(help="On the hosts of this file, over SSH.", metavar="FILE")
+        Path | None, typer.Option(help="Clean the hosts listed in this file, over SSH.", metavar="FILE")
     ] = None,
     force: Annotated[
-        bool, typer.Option("--force", help="With --hosts: whatever run there is, of whichever harness.")
+        bool,
+        typer.Option("--force", help="With --hosts: remove every run, even one that may still be in use."),
     ] = False,
 ) -> int:
     from harness.live.containers import engine  # noqa: PLC0415
@@ -232,7 +247,7 @@ def sweep_over_ssh(path: Path, *, force: bool) -> int:
     from harness.live.hosts.environment import sweep_hosts  # noqa: PLC0415
 
     runs, troubles = sweep_hosts(path, force=force)
-    say(f"removed: {runs} runs from hosts")
+    say(f"removed: {runs} {'run' if runs == 1 else 'runs'} from hosts")
     if troubles:
         raise UsageError(f"cluster sweep: {troubles[0]}")
     return 0

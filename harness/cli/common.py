@@ -22,7 +22,10 @@ DEFAULT_STORE = "store"
 EXPLANATIONS_MAX = 5
 
 StoreOption = Annotated[
-    Path, typer.Option("--store", envvar="SPLITBRAIN_STORE", help="Folder of runs.", metavar="DIR")
+    Path,
+    typer.Option(
+        "--store", envvar="SPLITBRAIN_STORE", help="Folder in which runs are stored.", metavar="DIR"
+    ),
 ]
 
 STYLES: dict[Verdict, str] = {"valid": "bold green", "invalid": "bold red", "unknown": "bold yellow"}

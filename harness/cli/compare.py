@@ -21,19 +21,22 @@ def compare(
     first: Annotated[
         str,
         typer.Argument(
-            help="What to compare with: a campaign by name or folder, latest, or CAMPAIGN:FIELD=VALUE.",
+            help="The baseline: a campaign's name or folder, latest, or CAMPAIGN:FIELD=VALUE.",
             metavar="FIRST",
         ),
     ],
     second: Annotated[
-        str, typer.Argument(help="What may be worse; named in the same way.", metavar="SECOND")
+        str,
+        typer.Argument(help="The campaign to compare with the baseline, in the same form.", metavar="SECOND"),
     ],
     tolerance: Annotated[
         float,
-        typer.Option(min=0, max=1000, help="Differences below so many percent do not count.", metavar="N"),
+        typer.Option(min=0, max=1000, help="Ignore differences below this percentage.", metavar="N"),
     ] = 5.0,
     json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
-    report: Annotated[Path | None, typer.Option(help="Write a page here.", metavar="FILE")] = None,
+    report: Annotated[
+        Path | None, typer.Option(help="Write an HTML report to this file.", metavar="FILE")
+    ] = None,
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
     """Compare two campaigns and print the result. Returns 1 if the second campaign is worse, 0 if not, and 2 if there

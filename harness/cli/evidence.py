@@ -15,11 +15,12 @@ BYTES_MAX = 10_000_000
 
 
 def register(app: typer.Typer) -> None:
-    group = typer.Typer(help="Proof that members of a cluster lied.", rich_markup_mode=None)
+    group = typer.Typer(help="Verify signed proof that members of a cluster lied.", rich_markup_mode=None)
     # if a group has a single command and no callback, typer does not expect the command's name
     group.callback()(lambda: None)
     group.command(
-        "verify", help="Say who is guilty by the signatures in the file; exit code 1: it proves nothing."
+        "verify",
+        help="Verify the signatures and name the guilty members. Exit with 1 if the file proves nothing.",
     )(verify)
     app.add_typer(group, name="evidence")
 

@@ -20,17 +20,17 @@ _MODULES = {"porcupine": "porcupine-kv"}
 
 
 def register(app: typer.Typer) -> None:
-    app.command("export", help="Write a history for Jepsen, Elle or Porcupine.")(export)
+    app.command("export", help="Convert a history for Jepsen, Elle or Porcupine.")(export)
 
 
 def export(
     history: Annotated[
         Path, typer.Argument(help="A file with a history, or the folder of a run.", metavar="HISTORY")
     ],
-    format: Annotated[str, typer.Option(help=f"{', '.join(FORMATS)}.", metavar="NAME")],  # noqa: A002
+    format: Annotated[str, typer.Option(help=f"Output format: {', '.join(FORMATS)}.", metavar="NAME")],  # noqa: A002
     output: Annotated[
         Path | None,
-        typer.Option("--output", "-o", help="Where to; standard output otherwise.", metavar="FILE"),
+        typer.Option("--output", "-o", help="Output file (default: standard output).", metavar="FILE"),
     ] = None,
     from_: Annotated[str, typer.Option("--from", help="The format of HISTORY.", metavar="FORMAT")] = "auto",
 ) -> int:

@@ -14,47 +14,63 @@ from harness.campaigns.known import of_systems, remember
 from harness.cli.common import DEFAULT_STORE, STYLES, StoreOption, console, open_store, say
 from harness.cli.places import DaskOption, place_of
 from harness.cli.run import say_known
-from harness.cli.shrink import CAMPAIGN_S, shrink_failures
+from harness.cli.shrink import CAMPAIGN_S, say_failures, shrink_failures
 from harness.cli.test import one_of_envs, options, spec_of
 from harness.store import slug, utc_now
+from nemeses.words import count
 
 SHARE = 0.25
 """shrinking the failures of a hunt may take this share of its time in addition"""
 
 
 def register(app: typer.Typer) -> None:
-    app.command("hunt", help="Try everything that a system can be put through.")(hunt)
+    app.command("hunt", help="Search for failures with random workloads, faults and settings.")(hunt)
 
 
 def hunt(
     system: Annotated[
         str, typer.Option(help="System under test; see: splitbrain list systems.", metavar="NAME")
     ] = "raft",
-    bug: Annotated[str | None, typer.Option(help="Plant this bug.", metavar="BUG")] = None,
+    bug: Annotated[
+        str | None, typer.Option(help="Enable this deliberate bug; see: splitbrain list bugs.", metavar="BUG")
+    ] = None,
     env: Annotated[
         str | None,
-        typer.Option(help="Where; simulation for our own systems, processes for others.", metavar="ENV"),
+        typer.Option(
+            help="sim, process, docker or ssh (default: sim if the system allows it, else process).",
+            metavar="ENV",
+        ),
     ] = None,
-    minutes: Annotated[float, typer.Option(min=0.01, max=10_000, help="How long.", metavar="N")] = 10.0,
-    seed: Annotated[int | None, typer.Option(min=0, help="The first seed; random.", metavar="N")] = None,
-    runs: Annotated[int | None, typer.Option(min=1, help="At most so many runs.", metavar="N")] = None,
-    first: Annotated[bool, typer.Option("--first", help="End with the first failure.")] = False,
+    minutes: Annotated[
+        float, typer.Option(min=0.01, max=10_000, help="How many minutes to search.", metavar="N")
+    ] = 10.0,
+    seed: Annotated[
+        int | None, typer.Option(min=0, help="Seed of the first run (default: random).", metavar="N")
+    ] = None,
+    runs: Annotated[int | None, typer.Option(min=1, help="Maximum number of runs.", metavar="N")] = None,
+    first: Annotated[bool, typer.Option("--first", help="Stop at the first failure.")] = False,
     binary: Annotated[
-        str | None, typer.Option("--bin", help="A node that speaks Maelstrom's protocol.", metavar="PATH")
+        str | None,
+        typer.Option("--bin", help="Test this program, which speaks Maelstrom's protocol.", metavar="PATH"),
     ] = None,
     hosts: Annotated[
-        Path | None, typer.Option(help="Of env ssh: the file that lists its hosts.", metavar="FILE")
+        Path | None, typer.Option(help="File that lists the hosts for --env ssh.", metavar="FILE")
     ] = None,
-    nodes: Annotated[int | None, typer.Option(help="Members; drawn for each run.", metavar="N")] = None,
+    nodes: Annotated[
+        int | None, typer.Option(help="Number of nodes (default: random for each run).", metavar="N")
+    ] = None,
     option: Annotated[
         list[str] | None,
-        typer.Option(help="As of `test`; it stays the same in all runs.", metavar="NAME=VALUE"),
+        typer.Option(
+            help="Set a workload, system or checker option for all runs; repeatable.", metavar="NAME=VALUE"
+        ),
     ] = None,
     jobs: Annotated[
-        int | None, typer.Option(min=1, help="Simulated runs at a time; all processors.", metavar="N")
+        int | None,
+        typer.Option(min=1, help="Number of parallel simulated runs (default: one per CPU).", metavar="N"),
     ] = None,
     dask: DaskOption = None,
-    no_shrink: Annotated[bool, typer.Option("--no-shrink", help="Leave failures as they are.")] = False,
+    no_shrink: Annotated[bool, typer.Option("--no-shrink", help="Do not shrink failed runs.")] = False,
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
     """Run random tests, minimize the first failure of each kind, write a report, and return the exit code."""
@@ -103,7 +119,9 @@ def hunt(
     say(f"seed {first_seed}; again: {shlex.join(['splitbrain', 'hunt', *flags, f'--seed={first_seed}'])}")
     processes = jobs or os.cpu_count() or 1
     judgement = hunter.run(place or processes)
-    if not (no_shrink or hunter.interrupted):
+    if no_shrink or hunter.interrupted:
+        say_failures(hunter.folder, hunter.state.runs)
+    else:
         shrink_failures(hunter.folder, hunter.state.runs, processes, max(CAMPAIGN_S, SHARE * minutes * 60))
     remember(where, hunter.folder, hunter.state.runs, hunter.state.known, utc_now())
     page = campaign_report(hunter.folder)
@@ -111,5 +129,7 @@ def hunt(
         say(line)
     say_known(hunter.state, hunter.folder)
     word = {0: "nothing failed", 1: "something failed"}.get(judgement.code, "too little could be judged")
+    if hunter.interrupted:
+        word = f"interrupted after {count(len(hunter.state.runs), 'run')}; until then {word}"
     say(f"{word}; report: {page}", STYLES["valid" if judgement.passed else "invalid"])
     return judgement.code

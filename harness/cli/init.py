@@ -14,13 +14,15 @@ from harness.errors import UsageError, refused_file
 
 
 def register(app: typer.Typer) -> None:
-    app.command("init", help="Write a small service and what tests it, to begin from.")(init)
+    app.command("init", help="Create an example service with a client and a campaign that tests it.")(init)
 
 
 def init(
-    folder: Annotated[Path, typer.Argument(help="Where; here if not given.", metavar="FOLDER")] = Path(),
+    folder: Annotated[
+        Path, typer.Argument(help="Target folder (default: the current one).", metavar="FOLDER")
+    ] = Path(),
     workload: Annotated[
-        bool, typer.Option("--workload", help="Write a workload with its checker, and nothing else.")
+        bool, typer.Option("--workload", help="Create only an example workload with its checker.")
     ] = False,
 ) -> int:
     """Write all files, or none if one of them exists already."""

@@ -12,11 +12,11 @@ from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say
 
 
 def register(app: typer.Typer) -> None:
-    app.command("known", help="List or drop failures that later campaigns try first.")(known)
+    app.command("known", help="List or forget known failures, which campaigns retry first.")(known)
 
 
 def known(
-    drop: Annotated[str | None, typer.Option(help="Forget this one.", metavar="NAME")] = None,
+    drop: Annotated[str | None, typer.Option(help="Forget the failure of this name.", metavar="NAME")] = None,
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
     """Print a line for each known failure: its name, workload, when it was found, and since when it is gone."""

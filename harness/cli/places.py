@@ -11,7 +11,9 @@ from harness.errors import UsageError
 
 DaskOption = Annotated[
     str | None,
-    typer.Option("--dask", help="Make simulated runs on this Dask cluster.", metavar="tcp://HOST:PORT"),
+    typer.Option(
+        "--dask", help="Run simulations on the Dask cluster at this address.", metavar="tcp://HOST:PORT"
+    ),
 ]
 
 

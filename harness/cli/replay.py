@@ -24,16 +24,22 @@ SECOND = 1_000_000_000
 
 
 def register(app: typer.Typer) -> None:
-    app.command("replay", help="Make a run again and compare; byte for byte in simulation.")(replay)
+    app.command("replay", help="Repeat a run and compare the results (byte for byte in simulation).")(replay)
 
 
 def replay(
     run: Annotated[str, typer.Argument(help="Folder of a run, or latest.", metavar="RUN")],
     env: Annotated[
-        str | None, typer.Option(help="Play the schedule there: sim, process, docker or ssh.")
+        str | None, typer.Option(help="Replay the faults in this environment: sim, process, docker or ssh.")
     ] = None,
     times: Annotated[
-        int, typer.Option(min=1, max=TIMES_MAX, help="Repeat a run in real time, and count.", metavar="N")
+        int,
+        typer.Option(
+            min=1,
+            max=TIMES_MAX,
+            help="Repeat a run on a real cluster this many times, and count the verdicts.",
+            metavar="N",
+        ),
     ] = 1,
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:

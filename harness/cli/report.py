@@ -13,7 +13,7 @@ from harness.store import RUN_FILE
 
 
 def register(app: typer.Typer) -> None:
-    app.command("report", help="Write report.html of a run or a campaign anew.")(report)
+    app.command("report", help="Regenerate the report.html of a run or a campaign.")(report)
 
 
 def report(

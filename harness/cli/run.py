@@ -16,52 +16,62 @@ from harness.campaigns.campaign import Overrides, Planned, load, plan
 from harness.campaigns.conduct import Conductor, State
 from harness.campaigns.display import progress
 from harness.campaigns.gate import LIMITS, Judgement
-from harness.campaigns.known import of_systems, remember
+from harness.campaigns.journal_entry import warnings
+from harness.campaigns.known import of_systems, remember, tries
 from harness.campaigns.odds import odds
 from harness.campaigns.summary import bite_text
 from harness.cli.common import DEFAULT_STORE, STYLES, StoreOption, console, open_store, say, say_error
 from harness.cli.places import DaskOption, place_of
-from harness.cli.shrink import shrink_failures
+from harness.cli.shrink import say_failures, shrink_failures
 from harness.cli.test import one_of_envs
 from harness.errors import UsageError, one_line
 from harness.spec import EnvName
 from harness.store import utc_now, write_atomic
 from harness.subject import Subject
+from nemeses.words import count
 
 
 def register(app: typer.Typer) -> None:
-    app.command("run", help="Run a campaign: many runs and a gate.")(run)
+    app.command("run", help="Run a campaign: many runs, and the criteria that they must meet.")(run)
 
 
 def run(
     campaign: Annotated[
         Path,
-        typer.Argument(help="Campaign file, or a ready campaign: see `list campaigns`.", metavar="CAMPAIGN"),
+        typer.Argument(
+            help="Campaign file, or a built-in campaign; see: splitbrain list campaigns.", metavar="CAMPAIGN"
+        ),
     ],
     env: Annotated[
         str | None, typer.Option(help="Run everything in this environment.", metavar="ENV")
     ] = None,
     seeds: Annotated[
-        int | None, typer.Option(min=1, help="So many seeds, instead of the file's number.", metavar="N")
+        int | None, typer.Option(min=1, help="Number of seeds; overrides the campaign file.", metavar="N")
     ] = None,
-    seed: Annotated[int | None, typer.Option(min=0, help="This seed only.", metavar="N")] = None,
+    seed: Annotated[int | None, typer.Option(min=0, help="Run only this seed.", metavar="N")] = None,
     jobs: Annotated[
-        int | None, typer.Option(min=1, help="Simulated runs at a time; all processors.", metavar="N")
+        int | None,
+        typer.Option(min=1, help="Number of parallel simulated runs (default: one per CPU).", metavar="N"),
     ] = None,
     dask: DaskOption = None,
-    time_limit: Annotated[float | None, typer.Option(help="Seconds of each run.", metavar="S")] = None,
+    time_limit: Annotated[
+        float | None, typer.Option(help="Duration of each run's workload, in seconds.", metavar="S")
+    ] = None,
     store: StoreOption = Path(DEFAULT_STORE),
-    junit: Annotated[Path | None, typer.Option(help="Write JUnit XML here too.", metavar="FILE")] = None,
+    junit: Annotated[
+        Path | None, typer.Option(help="Also write JUnit XML to this file.", metavar="FILE")
+    ] = None,
     summary: Annotated[
-        Path | None, typer.Option(help="Write the Markdown summary here too.", metavar="FILE")
+        Path | None, typer.Option(help="Also write the Markdown summary to this file.", metavar="FILE")
     ] = None,
     group: Annotated[
-        list[str] | None, typer.Option(help="Only this group of the file; repeatable.", metavar="NAME")
+        list[str] | None,
+        typer.Option(help="Run only this group of the campaign; repeatable.", metavar="NAME"),
     ] = None,
-    resume: Annotated[bool, typer.Option("--resume", help="Go on with the newest unfinished one.")] = False,
-    no_shrink: Annotated[
-        bool, typer.Option("--no-shrink", help="Leave failures as they are, and end sooner.")
+    resume: Annotated[
+        bool, typer.Option("--resume", help="Continue the campaign where it was last interrupted.")
     ] = False,
+    no_shrink: Annotated[bool, typer.Option("--no-shrink", help="Do not shrink failed runs.")] = False,
 ) -> int:
     """Read, check, execute and judge a campaign. Returns the exit code of its gate."""
     if seeds is not None and seed is not None:
@@ -80,18 +90,19 @@ def run(
     known = of_systems(where, (run.spec for run in planned if run.expect == "valid"))
     conductor = Conductor(content, planned, str(campaign), where, progress(console()), known)
     resumed = conductor.open(resume=resume)
-    say(
-        f"{content.name}: {_seeds(planned)}, {len(planned)} runs; again: {rerun_command(campaign, overrides, store)}"
-    )
+    size = _size(len(planned), len(conductor.baseline_runs), len(tries(known)))
+    say(f"{content.name}: {_seeds(planned)}, {size}; again: {rerun_command(campaign, overrides, store)}")
     if any(run.spec.env == "sim" for run in planned) and (slow := slow_python()):
         say(slow)
     if resumed:
-        say(f"resuming {conductor.folder}: {len(conductor.entries)} runs are done")
+        say(f"resuming {conductor.folder}: {count(len(conductor.entries), 'run is', 'runs are')} done")
     elif resume:
         say("nothing to resume: no unfinished campaign of this content; starting anew")
     processes = jobs or os.cpu_count() or 1
     judgement = conductor.run(place or processes)
-    if not no_shrink:
+    if no_shrink:
+        say_failures(conductor.folder, conductor.state.runs)
+    else:
         shrink_failures(conductor.folder, conductor.state.runs, processes)
     remember(where, conductor.folder, conductor.state.runs, conductor.state.known, utc_now())
     page = _report(conductor.folder)
@@ -106,7 +117,8 @@ def run(
 def slow_python() -> str:
     """Return a warning if this Python was built without optimisation; empty if not, or if unknown."""
     built = sysconfig.get_config_var("CONFIG_ARGS")
-    if built is None or "--enable-optimizations" in built:
+    is_debians = "deb_system" in sysconfig.get_scheme_names()  # Debian and Ubuntu optimise without the flag
+    if built is None or is_debians or "--enable-optimizations" in built:
         return ""
     return (
         f"this Python ({sys.executable}) was built without --enable-optimizations: simulated runs lose a third of "
@@ -125,10 +137,7 @@ def check_output(path: Path, flag: str) -> None:
 def say_outcome(state: State, judgement: Judgement, page: Path) -> None:
     """Print a campaign's totals, those of its previous execution, and the result of each pass criterion."""
     total = state.figures
-    say(
-        f"{total.runs} runs: {total.valid} valid, {total.invalid} invalid, {total.unknown} unknown; "
-        f"{total.operations:,} operations, {100 * total.ok_fraction:.1f} % ok"
-    )
+    say(f"{total.verdicts}; {total.operations:,} operations, {100 * total.ok_fraction:.1f} % ok")
     if often := odds(state.runs):
         say(often)
     say_known(state, page.parent)
@@ -137,9 +146,11 @@ def say_outcome(state: State, judgement: Judgement, page: Path) -> None:
     if len(state.trend) > 1:
         last = state.trend[-2]
         say(
-            f"last time ({last.started}): {last.runs} runs, {last.invalid} invalid, {last.unknown} unknown, "
-            f"{100 * last.ok_fraction:.1f} % ok"
+            f"last time ({last.started}): {count(last.runs, 'run')}, {last.invalid} invalid, "
+            f"{last.unknown} unknown, {100 * last.ok_fraction:.1f} % ok"
         )
+    for line in warnings(state.runs):
+        say(line, "yellow")
     for line in judgement.lines:
         say(f"  {line}", "red" if line.startswith("NOT") else "green")
     style = STYLES["valid" if judgement.passed else "invalid"]
@@ -210,6 +221,16 @@ def _limit(seconds: float | None) -> float | None:
     if seconds is not None and not 0 < seconds <= 86400:
         raise UsageError("run: --time-limit: expected more than 0 and at most 86400 seconds")
     return seconds
+
+
+def _size(planned: int, baseline: int, retries: int) -> str:
+    """Describe all the runs that the progress display will count."""
+    parts = [count(planned, "run")]
+    if baseline:
+        parts.append(f"{baseline} without faults as a baseline")
+    if retries:
+        parts.append(f"up to {retries} to retry known failures")
+    return " + ".join(parts)
 
 
 def _seeds(planned: list[Planned]) -> str:

@@ -11,12 +11,12 @@ from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say
 
 
 def register(app: typer.Typer) -> None:
-    app.command("serve", help="Show the store in a browser of this machine.")(serve)
+    app.command("serve", help="Serve the stored runs to a browser on this machine.")(serve)
 
 
 def serve(
     port: Annotated[
-        int, typer.Option(min=0, max=65535, help="Where it listens; 0: any free port.", metavar="N")
+        int, typer.Option(min=0, max=65535, help="Port to listen on; 0 picks a free one.", metavar="N")
     ] = 8484,
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:

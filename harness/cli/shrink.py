@@ -23,6 +23,7 @@ from harness.shrinking.regression import FILE
 from harness.shrinking.search import REPEATS
 from harness.shrinking.search import shrink as make_small
 from harness.spec import RunSpec
+from nemeses.words import count
 
 
 def register(app: typer.Typer) -> None:
@@ -32,7 +33,7 @@ def register(app: typer.Typer) -> None:
 def shrink(
     run: Annotated[str, typer.Argument(help="Folder of a failed run, or latest.", metavar="RUN")],
     jobs: Annotated[
-        int | None, typer.Option(min=1, help="Runs at a time; all processors.", metavar="N")
+        int | None, typer.Option(min=1, help="Number of parallel runs (default: one per CPU).", metavar="N")
     ] = None,
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
@@ -46,14 +47,13 @@ def shrink(
     with progress_reporter() as on_progress:
         smallest, outcome = make_small(folder, jobs or os.cpu_count() or 1, on_progress)
     if smallest is None:
-        say(f"no smaller run was found that shows {outcome.sign} ({outcome.tried} runs tried)")
+        say(f"no smaller run was found that shows {outcome.sign} ({count(outcome.tried, 'run')} tried)")
         return VERDICT_CODES["unknown"]
     spec, _ = load_spec(smallest)
     repeats = "" if outcome.repeats == 1 else f", each up to {outcome.repeats} times"
-    say(f"{outcome.sign} still shows with {size(spec)} ({outcome.tried} runs tried{repeats})")
+    say(f"{outcome.sign} still shows with {size(spec)} ({count(outcome.tried, 'run')} tried{repeats})")
     run_report(folder)
-    for line in run_headline(folder):
-        say(f"  {line}")
+    _say_diagnosis(folder)
     say(f"again: splitbrain replay {smallest}")
     say(f"test: {smallest / FILE}")
     say(f"report: {smallest / 'report.html'}")
@@ -70,7 +70,7 @@ def shrink_failures(folder: Path, runs: Sequence[Entry], jobs: int, time_s: floa
     """Shrink the first failure of each kind in a campaign. Each gets its share of the time."""
     kinds = first_of_each_kind(runs)
     if kinds:
-        say(f"making small what failed, for {time_s:g} s at most")
+        say(f"shrinking the failures, for at most {time_s:g} s")
     until = time.perf_counter() + time_s
     for number, run in enumerate(kinds):
         now = time.perf_counter()
@@ -85,11 +85,24 @@ def shrink_failures(folder: Path, runs: Sequence[Entry], jobs: int, time_s: floa
         if smallest is None:
             longer = f"splitbrain shrink {folder / run.folder}"
             say(f"{run.sign} (seed {run.seed}): nothing smaller was found in that time; longer: {longer}")
+            _say_diagnosis(folder / run.folder)
             continue
         page = run_report(folder / run.folder)
         spec, _ = load_spec(smallest)
         say(f"{outcome.sign} (seed {run.seed}) still shows with {size(spec)}: {page}")
-        for line in run_headline(folder / run.folder):
+        _say_diagnosis(folder / run.folder)
+
+
+def say_failures(folder: Path, runs: Sequence[Entry]) -> None:
+    """Print the diagnosis of the first failure of each kind in a campaign, without shrinking it."""
+    for run in first_of_each_kind(runs):
+        say(f"{run.sign} (seed {run.seed}): {folder / run.folder / 'report.html'}")
+        _say_diagnosis(folder / run.folder)
+
+
+def _say_diagnosis(run: Path) -> None:
+    with suppress(UsageError):  # the run's files may have been deleted before the campaign was resumed
+        for line in run_headline(run):
             say(f"  {line}")
 
 
@@ -99,12 +112,8 @@ def _is_past(moment: float) -> bool:
 
 def size(spec: RunSpec) -> str:
     """Describe the size of a run: ``2 faults, 3 operations, 5 nodes``."""
-    operations = f"{_count(len(spec.operations), 'operation')}, " if spec.operations else ""
-    return f"{_count(len(spec.faults), 'fault')}, {operations}{_count(spec.nodes, 'node')}"
-
-
-def _count(n: int, what: str) -> str:
-    return f"{n} {what}{'' if n == 1 else 's'}"
+    operations = f"{count(len(spec.operations), 'operation')}, " if spec.operations else ""
+    return f"{count(len(spec.faults), 'fault')}, {operations}{count(spec.nodes, 'node')}"
 
 
 @contextmanager
@@ -118,9 +127,9 @@ def progress_reporter() -> Iterator[Callable[[RunSpec, int], None]]:
             nonlocal last_report
             if time.perf_counter() - last_report > PROGRESS_INTERVAL_S:
                 last_report = time.perf_counter()
-                say(f"{size(spec)} still fail; {tried} runs tried")
+                say(f"{size(spec)} still fail; {count(tried, 'run')} tried")
 
         yield report
         return
     with screen.status("shrinking") as status:
-        yield lambda spec, tried: status.update(f"{size(spec)} still fail; {tried} runs tried")
+        yield lambda spec, tried: status.update(f"{size(spec)} still fail; {count(tried, 'run')} tried")

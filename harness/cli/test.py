@@ -26,30 +26,45 @@ FLAGS = {field: "--" + field.replace("_", "-") for field in RunSpec.__struct_fie
 
 
 def register(app: typer.Typer) -> None:
-    app.command("test", help="Make one run and judge it.")(one_run)
+    app.command("test", help="Run one test and check its history.")(one_run)
 
 
 def one_run(
     system: Annotated[
         str, typer.Option(help="System under test; see: splitbrain list systems.", metavar="NAME")
     ] = "raft",
-    workload: Annotated[str, typer.Option(help="What clients do.", metavar="NAME")] = "register",
+    workload: Annotated[
+        str,
+        typer.Option(help="Operations that clients send; see: splitbrain list workloads.", metavar="NAME"),
+    ] = "register",
     nemesis: Annotated[
-        str, typer.Option(help="Families of faults, with commas: partition,kill:leader.", metavar="NAMES")
+        str,
+        typer.Option(
+            help="Faults to inject, as in partition,kill:leader; see: splitbrain list nemeses.",
+            metavar="NAMES",
+        ),
     ] = "",
     checker: Annotated[
-        list[str] | None, typer.Option(help="One more judge: a name, or a file; repeatable.", metavar="NAME")
+        list[str] | None,
+        typer.Option(help="Additional checker, by name or file; repeatable.", metavar="NAME"),
     ] = None,
-    nodes: Annotated[int, typer.Option(help="Members of the cluster.", metavar="N")] = 5,
+    nodes: Annotated[int, typer.Option(help="Number of nodes in the cluster.", metavar="N")] = 5,
     spares: Annotated[
         int | None,
-        typer.Option(help="Nodes beside them that may be asked in; drawn for membership.", metavar="N"),
+        typer.Option(
+            help="Number of extra nodes that may join (default: 1 to 3 with membership faults).", metavar="N"
+        ),
     ] = None,
-    time_limit: Annotated[float, typer.Option(help="Seconds of the main phase.", metavar="S")] = 10.0,
+    time_limit: Annotated[
+        float, typer.Option(help="Duration of the workload, in seconds.", metavar="S")
+    ] = 10.0,
     seed: Annotated[
-        int | None, typer.Option(help="The number the plan follows from; random.", metavar="N")
+        int | None, typer.Option(help="Seed for the faults and operations (default: random).", metavar="N")
     ] = None,
-    env: Annotated[str, typer.Option(help="sim, process, docker or ssh.", metavar="ENV")] = "sim",
+    env: Annotated[
+        str,
+        typer.Option(help="Where the nodes run: sim (simulation), process, docker or ssh.", metavar="ENV"),
+    ] = "sim",
     transport: Annotated[
         str,
         typer.Option(
@@ -57,32 +72,39 @@ def one_run(
         ),
     ] = "stdio",
     hosts: Annotated[
-        Path | None, typer.Option(help="Of env ssh: the file that lists its hosts.", metavar="FILE")
+        Path | None, typer.Option(help="File that lists the hosts for --env ssh.", metavar="FILE")
     ] = None,
     schedule: Annotated[
-        Path | None, typer.Option(help="Play the faults of this file.", metavar="FILE")
+        Path | None,
+        typer.Option(
+            help="Inject the faults listed in this file, such as a run's schedule.yaml.", metavar="FILE"
+        ),
     ] = None,
     bug: Annotated[
-        str | None, typer.Option(help="Plant this bug; see: splitbrain list bugs.", metavar="BUG")
+        str | None, typer.Option(help="Enable this deliberate bug; see: splitbrain list bugs.", metavar="BUG")
     ] = None,
     binary: Annotated[
-        str | None, typer.Option("--bin", help="A node that speaks Maelstrom's protocol.", metavar="PATH")
+        str | None,
+        typer.Option("--bin", help="Test this program, which speaks Maelstrom's protocol.", metavar="PATH"),
     ] = None,
     image: Annotated[
-        str | None, typer.Option(help="What containers of another's system run.", metavar="NAME")
+        str | None, typer.Option(help="Container image of a third-party system.", metavar="NAME")
     ] = None,
     arg: Annotated[
-        list[str] | None, typer.Option(help="Argument of that node; repeatable.", metavar="TEXT")
+        list[str] | None, typer.Option(help="Argument for the program of --bin; repeatable.", metavar="TEXT")
     ] = None,
     concurrency: Annotated[
-        str, typer.Option(help="Clients: a number, or 2n: twice the nodes.", metavar="N")
+        str, typer.Option(help="Number of clients; 2n means two per node.", metavar="N")
     ] = "2n",
-    rate: Annotated[float, typer.Option(help="Operations a second, in all.", metavar="N")] = 200.0,
+    rate: Annotated[
+        float, typer.Option(help="Operations per second, over all clients.", metavar="N")
+    ] = 200.0,
     interval: Annotated[
-        float | None, typer.Option(help="Mean seconds between two faults of a family.", metavar="S")
+        float | None, typer.Option(help="Mean seconds between two faults of the same kind.", metavar="S")
     ] = None,
     quiet: Annotated[
-        float, typer.Option(help="Seconds between the last heal and the final reads.", metavar="S")
+        float,
+        typer.Option(help="Seconds between the end of the last fault and the final reads.", metavar="S"),
     ] = 2.0,
     op_timeout: Annotated[float, typer.Option(help="Seconds a client waits for a reply.", metavar="S")] = 1.0,
     stop_on_violation: Annotated[
@@ -91,10 +113,13 @@ def one_run(
     option: Annotated[
         list[str] | None,
         typer.Option(
-            help="Of workload, system or checkers (docs/campaigns.md); repeatable.", metavar="NAME=VALUE"
+            help="Set a workload, system or checker option (docs/campaigns.md); repeatable.",
+            metavar="NAME=VALUE",
         ),
     ] = None,
-    name: Annotated[str | None, typer.Option(help="Folder in the store.", metavar="NAME")] = None,
+    name: Annotated[
+        str | None, typer.Option(help="Name of the run's folder in the store.", metavar="NAME")
+    ] = None,
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
     """Check, execute and judge one run. Returns the verdict's exit code."""
@@ -193,7 +218,14 @@ def progress_reporter(spec: RunSpec) -> Iterator[Callable[[int, int], None] | No
         return
     with screen.status("starting the nodes") as status:
         end = spec.time_limit + spec.quiet
-        yield lambda now_ns, ops: status.update(f"{now_ns / SECOND:.1f} of about {end:.0f} s, {ops:,} ops")
+        yield lambda now_ns, ops: status.update(
+            f"{now_ns / SECOND:.1f} of about {end:.0f} s, {_operations(ops)}"
+        )
+
+
+def _operations(lines: int) -> str:
+    """Estimate the operations from the history's length: each has an invocation and a completion."""
+    return f"about {lines // 2:,} operations"
 
 
 def _periodic_progress(end_s: float) -> Callable[[int, int], None]:
@@ -203,7 +235,7 @@ def _periodic_progress(end_s: float) -> Callable[[int, int], None]:
         nonlocal last_s
         if now_ns // SECOND >= last_s + PROGRESS_INTERVAL_S:
             last_s = now_ns // SECOND
-            say(f"{last_s} of about {end_s:.0f} s, {ops:,} ops")
+            say(f"{last_s} of about {end_s:.0f} s, {_operations(ops)}")
 
     return report
 

@@ -11,10 +11,11 @@ from rich.live import Live
 from rich.text import Text
 
 from harness.campaigns.display import COLOURS, run_line, surprising
-from harness.campaigns.journal_entry import Entry, figures
+from harness.campaigns.journal_entry import Entry, figures, warnings
 from harness.campaigns.odds import odds
 from harness.campaigns.tried import Tried
 from harness.hunting.ground import Ground, tried
+from nemeses.words import count
 
 NEWS_S = 30.0
 """seconds between two lines of progress where there is no terminal"""
@@ -27,7 +28,7 @@ def lines(entries: Sequence[Entry], reached: Tried) -> list[str]:
     total = figures(entries)
     workloads = sum(runs > 0 for runs in reached.workloads.values())
     shapes = sum(faults > 0 for faults in reached.shapes.values())
-    changes = f"{reached.leader_changes:,} changes of the leader"
+    changes = f"{count(reached.leader_changes, 'change')} of the leader"
     counts = (
         f"{workloads} of {len(reached.workloads)} workloads",
         f"{shapes} of {len(reached.shapes)} kinds of faults that bit",
@@ -35,9 +36,10 @@ def lines(entries: Sequence[Entry], reached: Tried) -> list[str]:
         f"{total.operations:,} operations",
     )
     summary = [
-        f"{total.runs} runs: {total.valid} valid, {total.invalid} invalid, {total.unknown} unknown",
+        total.verdicts,
         *([often] if (often := odds(entries)) else []),
         f"tried: {', '.join(counts)}",
+        *warnings(entries),
     ]
     if reached.unreached:
         summary += ["no run has tested:", *(f"  {line}" for line in reached.unreached)]

@@ -38,7 +38,10 @@ def test_every_run_is_made_once_after_the_baseline(call: Call, monkeypatch: pyte
     assert [(s.nemesis, s.seed) for s in made] == [([], 1)] + [
         (n, s) for n in (["kill"], ["pause"]) for s in (1, 2, 3)
     ]
-    assert out.splitlines()[0] == "c: seeds 1..3, 6 runs; again: splitbrain run c.yaml"
+    assert (
+        out.splitlines()[0]
+        == "c: seeds 1..3, 6 runs + 1 without faults as a baseline; again: splitbrain run c.yaml"
+    )
     for name in ("campaign.json", "junit.xml", "summary.md", "report.html", "runs.jsonl"):
         assert (newest() / name).is_file()
 
@@ -51,6 +54,7 @@ def test_a_python_without_optimisation_is_told_of_once(
 ) -> None:
     install(monkeypatch, lambda _: "valid")
     monkeypatch.setattr("sysconfig.get_config_var", {"CONFIG_ARGS": built}.get)
+    monkeypatch.setattr("sysconfig.get_scheme_names", tuple)
     code, out = run(call)
     assert (code, out.count("--enable-optimizations")) == (0, told)
 

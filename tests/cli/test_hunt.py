@@ -14,6 +14,7 @@ from harness.plan import checked
 from harness.spec import RunSpec
 from nemeses.registry import FAMILIES
 from tests.cli.conftest import Call, refused
+from tests.cli.fakes import install
 
 
 def newest(name: str) -> Path:
@@ -120,3 +121,14 @@ def test_a_system_that_nothing_can_be_asked_of_is_refused(call: Call) -> None:
     refused(call("hunt", "--system", "etcd", "--env", "sim"), "system: etcd cannot run in simulation")
     with pytest.raises(UsageError, match="unknown bug"):
         ground_of(RunSpec(bug="nothing"))
+
+
+def test_an_interrupted_hunt_says_so(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
+    def interrupt(_: object) -> None:
+        raise KeyboardInterrupt
+
+    install(monkeypatch, lambda _: "valid")
+    monkeypatch.setattr("harness.hunting.hunter.Hunter.more", interrupt)
+    assert (
+        "interrupted after 1 run; until then nothing failed" in call("hunt", "--seed", "1", "--jobs", "1").out
+    )

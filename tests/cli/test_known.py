@@ -140,3 +140,20 @@ def test_their_number_is_bounded(call: Call, monkeypatch: pytest.MonkeyPatch) ->
     judged(monkeypatch, lambda _: "invalid", sign=lambda spec: ("linearizability", signs[spec.seed]))
     run(call)
     assert len(list(known.failures(Store(Path("store"))))) == 2
+
+
+@pytest.mark.parametrize(("env", "attempts"), [("sim", 1), ("process", 3)])
+def test_a_failure_of_a_real_cluster_is_retried_even_if_it_was_never_shrunk(env: Any, attempts: int) -> None:
+    failure = known.Failure(name=NAME, known=known.Known(sign=SIGN, found=""), spec=RunSpec(env=env))
+    assert len(known.tries([failure])) == attempts
+
+
+def test_the_first_line_announces_every_run_that_is_counted(
+    call: Call, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    judged(monkeypatch, lambda spec: "invalid" if spec.seed == 2 else "valid")
+    run(call)
+    _, out, _ = run(call, CAMPAIGN.replace("baseline: false", ""), "--seed", "1")
+    assert "1 run + 1 without faults as a baseline + up to 1 to retry known failures;" in out
+    assert " 3/3 " in out
+    assert "1 runs" not in out

@@ -13,10 +13,11 @@ from harness.campaigns.odds import bound, said
 @pytest.mark.parametrize(
     ("failed", "judged", "words"),
     [
-        (0, 500, "0 of 500 failed: below 0.6 % with 95 %"),
-        (0, 10_000, "0 of 10,000 failed: below 0.03 % with 95 %"),
-        (3, 500, "3 of 500 failed: below 1.6 % with 95 %"),
-        (0, 1, "0 of 1 failed: below 95 % with 95 %"),
+        (0, 500, "0 of 500 failed: below 0.6 % with 95 % confidence"),
+        (0, 10_000, "0 of 10,000 failed: below 0.03 % with 95 % confidence"),
+        (3, 500, "3 of 500 failed: below 1.6 % with 95 % confidence"),
+        (0, 1, "0 of 1 failed: below 95 % with 95 % confidence"),
+        (3, 4, "3 of 4 failed"),
         (4, 4, "4 of 4 failed"),
     ],
 )
