@@ -36,8 +36,10 @@ times of the system: 4 in which the system may recover, and 2 in which it must t
 SET_UP_S = 10.0
 """how long a node may take until it answers the first requests"""
 AGREE_S = 10.0
-AGREEING = frozenset({"convergence", "bank"})
-"""checkers that expect replicas to agree in the final reads"""
+AGREEING = {"convergence": AGREE_S, "bank": 30.0}
+"""Checkers that expect replicas to agree in the final reads, with the default of ``agree_s``. Databases replicate
+over one TCP connection, which may stay silent after a partition for as long as the partition lasted.
+"""
 PAUSE_S = 0.25
 """seconds between two rounds of final reads, or two attempts at a request of the set-up"""
 
@@ -132,12 +134,13 @@ async def await_set_up(subject: Subject, runtime: Runtime, call: Call, nodes: Se
 
 
 def _agree_by(subject: Subject, runtime: Runtime) -> int:
-    return runtime.now() + int(subject.spec.options.get("agree_s", AGREE_S) * SECOND)
+    usual_s = max((AGREEING.get(name, AGREE_S) for name in subject.workload.checkers), default=AGREE_S)
+    return runtime.now() + int(subject.spec.options.get("agree_s", usual_s) * SECOND)
 
 
 async def settle(subject: Subject, runtime: Runtime, interpreter: Interpreter) -> None:
     """Repeat the workload's final reads until all nodes agree or the ``agree_s`` timeout expires."""
-    if subject.workload.final is None or AGREEING.isdisjoint(subject.workload.checkers):
+    if subject.workload.final is None or AGREEING.keys().isdisjoint(subject.workload.checkers):
         return
     deadline = _agree_by(subject, runtime)
     while runtime.now() < deadline:

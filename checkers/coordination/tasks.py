@@ -42,6 +42,7 @@ from checkers.history import MalformedHistoryError, Op
 from checkers.liveness.elections import SETTLE_S
 from checkers.result import Result
 from checkers.running import Running, conclude
+from checkers.runs.stats import answers, refused
 from checkers.stepwise import MS, SECOND, number
 from checkers.words import canonical, identity, listing, plural, seconds, who
 
@@ -175,7 +176,9 @@ class Tasks(Running):
         """the longest lease that a claim or renewal requested, in ns"""
         self._last_unanswered_claim = 0
         """The ``_FaultFreeClock`` time at which a claim last timed out. Such a claim may have taken any task."""
-        self._claimed = self._finished = self._late = self._lists = 0
+        self._claimed = self._finished = self._late = self._lists = self._fenced = self._unjudged = 0
+        self._serving: dict[str | None, bool] = {}
+        """node -> whether it served its last add or claim; a follower refuses a result whatever its token is"""
         self._given_up = self._final = False
 
     def disturbed(self, op: Op, position: int) -> None:
@@ -205,6 +208,8 @@ class Tasks(Running):
             task.endings += _finishes_task(op)
 
     def ended(self, invoke: Op, begin: int, op: Op, end: int) -> None:
+        if invoke.f in ("add", "claim"):
+            self._serving[invoke.node] = answers(op)
         if invoke.f == "tasks":
             if op.type == "ok":
                 self._list(invoke, begin, op)
@@ -255,14 +260,16 @@ class Tasks(Running):
             other = twin if twin is not claim or last is None else last
             text = f"{given}, after {who(other.done)} had been given it with token {other.token}"
             self._report("token-not-monotonic", task, text, claim.invoke, claim.done, other.done)
+            task.claims[claim.token] = (
+                claim  # of a token that was given twice, the later holder is the rightful one
+            )
         elif last is not None:
             first, second = sorted((last, claim), key=lambda one: one.token)
             until = first.begin + first.lease * 9 // 10
-            if (
-                not first.returned
-                and second.done.time < until
-                and self._fault_free.clocks_undisturbed(first.begin)
-            ):
+            overlap = not first.returned and second.done.time < until
+            if overlap and not self._fault_free.clocks_undisturbed(first.begin):
+                self._unjudged += 1
+            elif overlap:
                 text = (
                     f"{who(first.done)} held it with token {first.token}, for {seconds(first.lease)} from "
                     f"{seconds(first.begin)} on at least, and {who(second.done)} was given it with token "
@@ -321,6 +328,7 @@ class Tasks(Running):
                     text += "nobody had been given it"
                 else:
                     text += f"{who(last.done)} had been given it at {seconds(last.done.time)} and held it no longer"
+                text += ". The system has lost the task, or holds it back"
                 seen = (last.invoke, last.done) if last is not None else ()
                 self._report("withheld", task, text, *seen, invoke, op)
 
@@ -331,6 +339,9 @@ class Tasks(Running):
         claim = task.claims.get(token)
         if op.type == "fail":
             self._late += gone is not None
+            replied = op.error is None or refused(op.error)
+            heard = answers(op) or (replied and self._serving.get(invoke.node, False))
+            self._fenced += heard and gone is not None and invoke.f == "done" and task.finished is None
             task.endings -= _finishes_task(invoke)
             if not task.endings:
                 for other, early in task.suspects:
@@ -427,13 +438,27 @@ class Tasks(Running):
             "claimed": self._claimed,
             "finished": self._finished,
             "late": self._late,
+            "stale_results_refused": self._fenced,
+            "overlaps_under_clock_faults": self._unjudged,
             "lists": self._lists,
         }
         why = "" if self._claimed else "no task was claimed"
         left = [_name(task) for task in self._open_tasks.values() if not task.endings]
         if self._claimed and self._final and left and not self._given_up:
             why = f"in the end {plural(len(left), 'task')} had no result ({listing(left, 3)})"
-        return conclude(self.name, self.anomalies, self.found, coverage, why)
+        result = conclude(self.name, self.anomalies, self.found, coverage, why)
+        result.why = result.why or "; ".join(self._untested())
+        return result
+
+    def _untested(self) -> Iterable[str]:
+        """Say what a valid verdict does not cover."""
+        if self._unjudged:
+            yield f"two-holders is not judged under clock faults, where {plural(self._unjudged, 'lease')} ended early"
+        if not self._fenced:
+            yield (
+                "the check of tokens was not tested: no serving member got a stale result for an unfinished task. "
+                "Raise freeze_percent, concurrency or time_limit, and let the client follow redirects to the leader"
+            )
 
 
 def _name(task: _Task) -> str:

@@ -38,7 +38,7 @@ def test_final_reads_last_until_a_dead_system_can_be_told(
     assert reads.limit == patience_s * SECOND
 
 
-@pytest.mark.parametrize(("lag_s", "waited_s"), [(0, 0), (2, 2), (99, requests.AGREE_S)])
+@pytest.mark.parametrize(("lag_s", "waited_s"), [(0, 0), (2, 2), (99, 30)])
 def test_a_run_begins_when_replicas_show_the_set_up(lag_s: int, waited_s: float) -> None:
     clock = Clock()
 

@@ -235,6 +235,13 @@ def test_shared_memory_is_a_members_own_and_outlives_its_kill(tmp_path: Path) ->
     assert not Path("/", file).exists()
 
 
+def test_a_cluster_that_does_not_form_names_a_log(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("harness.live.foreign.cluster.ForeignCluster._formed_s", 0.1)
+    never = system(tmp_path, "def ready(host, port): return False")
+    with pytest.raises(UsageError, match=r"did not form a cluster.*n0/stderr\.log"):
+        live(lambda _: asyncio.sleep(0), tmp_path / "run", system=never, nodes=1)
+
+
 def test_a_missing_interpreter_is_named(tmp_path: Path) -> None:
     script, client = tmp_path / "start", Path(system(tmp_path))
     script.write_text("#!/no/such/shell -e\n")

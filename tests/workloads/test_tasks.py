@@ -142,4 +142,4 @@ def test_no_name_is_no_task() -> None:
 @pytest.mark.parametrize("list_percent", [0, 15])
 def test_the_final_phase_outlasts_long_leases_of_dead_workers(list_percent: int) -> None:
     _, result = judged(Board(), options={"lease_ms": 30_000, "list_percent": list_percent})
-    assert (result.verdict, result.why) == ("valid", "")
+    assert result.verdict == "valid", result.why

@@ -215,7 +215,7 @@ class ForeignCluster(LiveCluster):
         returns.
         """
         await self._wait_until_serving(self.nodes, self._init_timeout_s)
-        deadline = asyncio.get_running_loop().time() + FORMED_S
+        deadline = asyncio.get_running_loop().time() + self._formed_s
         again = tuple(await self._retry_hook("repair", self._adapter.repair, deadline) or ())
         unknown_names = [name for name in again if name not in self._places]
         if unknown_names:
@@ -234,6 +234,10 @@ class ForeignCluster(LiveCluster):
         door = self._places[node].door(self._adapter.port())
         return await run_in_thread(lambda: act(*door))
 
+    @property
+    def _formed_s(self) -> float:
+        return max(FORMED_S, self._init_timeout_s)
+
     async def start_all(self) -> None:
         """Start every node, and wait until they form a cluster. Raises StartError."""
         if self._firewall is not None:
@@ -241,14 +245,18 @@ class ForeignCluster(LiveCluster):
         await self._apply_packet_routing()
         await super().start_all()
         loop = asyncio.get_running_loop()
-        deadline = loop.time() + FORMED_S
+        deadline = loop.time() + self._formed_s
         await self._retry_hook("setup", self._adapter.setup, deadline)
         while not self._adapter.formed(
             {name: member.talk.seen for name, member in self._initial_members().items()}
         ):
             if loop.time() > deadline:
                 states = {name: member.talk.seen for name, member in self._initial_members().items()}
-                raise StartError(f"{self._adapter.name} did not form a cluster in {FORMED_S:g} s: {states}")
+                node = next((name for name in states if self.last_words(name)), next(iter(states)))
+                raise StartError(
+                    f"{self._adapter.name} did not form a cluster in {self._formed_s:g} s (init_timeout_s waits "
+                    f"longer): {states}; {self.folders[node] / 'stderr.log'}: {self.last_words(node) or 'empty'}"
+                )
             await asyncio.sleep(POLL_S)
         await asyncio.gather(*(member.settle() for member in self._initial_members().values()))
         self.started = True
@@ -267,7 +275,7 @@ class ForeignCluster(LiveCluster):
                 over = asyncio.get_running_loop().time() >= deadline
                 last = last if over and last else blame(what, e)
                 if over:
-                    why = f"adapter {self._adapter.name}: {what} did not succeed in {FORMED_S:g} s: {last}"
+                    why = f"adapter {self._adapter.name}: {what} did not succeed in {self._formed_s:g} s: {last}"
                     raise StartError(one_line(why)) from e
                 await asyncio.sleep(PROBE_S)
             except Exception as e:

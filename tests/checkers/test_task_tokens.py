@@ -1,0 +1,37 @@
+"""Whom the checker of tasks accuses, and what it says was not tested."""
+
+from __future__ import annotations
+
+import pytest
+
+from checkers.coordination.tasks import Tasks
+from tests.checkers.histories import History, types
+
+
+def claimed_twice(h: History, token: int = 2, at_ms: int = 1000) -> History:
+    h.done(0, "claim", {"holder": "a", "lease_ms": 500}, {"name": "t", "token": 1})
+    h.done(1, "claim", {"holder": "b", "lease_ms": 500}, {"name": "t", "token": token}, at_ms=at_ms)
+    return h
+
+
+@pytest.mark.parametrize(("token", "found"), [(1, "token-not-monotonic"), (2, "stale-token-accepted")])
+def test_a_token_given_twice_does_not_accuse_its_later_holder(token: int, found: str) -> None:
+    h = claimed_twice(History(), token)
+    h.done(1, "done", {"token": 1}, key="t")
+    assert types(h.judge(Tasks())) == [found]
+
+
+@pytest.mark.parametrize(("node", "code", "tested"), [("n1", 11, True), ("n1", 1, False), ("n2", 11, False)])
+def test_only_a_serving_member_tests_a_stale_token(node: str, code: int, tested: bool) -> None:
+    h = claimed_twice(History())
+    h.invoke(0, "done", {"token": 1}, key="t", node=node)
+    h.op(0, "fail", "done", key="t", error=[code, "no"])
+    result = h.judge(Tasks())
+    assert (result.verdict, "not tested" not in result.why) == ("valid", tested)
+
+
+def test_overlaps_under_clock_faults_are_named() -> None:
+    assert types(claimed_twice(History(), at_ms=100).judge(Tasks())) == ["two-holders"]
+    h = History()
+    h.nemesis("clock", {"fault": 0, "phase": "start", "targets": ["n0"], "takes": ["the clock"]})
+    assert "1 lease ended early" in claimed_twice(h, at_ms=100).judge(Tasks()).why
