@@ -298,6 +298,8 @@ class Gossip:
         young = self.replica.young
         for member in self.members.some(self.config.gossip_nodes if young else 1, self.choices):
             self._exchange(member, answer=True)
+        if not self.membership.left and self.members.of(self.id)[1] == "left":
+            self._contact_one_gone()  # this node is joining, and all initial members may have been replaced
         if young:
             self._tick(PUSH_PULL, self.config.gossip_interval_ms * MS)
         elif self.joined:
@@ -309,12 +311,15 @@ class Gossip:
     def _reconnect(self) -> None:
         if self.membership.left:
             return
-        gone = self.members.one_gone(self.choices)
-        if gone is not None:
-            self._exchange(gone, answer=True)
+        self._contact_one_gone()
         self.membership.reap(self._now.monotonic_ns)
         self._compact()
         self._tick(RECONNECT, self.config.reconnect_interval_ms * MS)
+
+    def _contact_one_gone(self) -> None:
+        gone = self.members.one_gone(self.choices)
+        if gone is not None:
+            self._exchange(gone, answer=True)
 
     def _compact(self) -> None:
         """Rewrite the log on disk once most of its records are outdated."""

@@ -116,12 +116,13 @@ class Members:
         return found
 
     def one_gone(self, choices: Choices) -> str | None:
-        """Pick a random dead or departed neighbour to try to reconnect to; None if there is none."""
-        gone = [
-            name
-            for name, claim in self._differing.items()
-            if claim.state in GONE
-            and name != self.me
-            and (len(self.near) == len(self.names) or name in self.near)
-        ]
+        """Pick a random neighbour that is dead, has left, or is not known to have joined; None if there is none.
+
+        Neighbours of the last kind may be the whole cluster by now, if they have replaced all initial members.
+        """
+        gone = [name for name, claim in self._differing.items() if claim.state in GONE]
+        if len(self._start) < len(self.names):
+            gone += [name for name in self.near if name not in self._start and name not in self._differing]
+        is_mesh = len(self.near) == len(self.names)
+        gone = [name for name in gone if name != self.me and (is_mesh or name in self.near)]
         return gone[choices.below(len(gone))] if gone else None

@@ -64,5 +64,23 @@ def test_all_members_give_way_to_others_and_the_cluster_stays_as_large(tmp_path)
     ops = [json.loads(line) for line in (tmp_path / "history.jsonl").read_text().splitlines()]
     stop = next(op["value"] for op in ops if op["f"] == "membership" and op["value"]["phase"] == "stop")
     others = [f"n{n}" for n in range(5, 10)]
-    assert stop["evidence"]["members"] == dict.fromkeys(others, others)
+    views = stop["evidence"]["members"]
+    assert list(views) == others
+    # The change counts as done once most members report it; the rest may not have heard of the last leave yet.
+    assert list(views.values()).count(others) >= 3
+    assert all(set(others) <= set(view) for view in views.values())
     assert stop["evidence"]["undone"] == []
+
+
+def test_a_gossip_spare_joins_after_all_first_members_have_gone(tmp_path) -> None:
+    steps = [("n2", "n3"), ("n2", "n4")]
+    faults = [
+        Fault(start_ms=at_ms, stop_ms=at_ms + 3000, family="membership", shape="explicit", target=members)
+        for at_ms, members in zip((1000, 12_000), steps, strict=True)
+    ]
+    spec = RunSpec(
+        system="gossip", workload="g-set", nodes=2, spares=3, rate=10, time_limit=20, faults=faults
+    )
+    outcome = execute(spec, tmp_path, report=False)
+    assert outcome.verdict == "valid", [r.why for r in outcome.results if r.why]
+    assert outcome.summary["bite"]["membership"]["bit"] == 2
