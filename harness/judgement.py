@@ -33,6 +33,8 @@ The ``progress`` checker covers them instead.
 SUPERVISED = 1_000_000
 CATCH_UP_S = 10.0
 """Seconds that a node of a third-party system may make no progress before it is reported as lagging."""
+OWN_CATCH_UP_S = 2.0
+"""The same for the project's own nodes, however short the quiet period is: followers always lag by a heartbeat."""
 
 
 def options_of(planned: Plan) -> dict[str, Any]:
@@ -51,7 +53,8 @@ def options_of(planned: Plan) -> dict[str, Any]:
         **role_options(planned.roles),
         "asks_all": system is not None and system.answers(spec.nodes) > 1,
         "answers": system is None or not system.sessions,
-        **({} if system is not None else {"startup_s": SILENT_S, "catch_up_s": CATCH_UP_S}),
+        "catch_up_s": CATCH_UP_S if system is None else OWN_CATCH_UP_S,
+        **({"startup_s": SILENT_S} if system is None else {}),
         # Allow any number of panics if a supervisor restarts crashed nodes. A node that is still down at the end of
         # the run is reported regardless.
         **({"panics_max": SUPERVISED} if planned.adapter and planned.adapter.restart_s is not None else {}),
