@@ -103,8 +103,9 @@ def _explained(
         words.append(f"{write.node} took {'itself' if master == write.node else master} for the master")
     if after is not None:
         both = [r.node for r in periods if r.node != after.node and r.at(after.start)]
+        term = f" (term {after.term})" if after.term else ""
         still = f" while {' and '.join(both)} still led" if both else ""
-        words.append(f"the lead went to {after.node} at {seconds(after.start)} (term {after.term}){still}")
+        words.append(f"the lead went to {after.node} at {seconds(after.start)}{term}{still}")
     words += [
         f"{tenure.node} went on as leader until {seconds(tenure.stop)}"
         for tenure in then
@@ -123,5 +124,8 @@ def _explained(
 def _led(then: Sequence[Tenure]) -> str:
     if not then:
         return "nobody led"
-    said = " and ".join(f"{r.node} (term {r.term}, since {seconds(r.start)})" for r in then)
+    terms = [f"term {r.term}, " if r.term else "" for r in then]
+    said = " and ".join(
+        f"{r.node} ({term}since {seconds(r.start)})" for r, term in zip(then, terms, strict=True)
+    )
     return f"{said} both led" if len(then) == 2 else f"{said} led"
