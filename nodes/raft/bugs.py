@@ -57,7 +57,7 @@ class IndexBeforeTerm(Raft):
 
 class ShortReadQuorum(Raft):
     def _read_quorum(self) -> int:
-        return self.quorum - 1
+        return max(1, self.quorum - 1)
 
 
 class ReadsBeforeOwnCommit(Raft):
