@@ -8,28 +8,28 @@
 |---|---|
 | history, columns, npz | ops; a whole history as columns; the file format of these columns |
 | formats | formats of histories: JSON, EDN, logs, columns |
-| text_files | the text of files, in whatever encoding they were saved |
+| text_files | encoding detection for text files |
 | record, result | the input of a checker; verdicts and anomalies |
-| registry, catalogue | every checker by name, also those of other packages; the table of all checkers |
+| registry, catalogue | lookup of built-in and third-party checkers; the table of all checkers |
 | own, own_file | loading user-defined checkers from Python files |
 | options | the options of all checkers |
-| functions | renames the functions (``Op.f``) that clients called; refuses those that a checker does not know |
+| functions | normalizes operation names (``Op.f``) and rejects unsupported ones |
 | selftest, pairs | tries every checker on pairs of histories that differ in one op |
 | online, running, stepwise, following | online checking (during a run): its interface and three implementations |
-| operations, micro_ops, requests | invocations paired with completions; reads and writes in them; entries of logs |
+| operations, micro_ops, requests | paired invocations and completions; their reads and writes; log entries |
 | words | formatting of names, times and lists for messages |
 | faults | faults and phases of a history |
 | memory | the memory that a process used |
 | models | sequential specifications |
-| linearizability | one total order that explains every key |
-| txn | cycles and other anomalies of transactions of lists and of registers |
+| linearizability | the linearizability checker |
+| txn | isolation anomalies in list and register transactions |
 | consistency | sessions, causality, long forks, banks, predicates |
 | collections | sets, queues, counters, logs, ids |
 | coordination | locks, leases, watches |
 | replicas | agreement, divergence, Raft's invariants, convergence, CRDTs |
 | liveness | progress, elections, start-up, availability |
 | runs | sanity checks of the run: well-formed history, effective faults, enough operations |
-| kernels | inner loops, compiled where a compiler is at hand |
+| kernels | inner loops, compiled if a compiler is available |
 """
 
 from __future__ import annotations
@@ -72,7 +72,7 @@ def check(
     model: str | Model | None = None,
     **options: Any,
 ) -> Result:
-    """Judge a history: ops, or the path of a file in any format of ``checkers.formats``.
+    """Check a history, given as ops or as the path of a file in any format of ``checkers.formats``.
 
     ``model`` and ``options`` go to the checker as ``record.options``. The options ``names``, ``fields`` and ``keys``
     translate a history that names its functions or fields differently (``checkers.formats.Meant``). Raises

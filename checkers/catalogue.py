@@ -37,8 +37,8 @@ def _kinds(anomalies: Sequence[str]) -> str:
 
 
 def purpose(name: str) -> str:
-    """Return the first sentence about a checker: from its module's docstring, or from its class's where one module
-    holds several checkers.
+    """Return a checker's one-sentence description: the first sentence of its module docstring, or of its class
+    docstring if the module defines several checkers.
     """
     target = registry.BUILT_IN[name]
     module, _, attribute = target.partition(":")

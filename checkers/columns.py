@@ -73,9 +73,12 @@ class Column(NamedTuple):
 class History(Sequence[Op]):
     """The ops of one run, as arrays.
 
-    ``process`` is an integer; if negative, it stands for the name ``names[-1 - process]`` (-1: the nemesis). ``f`` is
-    an index in ``fs``, ``node`` one in ``strings`` (-1 for none), ``time`` is in ns. All arrays are int64 but
-    ``type`` (uint8), ``f`` and ``node`` (int32).
+    - ``process``: the process id. A negative id stands for the name ``names[-1 - process]``; -1 is the nemesis.
+    - ``f``: the operation name, as an index into ``fs``.
+    - ``node``: the node name, as an index into ``strings``, or -1 for none.
+    - ``time``: nanoseconds.
+
+    ``type`` is uint8, ``f`` and ``node`` are int32, and the other arrays are int64.
     """
 
     notes: tuple[str, ...] = ()

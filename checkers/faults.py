@@ -58,8 +58,8 @@ class Fault(msgspec.Struct):
 
     @property
     def observed(self) -> dict[str, Any]:
-        """The raw measurements in ``evidence``, without the derived fields ``bit`` (had an effect) and ``idle`` (why
-        not). If there are no measurements, the whole evidence.
+        """The fault's raw measurements: ``evidence`` without the summary fields ``bit`` (whether the fault had an
+        effect) and ``idle`` (why it had none). If no other fields exist, ``evidence`` is returned unchanged.
         """
         evidence = self.evidence
         return {name: seen for name, seen in evidence.items() if name not in ("bit", "idle")} or evidence
@@ -91,7 +91,9 @@ class Fault(msgspec.Struct):
 
     @property
     def since(self) -> int:
-        """When the nemesis began to apply the fault, in ns; ``start`` is recorded once it is applied."""
+        """The time, in ns, at which injection of the fault began. This can be earlier than the ``start`` op, which is
+        recorded when injection has finished.
+        """
         assert self.start is not None
         value = self.start.value.get("since") if isinstance(self.start.value, dict) else None
         return min(value, self.start.time) if type(value) is int else self.start.time

@@ -118,7 +118,7 @@ class Following:
         return self._batch.check(Record(history, options={**self._options, **more}))
 
     def violated(self) -> bool:
-        """Return whether the last judgement found a violation that no later op can undo."""
+        """Return whether the most recent check found a violation that no later op can undo."""
         return self._violated
 
     def verdict(self) -> Verdict:

@@ -6,12 +6,12 @@
 | functions that a checker does not know | rejected: for example, reads cannot be judged without the writes |
 | values that are lists of reads, writes and appends | they are transactions, whatever the function's name |
 | a value that only the completion has | it becomes the invocation's value |
-| reads and locks with a value that may be a key | rejected, unless the option ``keys`` says what it is |
+| reads or lock ops whose argument looks like a key | rejected as ambiguous unless the option ``keys`` is set |
 | an update that returns ``false`` | the update counts as failed |
 | a completion that does not match its invocation | rejected |
 
-A checker's class lists the functions that it knows in ``functions``; a class without this attribute takes all. If the
-class has ``bearing``, the name of a field, the checker also knows any function whose value is a map with that field.
+A checker class lists its supported functions in ``functions``; without that attribute it accepts all. It may also set
+``bearing`` to a field name, to accept any op whose value is a map containing that field.
 """
 
 from __future__ import annotations
@@ -168,7 +168,9 @@ def _check_ambiguous_keys(history: History) -> None:
 
 
 def _echoes_argument(history: History, name: str) -> bool:
-    """Return whether ``name`` succeeded at least once, and always returned either its own argument or a map."""
+    """Return whether the operation ``name`` succeeded at least once, and always returned either its own argument or a
+    map.
+    """
     pairs = pair(history)
     done = _mask_of(history, pairs, [name], OK)
     kind, word = history.value
@@ -283,7 +285,8 @@ def _false_as_failure(history: History, pairs: Pairs) -> History:
 def _check_completions(history: History, pairs: Pairs, puts: list[str]) -> History:
     """Check that write completions match their invocations, and return the history unchanged.
 
-    Raises MalformedHistoryError if at least half of the completions echo the written value, but some carry another.
+    Raises MalformedHistoryError if a completion's value differs from the written value. The check applies only if the
+    system echoes written values, meaning that at least half of the completions match.
     """
     kind, word = history.value
     done = np.flatnonzero(_mask_of(history, pairs, puts, OK))

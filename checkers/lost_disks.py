@@ -155,7 +155,7 @@ class _Rewriter:
     def _excuses(self, begin: Op, end: Op) -> bool:
         node = end.node or begin.node or ""
         if any(begin.time <= loss <= end.time for loss in self._losses.get(node, ())):
-            return True  # the member may have answered before or after it lost its disk
+            return True  # the node may have answered before or after it lost its disk
         held: Sequence[tuple[int, int]] = ()
         if begin.f == "read":
             held = self._shown.get(node, ())

@@ -1,7 +1,7 @@
 """The columnar file of a history: numpy's ``.npz``, uncompressed. Equal histories give equal bytes.
 
-Members: the arrays of ``History``, with integers as narrow as possible, and ``meta``, a JSON object as bytes with
-format, names and strings. Two million ops load in a tenth of a second; their JSON lines take a second.
+The archive holds the arrays of ``History``, each in the narrowest integer type that fits, and ``meta``, a JSON object
+with the format and the name and string tables. Two million ops load in 0.1 s, compared with 1 s from JSON lines.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ class _Meta(msgspec.Struct):
 
 
 def save(history: History, path: Path, origin: dict[str, Any] | None = None) -> None:
-    """Write a history to a file. ``origin`` describes its source, and ``load_origin`` returns that unchanged."""
+    """Write a history to an .npz file. ``origin`` is metadata about its source, which ``load_origin`` reads back."""
     meta = _Meta(
         FORMAT, history.fs, history.names, history.strings, [str(n) for n in history.others], origin or {}
     )

@@ -63,7 +63,9 @@ class OwnCheck:
 
 
 def checker(name: str) -> Callable[[], Checker]:
-    """Return the class or function that creates the checker of a file. Raises OwnFileError if the file has none."""
+    """Load the Python file ``name`` and return a factory for the checker that it defines. Raises OwnFileError if it
+    defines none.
+    """
     namespace = load(name)
     if "CHECKER" in namespace:
         made: Callable[[], Checker] = namespace["CHECKER"]

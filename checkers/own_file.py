@@ -17,9 +17,7 @@ class OwnFileError(ValueError):
 
 
 def load(name: str) -> dict[str, Any]:
-    """Run a Python file and return what it defines, by name. It runs again only if it has changed. Raises
-    OwnFileError.
-    """
+    """Execute a Python file and return its globals, which are cached until the file changes. Raises OwnFileError."""
     path = Path(name).absolute()
     if not path.is_file():
         raise OwnFileError(f"{name}: no such file; expected a Python file")

@@ -1,4 +1,4 @@
-"""The input of a checker: history, trace and options of a run. All of it is data."""
+"""The input of a checker: the history, trace and options of a run, as plain data."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ class TraceEvent(msgspec.Struct, gc=False):
     """One line of trace.jsonl.
 
     ``index`` is its line number from 0, ``step`` the run's event counter. ``hash`` is the rolling state hash of the
-    cluster (simulation only): two runs of one seed agree on it until they diverge. docs/formats.md documents the
-    kinds and their ``data``.
+    cluster (simulation only): comparing it between two runs of one seed shows where they diverge. docs/formats.md
+    documents the kinds and their ``data``.
     """
 
     index: int
@@ -29,11 +29,11 @@ class TraceEvent(msgspec.Struct, gc=False):
 
 
 class Record(msgspec.Struct):
-    """The history of a run, and what else a checker may read.
+    """The history of a run, with the other inputs of a checker.
 
     ``trace`` can be iterated more than once (a list, or a reader that opens the file anew). ``options`` come from the
-    workload and the campaign (name of the model, nodes, limits such as ``max_recovery_s``). The evidence of faults is
-    in the history, in the nemesis' ops (docs/formats.md).
+    workload and the campaign (name of the model, nodes, limits such as ``max_recovery_s``). The measured effects of
+    faults are recorded in the history's nemesis ops (docs/formats.md).
     """
 
     history: Sequence[Op]

@@ -1,8 +1,8 @@
 """The base class of online checkers that process a history one op at a time.
 
 ``Running`` pairs the ops (checkers/kernels/paired.py), and calls ``began`` for each invocation and ``ended`` for each
-completion. ``check`` feeds a whole history to the same code, so both ways give the same verdict on every prefix. An
-operation that is still open counts as one with an unknown outcome.
+completion. ``check`` feeds a whole history to the same code, so online and batch checking give the same verdict on
+every prefix. An operation that is still open counts as one with an unknown outcome.
 """
 
 from __future__ import annotations

@@ -1,22 +1,22 @@
 """Self-tests for checkers: given two records that differ in one op or event, a checker must accept only one.
 
-The pairs are data, ``pairs/<checker>.yaml`` in the package of the checker, a list of cases. A case has a record,
-which is valid, and its *twin*, the record with some ops or events replaced, which is invalid::
+The cases are listed in ``pairs/<checker>.yaml`` in the checker's package. Each case has a valid record and an invalid
+*twin*, which is the same record with an op or event replaced::
 
     - anomaly: stale             # the only type of anomaly that the twin shows
       options: {linearizable: true}   # also ``nodes``; both optional
-      ops:                       # process, type, f, key, value; perhaps a map of time_ms, node, error, index
+      ops:                       # process, type, f, key, value; optionally a map of time_ms, node, error, index
         - [0, invoke, add, null, 1]
         - [0, ok, add, null, 1]
         - [1, invoke, read, null, null]
         - [1, ok, read, null, [1]]
       twin: {3: [1, ok, read, null, []]}   # position -> the op that stands there instead; null: the op is left out
-      trace: [[n0, role, {role: leader, term: 1}]]   # node, kind, data; perhaps a map of time_ms
+      trace: [[n0, role, {role: leader, term: 1}]]   # node, kind, data; optionally a map of time_ms
       twin_trace: {0: [n0, role, {role: leader, term: 2}]}
 
-An op is at ``time_ms`` or, without it, a millisecond after the one before. Some checkers never say "invalid". For
-them a case has ``verdict: unknown``, which is then the expected verdict of the twin. Such a case needs no
-``anomaly``; ``why`` may give a part of the expected reason.
+An op's ``time_ms`` defaults to one millisecond after the previous op. Some checkers never say "invalid". For them a
+case has ``verdict: unknown``, which is then the expected verdict of the twin. Such a case needs no ``anomaly``;
+``why`` may give a part of the expected reason.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
 """The base class of checkers that consume ops and trace events one at a time, during a run or after it.
 
-For checkers that need only ops, paired to operations, see checkers/running.py. Ops and trace events may be
-interleaved in any way, as long as each keeps its own order: the verdict does not depend on how the two were mixed.
-``check`` passes all ops, then all events.
+Checkers that need only client operations use checkers/running.py instead. The verdict does not depend on how ops and
+trace events are interleaved, as long as each stream stays in order. ``check`` passes all ops, then all events.
 """
 
 from __future__ import annotations
@@ -70,7 +69,9 @@ class Stepwise:
         raise NotImplementedError
 
     def check(self, record: Record) -> Result:
-        """Check a whole record with a fresh instance, and link anomalies about log entries to client operations."""
+        """Check a whole record with a fresh instance. Anomalies that concern replicated log entries are annotated
+        with the corresponding client operations.
+        """
         fresh = type(self)({"nodes": record.nodes, **record.options})
         fresh.observe_all(record.history)
         observe = fresh.observe_trace
@@ -124,8 +125,8 @@ class Disturbances:
         return [f for f in faults(self.ops) if f.start is not None]
 
     def spans(self, end: int) -> list[tuple[int, int]]:
-        """Return when faults were in force, in ns, merged and in order. A fault that was never healed lasts until
-        ``end``.
+        """Return the sorted, merged (start, stop) intervals, in ns, during which any fault was active. A fault that
+        was never healed lasts until ``end``.
         """
         merged: list[tuple[int, int]] = []
         for first, last in sorted(span(fault, end) for fault in self.faults()):

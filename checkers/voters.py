@@ -9,7 +9,7 @@ from checkers.stepwise import integer
 
 
 class Configuration(msgspec.Struct, frozen=True):
-    """The members of a cluster from the log entry at ``index`` on."""
+    """A cluster membership that takes effect at the log entry ``index``."""
 
     index: int
     voters: frozenset[str]

@@ -47,7 +47,7 @@ def identities(values: Collection[Any]) -> frozenset[Hashable]:
 
 
 def quantiles_ms(durations_ns: Sequence[int]) -> dict[str, float]:
-    """Compute nearest-rank quantiles in ms, exactly; the floats are for display. Empty without durations."""
+    """Return the nearest-rank quantiles of the durations in milliseconds, or {} if there are no durations."""
     if not durations_ns:
         return {}
     ordered = sorted(durations_ns)

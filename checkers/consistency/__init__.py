@@ -3,7 +3,7 @@
 | module | what |
 |---|---|
 | sessions | read your writes, monotonic reads and writes, writes follow reads |
-| causal, causal_lists | causal consistency: of registers through checkers/txn, and of lists |
+| causal, causal_lists | causal consistency of registers (using checkers/txn) and of lists |
 | accesses | the reads and writes of all kinds of operations, as arrays |
 | causal_register, causal_reverse, monotonic | Jepsen's tests of these names |
 | long_fork | two readers that see two writes in opposite orders |

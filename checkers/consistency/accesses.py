@@ -1,6 +1,6 @@
 """The reads and writes of a history as arrays, from plain operations, compare-and-sets and transactions.
 
-``accesses`` does for all operations at once what ``micro_ops`` and ``outcome`` (checkers/micro_ops.py) do for one.
+This is the vectorized counterpart of checkers/micro_ops.py.
 """
 
 from __future__ import annotations
@@ -63,7 +63,9 @@ def items(pool: Column, lists: Int64) -> tuple[Int64, Int64]:
 
 
 class _Flat(NamedTuple):
-    """Micro-operations as arrays. ``of``: the operation that each belongs to; ``did``: R, APPEND or W."""
+    """Micro-operations (reads, writes and appends) as parallel arrays. ``of`` holds the index of the enclosing
+    operation, and ``did`` the type: R, APPEND or W.
+    """
 
     of: Int64
     did: Int8
@@ -106,8 +108,9 @@ def _equal(one: Column, other: Column) -> Bools:
 
 
 def _transactions(history: History, sizes: Int64) -> Bools:
-    """Mark the ops whose value is a list of micro-operations, [function, key, value]. ``sizes``: the lengths of
-    values that are lists.
+    """Return a mask of the ops whose value is a transaction, that is, a list of [function, key, value] triples.
+
+    ``sizes`` holds the length of each op's value, if that value is a list.
     """
     pool, word = history.pool, history.value.word
     found = sizes > 0

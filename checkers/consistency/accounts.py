@@ -16,8 +16,10 @@ ROUNDING = 1e-9
 
 
 class _Read(NamedTuple):
-    """A read after the last transfer. ``begin`` is the position of its invocation, and ``since`` the position from
-    which on its node has shown these balances.
+    """A read of all accounts that began after the last transfer ended.
+
+    ``begin`` is the history index of its invocation. ``since`` is the index at which the same node started returning
+    these balances.
     """
 
     invoke: Op
@@ -28,10 +30,10 @@ class _Read(NamedTuple):
 
 
 class ExpectedBalances:
-    """The balances that transfers lead to, and whether reads after the last transfer agree.
+    """A tracker that computes the expected bank balances from the transfers and compares the last reads with them.
 
-    A read agrees if it shows all acknowledged transfers, and some subset of those with an unknown outcome.
-    ``opening``: the balance that every account had at first.
+    A read that follows the last transfer is correct if it reflects all acknowledged transfers plus any subset of
+    those with an unknown outcome. ``opening`` is the initial balance of every account.
     """
 
     def __init__(self, opening: float) -> None:
@@ -65,7 +67,7 @@ class ExpectedBalances:
             self._unsure.append((giver, taker, amount))
 
     def finish(self, position: int) -> None:
-        """Record the start of the final reads, by which replicas must have caught up."""
+        """Record that the run's final read phase starts at ``position``. Replicas must have caught up by then."""
         self._final = position
 
     def read(self, invoke: Op, begin: int, op: Op, end: int, balances: dict[str, Any]) -> None:
@@ -78,7 +80,7 @@ class ExpectedBalances:
         self._by_node[node] = self._reads[_key(balances)] = _Read(invoke, op, balances, begin, since)
 
     def judge(self, found: Findings) -> dict[str, Any]:
-        """Add lost transfers and stuck replicas to ``found``. Return the coverage."""
+        """Add lost transfers and stuck replicas to ``found``. Return statistics on what was checked."""
         reads = [read for read in self._reads.values() if self._is_final(read)] or list(self._reads.values())
         subsets = Subsets(self._unsure)
         agrees = {_key(read.balances): self._agrees(read.balances, subsets) for read in reads}
@@ -96,7 +98,9 @@ class ExpectedBalances:
         return self._opening + self._acknowledged.get(account, 0)
 
     def _out_of_range(self, balances: dict[str, Any]) -> str | None:
-        """Return an account whose balance is below or above all that unknown transfers allow, or None."""
+        """Return an account whose balance is too low or too high, no matter which of the transfers with an unknown
+        outcome took effect. Return None if there is no such account.
+        """
         low = {account: self._expected(account) for account in balances}
         high = dict(low)
         for giver, taker, amount in self._unsure:
@@ -110,7 +114,10 @@ class ExpectedBalances:
         return None
 
     def _agrees(self, balances: dict[str, Any], subsets: Subsets) -> bool | None:
-        """Return whether the transfers explain the balances; None if only the range of each was checked."""
+        """Return whether the recorded transfers can produce ``balances``.
+
+        Returns None if every balance is within its possible range but the exact check was not feasible.
+        """
         if self._out_of_range(balances) is not None:
             return False
         if not self._unsure:
@@ -138,7 +145,9 @@ class ExpectedBalances:
         )
 
     def _compare_nodes(self, agrees: Mapping[Hashable, bool | None], found: Findings) -> None:
-        """Report two nodes whose final reads differ, unless a late transfer may have come between the reads."""
+        """Report divergence if the final reads of two nodes differ, unless a timed-out transfer may have taken effect
+        between the two reads.
+        """
         final = [read for _, read in sorted(self._by_node.items()) if self._is_final(read)]
         for one, other in combinations(final, 2):
             differing = [a for a, n in one.balances.items() if other.balances.get(a, n) != n]

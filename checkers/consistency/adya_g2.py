@@ -3,7 +3,7 @@
 Each ``insert`` of a key is a transaction that first queries by a predicate whether the key has a row, and fails if
 there is one. If two inserts of a key both succeed, neither saw the other's row, so each must come before the other.
 This is an anti-dependency cycle over a predicate, Adya's G2 (thesis, section 4.2.2). The value is
-``[key, [a_id, b_id]]`` as Jepsen's ``independent`` tuples have it, or ``[a_id, b_id]`` with the key in the op.
+``[key, [a_id, b_id]]`` (Jepsen's ``independent`` format), or ``[a_id, b_id]`` with the key in the op.
 """
 
 from __future__ import annotations
@@ -17,10 +17,9 @@ from checkers.words import canonical, seconds, who
 
 
 class AdyaG2(Running):
-    """A checker that finds keys of which two inserts succeeded, though each had to find first that the key has no
-    row.
+    """A checker for Adya's G2 anomaly: two insert-if-absent transactions on the same key both succeeded.
 
-    No options. Memory grows with the inserted keys, as each may be inserted again.
+    No options. Memory grows with the number of keys, because any key may be inserted again later.
     """
 
     name = "adya-g2"

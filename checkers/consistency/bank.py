@@ -5,18 +5,19 @@ Under snapshot isolation and stronger models a read shows a state between two tr
 | anomaly | meaning |
 |---|---|
 | unknown-account | a read shows an account that does not exist |
-| nil-balance | an account has no balance, or one that is no number |
+| nil-balance | an account has no balance, or one that is not a number |
 | wrong-total | the balances do not add up to the total |
 | negative-balance | an account is overdrawn although that is not allowed |
-| lost-transfer | acknowledged transfers are in no read that began after the last transfer |
+| lost-transfer | the reads after the last transfer do not reflect all acknowledged transfers |
 | divergence | replicas still differ in the final reads |
 
-The last two keep the total. They are looked for if the option ``balance`` says what each account had at first
-(accounts.py). Before the final reads, a read may be stale by any amount.
+Lost transfers and divergence leave the total intact, so they are detected only if the option ``balance`` gives the
+accounts' initial balance (accounts.py). Before the final reads, a read may be stale by any amount.
 
-A read is reported for the first of these that applies. Its value is a map of account to balance, a list of
-[account, balance], a transaction's list of ["r", account, balance], or the balances alone, in the order of the option
-``accounts`` (without that option accounts are numbered from 0). Fractional totals may differ by one part in 10^12.
+A read is reported under the first anomaly in the table that applies. A read's value is a map of account to balance, a
+list of [account, balance], a transaction's list of ["r", account, balance], or the balances alone, in the order of
+the option ``accounts`` (without that option accounts are numbered from 0). Fractional totals may differ by one part
+in 10^12.
 """
 
 from __future__ import annotations
@@ -40,11 +41,11 @@ class Bank(Running):
     """A check that the balances in every read of all accounts add up to the same total.
 
     Options: ``accounts`` (a list; default: any), ``total`` (default: the total of the first complete read),
-    ``negative_balances`` (default false: an account may not be overdrawn), ``balance`` (the first balance of every
-    account; default: unknown, and lost transfers are not looked for).
+    ``negative_balances`` (default false: an account may not be overdrawn), ``balance`` (the initial balance of every
+    account; default: unknown, which disables the detection of lost transfers).
 
-    Accounts are compared as text, because keys of JSON maps are texts. Memory grows with the transfers of unknown
-    outcome.
+    Account names are compared as strings, like JSON object keys. Memory grows with the number of transfers whose
+    outcome is unknown.
     """
 
     name = "bank"
@@ -130,22 +131,23 @@ class Bank(Running):
         if self._reads:
             coverage |= {"lowest_total": self._lowest, "highest_total": self._highest}
         unknown = "" if self._reads else "no read of the accounts was ok"
-        found = self.found.copy()  # later ops may refute what the last reads show
+        found = self.found.copy()  # a copy, because the anomalies added below are provisional
         if self._expected is not None:
             coverage |= self._expected.judge(found)
         return conclude(self.name, self.anomalies, found, coverage, unknown)
 
 
 def _same(total: Any, other: Any) -> bool:
-    """Return whether two amounts are equal, up to rounding errors if they are fractions."""
+    """Return whether two amounts are equal, allowing for floating-point rounding errors."""
     if isinstance(total, float) or isinstance(other, float):
         return math.isclose(total, other, rel_tol=ROUNDING, abs_tol=ROUNDING)
     return bool(total == other)
 
 
 def _balances(op: Op, order: list[str]) -> dict[str, Any] | None:
-    """Return the balances that a read saw, by account; None for a transaction that writes. ``order``: the names of
-    the accounts, for balances without names.
+    """Return the balances that a read returned, by account, or None if ``op`` is a transaction that writes.
+
+    ``order`` supplies the account names if the read returned a bare list of balances.
     """
     value = op.value
     if isinstance(value, dict):

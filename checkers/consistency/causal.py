@@ -1,12 +1,13 @@
 """Does everybody who sees a write also see what came before it? ("causal")
 
 Judges causal consistency of plain reads and writes, compare-and-sets and transactions. The causal past of an
-operation has all that its process did before, and the past of each write that it read. Each read must return the last
-write in its past; a read of a list must show all appends in it. Every operation is judged as a transaction under the
-model ``causal-consistency``, with the anomalies of checkers/txn.
+operation consists of the earlier operations of its process, the writes that it read, and their causal pasts. A
+register read must return the last write in its causal past; a list read must include every append in its causal past.
+Every operation is judged as a transaction under the model ``causal-consistency``, with the anomalies of checkers/txn.
 
-The option ``level``: ``ccv`` (default), causal convergence: all replicas order concurrent writes alike. ``cc``: each
-read may assume an order of its own (Bouajjani, Enea, Guerraoui, Hamza, On Verifying Causal Consistency, POPL 2017).
+The option ``level`` is ``ccv`` or ``cc``. Under ``ccv`` (causal convergence, the default), all replicas must order
+concurrent writes the same way. Under ``cc``, each read may order them differently (Bouajjani, Enea, Guerraoui, Hamza,
+On Verifying Causal Consistency, POPL 2017).
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ MODEL = {"model": "causal-consistency"}
 
 
 def level_of(options: Mapping[str, Any]) -> str:
-    """Return the option ``level``. Raises ValueError if there is no such level."""
+    """Return the causal consistency level in ``options``: ``ccv`` or ``cc``. Raises ValueError for any other."""
     level = options.get("level", "ccv")
     if level not in LEVELS:
         raise ValueError(f"causal: level is {level!r}, expected {' or '.join(LEVELS)}")
@@ -40,7 +41,7 @@ def level_of(options: Mapping[str, Any]) -> str:
 
 
 class Causal:
-    """A check that whoever sees a write also sees what came before it.
+    """A causal consistency checker: a process that sees a write must also see all writes that causally precede it.
 
     Options: ``level``: ``ccv`` (default: causal convergence) or ``cc`` (causal consistency); ``initial``: the
     value of a register that nobody wrote (default: nil).

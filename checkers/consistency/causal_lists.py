@@ -1,9 +1,9 @@
 """Causal consistency of lists.
 
-A read must show all appends in its causal past. It must not show append A before append B if A's author already knew
-B. Concurrent appends may be missing anywhere: if 2 and 3 are appended concurrently, one read may return [1, 2, 3] and
-another one [1, 3]. ``list-append`` rules this out. If replicas are ``converging``, one order of all appends must
-explain all reads.
+A read must show all appends in its causal past. It must not show append A before append B if B causally precedes A.
+Concurrent appends may be missing anywhere: if 2 and 3 are appended concurrently, one read may return [1, 2, 3] and
+another one [1, 3]. (The stricter ``list-append`` checker forbids this.) Under causal convergence, all reads must also
+agree on one order of the appends.
 """
 
 from __future__ import annotations
@@ -156,16 +156,18 @@ def _inversion(past: Past, seen: Int32) -> tuple[int, int] | None:
 
 
 def _successive(reads_from: ReadsFrom) -> Int64:
-    """Return each index i at which ``reads_from.by`` holds, at i and i + 1, the writers of adjacent elements in
-    the same read.
+    """Find adjacent elements in the lists that were read.
+
+    ``reads_from.by`` holds the writer of every element of every read, concatenated. Returns each index i for which
+    entries i and i + 1 belong to the same read.
     """
     read = np.repeat(np.arange(len(reads_from.reads)), reads_from.high - reads_from.low)
     return np.flatnonzero(read[1:] == read[:-1])
 
 
 class _Reasons:
-    """An explainer of why operation A precedes operation B: B has read an element that A had appended, or a third
-    operation has read a list in which A's element stands before B's.
+    """A generator of explanations for dependency edges. A precedes B either because B read an element that A
+    appended, or because some read returned A's element before B's.
     """
 
     def __init__(self, micro: Micro, reads_from: ReadsFrom) -> None:

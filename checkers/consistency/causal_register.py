@@ -34,8 +34,8 @@ class _Register(msgspec.Struct):
 
 
 class CausalRegister(Running):
-    """A checker of Jepsen's causal register test: one client's read, write 1, read, write 2, read must execute in
-    order.
+    """A checker of Jepsen's causal register test: one client issues five operations (read, write 1, read, write 2,
+    read), which must take effect in that order.
 
     Options: ``initial``: the value before any write (default 0). Memory: one value per key.
     """

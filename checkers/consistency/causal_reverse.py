@@ -7,9 +7,8 @@ the list of all values it saw.
 A read that saw a write w must also have seen all writes that were acknowledged before w began. For example, 1 and 2
 are acknowledged, then 3 is written: a read that returns 3 must return 1 and 2, too.
 
-The checker sorts the writes of a key by their acknowledgements. Let R(w) be the number of writes acknowledged before
-w began; these are the first R(w) of the sorted ones. So for each read only the greatest R(w) of the writes that it
-saw matters: the read must have that many of the first writes.
+The checker lists each key's writes in acknowledgement order, so the writes that precede any given write form a prefix
+of that list. A read must contain the longest such prefix among the writes that it saw.
 """
 
 from __future__ import annotations
@@ -30,16 +29,16 @@ class _Key:
     __slots__ = ("order", "rank", "writes")
 
     def __init__(self) -> None:
-        # value -> how many writes had been acknowledged when its first write began, and the invocation of that write
+        # value -> (number of writes acknowledged before this value's first write began, that write's invocation)
         self.writes: dict[Hashable, tuple[int, Op]] = {}
         self.rank: dict[Hashable, int] = {}  # value -> its rank among the acknowledged writes
         self.order: list[tuple[Hashable, Op]] = []  # acknowledged writes, in completion order
 
 
 class CausalReverse(Running):
-    """A checker that finds reads that see a write, and miss another one that had ended before that write began.
+    """A checker for reads that see a write B but miss a write A that completed before B began.
 
-    No options. Memory grows with the values, as a read returns all of them.
+    No options. Memory grows with the number of written values, because any read may return them all.
     """
 
     name = "causal-reverse"

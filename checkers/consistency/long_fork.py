@@ -1,17 +1,16 @@
 """Do two readers see two independent writes in opposite orders? ("long-fork") After Jepsen's test of that name.
 
-Snapshot isolation forbids this, parallel snapshot isolation (Sovran et al., SOSP'11) allows it. Each key is
-written at most once; a read transaction reads a group of keys. A read is then the set of keys it found
-written, and under snapshot isolation the reads of one group form a chain by inclusion. Reads are compared
-with others of the same group of keys.
+Snapshot isolation forbids this, parallel snapshot isolation (Sovran et al., SOSP'11) allows it. Each key is written
+at most once; a read transaction reads a group of keys. Under snapshot isolation, the sets of writes that two reads
+saw must be nested: one contains the other. Reads are compared with others of the same group of keys.
 
 | anomaly | meaning |
 |---|---|
-| long-fork | of two reads of a group, each saw a write that the other did not |
+| long-fork | two reads of the same keys each saw a write that the other did not |
 | unwritten-value | a read saw a value that nobody wrote to the key, or whose write failed or had not begun |
 
-An operation's value is a list of ["r", key, value] and ["w", key, value]; a plain ``read`` or ``write`` of one
-key counts as one of these.
+An operation's value is a list of ["r", key, value] and ["w", key, value]; a plain ``read`` or ``write`` of one key
+counts as a list of length one.
 """
 
 from __future__ import annotations
@@ -38,8 +37,8 @@ class LongFork(Running):
 
     Options: ``initial``: the value of a key that nobody wrote (default: nil).
 
-    Memory grows with the groups of keys that are read together, as each may be read again. A group of k keys keeps at
-    most k + 1 reads: one that found none of its keys written, one that found one key written, and so on.
+    Memory grows with the number of key groups that are read together, because any group may be read again. For a
+    group of k keys, at most k + 1 reads are stored: one for each possible number of observed writes.
     """
 
     name = "long-fork"

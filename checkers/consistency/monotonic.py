@@ -1,9 +1,8 @@
 """Does a value that can only grow (a counter, a sequence, a time stamp, a revision) ever go back? ("monotonic")
 
-An ok operation returns what it saw: a number for the op's key, or a map of keys to numbers. Of two operations of one
-process, the later one must not see a smaller number; with ``realtime`` the same holds for two processes, if one
-operation ended before the other began. Operations that saw several keys at one moment must have an order in which no
-key goes back.
+A successful operation returns a number for its key, or a map of keys to numbers. The numbers that one process sees
+for a key must never decrease. With the option ``realtime``, this also holds across processes for operations that do
+not overlap. It must also be possible to order all multi-key reads so that no key's value decreases.
 
 | anomaly | meaning |
 |---|---|
@@ -39,13 +38,13 @@ class Observation(NamedTuple):
 
 
 class Monotonic(Running):
-    """A checker that finds values that went back, though they can only grow, such as sequences and revisions.
+    """A checker that verifies that values such as sequence numbers and revisions never decrease.
 
-    Options: ``realtime`` (default false: compare only within a process), ``fs`` (default ["read"]: the functions
-    that see values).
+    Options: ``realtime`` (default false: compare only within a process), ``fs`` (default ["read"]: the operations
+    whose results are checked).
 
-    Memory: one number per key, and one per process and key; those of a process that died are forgotten. Operations
-    that saw several keys are all kept, and are checked for cycles only when a result is requested.
+    Memory: one number per key, and one per live process and key. Operations that saw several keys are all kept, and
+    are checked for cycles only when a result is requested.
     """
 
     name = "monotonic"
@@ -138,7 +137,7 @@ def _of(key: Hashable) -> str:
 
 
 def _values(invoke: Op, op: Op) -> dict[Hashable, Any]:
-    """Return what an operation saw, by key. Raises MalformedHistoryError for a value that is no number."""
+    """Return the number that an operation read for each key. Raises MalformedHistoryError for a non-number."""
     seen = op.value if isinstance(op.value, dict) else {invoke.key: op.value}
     for value in seen.values():
         if value is not None and (not isinstance(value, int | float) or isinstance(value, bool)):
@@ -159,8 +158,8 @@ def contrary(seen: Sequence[Mapping[Any, Any]]) -> list[tuple[int, Any]]:
         for key, value in values.items():
             by_key.setdefault(key, {}).setdefault(value, []).append(at)
     for key, by_value in by_key.items():
-        # A fence is a node of the graph that stands between a value and the next greater one: all operations that saw
-        # the one value lead to the fence, and it leads to all that saw the other. This needs fewer edges than pairs.
+        # To avoid a quadratic number of edges, put a helper node (``fence``) between consecutive values: readers of
+        # the smaller value -> fence -> readers of the larger value.
         fence = -1
         for value in sorted(by_value):
             if fence >= 0:

@@ -5,28 +5,24 @@ Weakly Consistent Replicated Data (PDIS 1994).
 
 | anomaly | the guarantee that is broken |
 |---|---|
-| monotonic-writes | a write is ordered after the session's writes before it |
-| writes-follow-reads | a write is ordered after the versions that the session had read before it |
-| read-your-writes | a read returns no version older than the session's writes before it |
-| monotonic-reads | a read returns no version older than those the session had read before |
+| monotonic-writes | a write is ordered after the session's earlier writes |
+| writes-follow-reads | a write is ordered after the versions that the session has already read |
+| read-your-writes | a read returns no version older than the session's earlier writes |
+| monotonic-reads | a read returns no version older than one that the session has already read |
 
-**The version order.** "Older" needs an order of a key's versions, and the history shows only some of it: the initial
-value (nil, the empty list) is oldest; a list that was read shows the order of its elements, and that the elements it
-lacks are newer; a cas shows which version it replaced. So the checker asks whether *any* total order of the key's
-versions agrees with all of this and with the guarantees. If none does, a cycle of constraints proves it. If several
-guarantees are in that cycle, the anomaly has the name of the one that comes last in the table. There the guarantees
-of reads follow those of writes, because writes decide the order and reads are judged by it. With the option
-``version_order: value`` the values themselves are the order (revisions, numbers that grow).
+The history reveals only part of a key's version order: the initial value is oldest, a list read shows the order of
+its elements and that missing elements are newer, and a cas shows which version it replaced. With the option
+``version_order: value``, versions are ordered by value instead.
 
-Constraints link only an op and those just before it: a read with the session's last read and its writes since then, a
-write with the session's last write and last read. The constraints with earlier ops follow from these, because an
-order is transitive.
+Each guarantee adds ordering constraints, and a cycle of constraints is a violation. If a cycle involves several
+guarantees, it is named after the one listed last in the table, so that reads are blamed rather than writes.
 
-The order is maintained while ops come (checkers/kernels/ordering.py). An op takes about constant time where versions
-are read in about the order in which they were written; a read that contradicts the known order costs a rearrangement.
+By transitivity, an op needs constraints only with its session's most recent read and writes. The order is updated
+incrementally (checkers/kernels/ordering.py), in about constant time per op if versions are read roughly in the order
+they were written.
 
-Each value may be written to a key only once, and never nil. A key is no longer checked once it is deleted or a value
-may have been written to it twice. A transaction counts as its reads and writes, in order.
+Written values must be non-nil and unique per key. A key is no longer checked once it is deleted or a value may have
+been written to it twice. A transaction counts as its reads and writes, in order.
 """
 
 from __future__ import annotations
@@ -67,8 +63,8 @@ Access = tuple[int, int, int]
 class Constraint(NamedTuple):
     """An ordering constraint: the version accessed by ``first`` is not newer than the one accessed by ``then``.
 
-    ``rank`` says where it comes from: one of the four session guarantees, or SHOWN if a list read or a cas revealed
-    it.
+    ``rank`` identifies the constraint's source: one of the four session guarantees, or SHOWN if a list read or a cas
+    revealed the order directly.
     """
 
     rank: int
@@ -114,7 +110,9 @@ class _Names:
 
 
 class _Sessions:
-    """What each process did to each key: its last read, its writes since that read, and its last write before it."""
+    """The recent accesses of each (process, key) pair: the last read, the write that preceded it, and all later
+    writes.
+    """
 
     def __init__(self) -> None:
         self._names = _Names()
@@ -138,7 +136,7 @@ class _Sessions:
         self._last[7 * session : 7 * session + 7] = array("q", (NONE, 0, 0, NONE, 0, 0, NONE))
 
     def last(self, session: int) -> tuple[Access, Access]:
-        """Return the last read and the last write of a session; their version is NONE if there is none."""
+        """Return a session's last read and last write. A missing read or write has the version NONE."""
         read, index, time, write, at, when, _ = self._last[7 * session : 7 * session + 7]
         return (read, index, time), (write, at, when)
 
@@ -169,7 +167,7 @@ class _Sessions:
 
 
 class Sessions(Running):
-    """A check that each session sees its own writes, and versions that never go back.
+    """A checker of the four session guarantees, such as read-your-writes and monotonic reads.
 
     Options: ``guarantees`` (a list of the anomalies' names; default all), ``version_order`` (``unknown``, the
     default, or ``value``), ``initial`` (the value of a register that nobody wrote; default: nil).

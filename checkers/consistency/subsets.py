@@ -1,8 +1,8 @@
 """Decides whether some subset of bank transfers changes the balances by given amounts.
 
-The problem includes subset sum, so the search has a limit. It counts steps, not time: a verdict is the same on every
-machine. The search chooses the net flow between one pair of accounts after the other, and turns back as soon as the
-remaining pairs cannot settle an account.
+This is at least as hard as subset sum, so the search is bounded. It counts steps rather than time, so that verdicts
+are the same on every machine. It picks a net flow for each pair of accounts in turn, and backtracks when the
+remaining pairs cannot produce an account's required change.
 """
 
 from __future__ import annotations
@@ -15,7 +15,9 @@ Transfer = tuple[str, str, int]
 
 
 class Subsets:
-    """A search among the subsets of ``transfers``. All its questions share ``STEPS_MAX`` steps."""
+    """A search for a subset of bank transfers that produces given balance changes. All queries on one instance share
+    a budget of ``STEPS_MAX`` steps.
+    """
 
     def __init__(self, transfers: Iterable[Transfer]) -> None:
         self._steps = STEPS_MAX
@@ -28,11 +30,13 @@ class Subsets:
                 self._steps -= len(flows)
 
     def reach(self, changes: Mapping[str, int]) -> bool | None:
-        """Return whether a subset changes each account by just this amount; None if the steps ran out."""
+        """Return whether some subset of the transfers produces exactly ``changes`` (account -> balance change), or
+        None if the search hit its step limit.
+        """
         accounts = sorted({*changes, *(account for pair in self._flows for account in pair)})
         number = {account: at for at, account in enumerate(accounts)}
         low, high = [0] * len(accounts), [0] * len(accounts)
-        levels = []  # each pair, with the changes to its two accounts that the pairs before it can make
+        levels = []  # per account pair: (a, b, net flows, ranges by which earlier pairs can change a and b)
         for (first, second), flows in sorted(self._flows.items()):
             a, b = number[first], number[second]
             levels.append((a, b, flows, range(low[a], high[a] + 1), range(low[b], high[b] + 1)))
@@ -48,7 +52,8 @@ class Subsets:
                 continue
             seen.add(state)
             a, b, flows, of_a, of_b = levels[left - 1]
-            # the flow that leaves both accounts nearest to the middle of their ranges is tried first
+            # Heuristic: prefer the flow that leaves each account's outstanding change closest to the middle of the
+            # range that the remaining transfers can produce.
             choices = [
                 (_off_centre(rest[a] + flow, of_a) + _off_centre(rest[b] - flow, of_b), flow)
                 for flow in flows

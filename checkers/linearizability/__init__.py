@@ -6,7 +6,7 @@
 | engine_choice | splits a history by key, tries the model's engines in order, and builds the result |
 | objects | the operations that may have happened, key by key, in columns |
 | engines | the interface of engines, and their table |
-| zones | engine: registers of which no observed value was written twice, in linear time |
+| zones | engine: registers whose observed values were each written once, in linear time |
 | search | engine: registers that reuse values; a compiled search |
 | table, states | engine: any model, by its step function; a compiled search |
 | datatypes | engines: queues, stacks, sets, counters, locks and lists, without a search |

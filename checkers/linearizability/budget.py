@@ -93,9 +93,10 @@ def effort(configurations_max: int, megabytes: float = 1000.0) -> Budget:
 
 
 class Allowance:
-    """An adapter through which a compiled search charges a ``Budget``. Each key gets an equal share of what remains.
+    """An adapter that lets a compiled search report its work to a ``Budget``. The remaining budget is split evenly
+    among the keys still to check.
 
-    The caller sets ``search``, whose attribute ``current`` is the key being checked.
+    The caller must set ``search``; the adapter reads ``search.current`` to learn which key is being checked.
     """
 
     def __init__(self, budget: Budget, keys: int) -> None:

@@ -37,8 +37,8 @@ def model_named(name: str) -> Model:
 
 
 def model_of(options: Mapping[str, Any], given: Model | None = None) -> Model:
-    """Return ``given`` or else the model in ``options["model"]``, starting from ``options["initial"]`` if that is
-    set.
+    """Return the model ``given``, or else the one in ``options["model"]``. If ``options["initial"]`` is set, it
+    becomes the model's initial value.
     """
     model = given or options.get("model", CAS_REGISTER)
     if not isinstance(model, Model):

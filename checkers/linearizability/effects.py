@@ -88,7 +88,8 @@ def effects_of(
 class _Coded(NamedTuple):
     """An encoding of register values as ids in ``range(size)``; ``value(id)`` decodes one.
 
-    Unless values are hashed, the integer n has the id ``n + integers`` and the i-th string the id ``i + texts``.
+    ``integers`` and ``texts`` are offsets: the integer n has the id ``n + integers``, and the history's i-th string
+    has the id ``i + texts``. The offsets do not apply if the ids were assigned by hashing.
     """
 
     size: int

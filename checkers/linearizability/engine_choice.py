@@ -57,8 +57,8 @@ def judge(history: Sequence[Op], model: Model, engines: Iterable[str], budget: B
     }
     if not tally.ok:
         total = len(pairs.begin)
-        # A history in which all operations failed is valid, as with Knossos. In a run, the checker "stats" makes the
-        # verdict unknown.
+        # A history in which every operation failed is trivially linearizable, as in Knossos. Such a test run still
+        # does not pass, because the "stats" checker reports it as unknown.
         if total and tally.failed == total:
             why = "nothing to contradict: no operation happened, all failed"
             return Result("valid", NAME, why=why, coverage=coverage)

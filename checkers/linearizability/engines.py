@@ -49,8 +49,8 @@ class Decisions(NamedTuple):
     """The verdicts of one checking algorithm, indexed by key.
 
     - ``status``: VALID, INVALID, UNKNOWN, or DECLINED if the algorithm does not apply.
-    - ``position``: a history index. An invalid key is non-linearizable by this completion; an unknown key is
-      linearizable up to it.
+    - ``position``: a history index. For an invalid key, the prefix that ends there is non-linearizable. For an
+      unknown key, the history is linearizable up to there.
     - ``why``: the reason for each unknown or declined key, such as "the time budget of 60 s ran out".
     """
 
@@ -99,8 +99,10 @@ class Engine:
 
     The optional hooks help to explain a violation. Each receives the operations of a single key:
 
-    - ``groups(objects, position)`` groups the operations invoked by then, for minimizing the counterexample.
-    - ``states(objects, position)`` returns some possible states just before then, or None to use a generic search.
+    - ``groups(objects, position)`` groups the operations invoked before ``position``, for minimizing the
+      counterexample.
+    - ``states(objects, position)`` returns some possible states just before ``position``, or None to use a generic
+      search.
     - ``witness`` returns a counterexample, or None if it cannot. It may be incomplete if the budget runs out.
     - ``tell`` returns a finished anomaly, or None to use the generic explanation.
     """

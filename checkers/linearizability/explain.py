@@ -31,7 +31,7 @@ STATES_MAX = 10
 
 
 def explain(objects: Objects, model: Model, engine: Engine, position: int, budget: Budget) -> Anomaly:
-    """Build an explained anomaly for one key whose history is not linearizable by ``position``.
+    """Build an anomaly that explains one key's linearizability violation, which occurs at or before ``position``.
 
     If the budget runs out, the explanation may not be minimal, and says so.
     """
@@ -86,7 +86,7 @@ def explain(objects: Objects, model: Model, engine: Engine, position: int, budge
 
 
 def unexplained(objects: Objects, model: Model, position: int) -> Anomaly:
-    """Build an anomaly without an explanation, for a key beyond the first ``EXPLAINED_KEYS_MAX`` invalid ones."""
+    """Build an anomaly without an explanation. Only the first ``EXPLAINED_KEYS_MAX`` invalid keys get one."""
     operation = decode_operation(objects, int(np.flatnonzero(objects.begin <= position)[-1]))
     return Anomaly(
         "nonlinearizable",
@@ -140,9 +140,8 @@ def _contents_reason(
 
 
 def _missed(it: Operation, around: Sequence[Operation]) -> tuple[list[str], list[str]]:
-    """Describe what the read ``it`` of a grow-only object missed, although earlier operations had added or seen it.
-
-    Returns (sentences, []), in the same form as ``_difference``.
+    """Describe the elements that a read (``it``) of a grow-only object missed, although earlier operations had added
+    or seen them. Returns (sentences, []); the empty list means that no unexpected elements are reported.
     """
     before = [o for o in around if o.completed and o.ended().index < it.invoke.index]
     put = max((o.ended().index for o in before if o.invoke.f == "put"), default=-1)

@@ -23,8 +23,8 @@ NONE: Final = -1
 
 
 class Tally(NamedTuple):
-    """The number of keys, and of client operations by outcome. ``crashed`` counts unknown outcomes, except
-    those of reads.
+    """Counts of a history's keys and of its client operations by outcome. ``crashed`` is the number of non-read
+    operations whose outcome is unknown.
     """
 
     ok: int
@@ -50,9 +50,9 @@ class Objects:
     """All operations that may have happened, grouped by key. The operations of a key are in the order of invocation.
 
     - ``start``: int64[keys + 1]. Key i has the operations ``start[i]`` to ``start[i + 1]``.
-    - ``begin``, ``end``: int64[m], positions in the history, and so in real time. ``end`` is CRASHED if the outcome
-      is unknown or there is no completion.
-    - ``done``: int64[m], the position of the completion, also of an ``info``, or -1 if there is none.
+    - ``begin``, ``end``: int64[m], history indexes, which serve as timestamps. ``end`` is CRASHED if the outcome is
+      unknown or there is no completion.
+    - ``done``: int64[m], the position of the completion (even an ``info`` one), or -1 if there is none.
     - ``f``: int32[m], index in ``fs``.
 
     Failed operations and reads with an unknown outcome are omitted, because they changed nothing. The exception is a
@@ -119,7 +119,7 @@ class Objects:
         return part
 
     def some(self, keys: Int64) -> Objects:
-        """Return the operations of these keys alone, with the keys in this order."""
+        """Return only the operations on ``keys``, grouped by key in the given order."""
         if len(keys) == self.keys:
             return self
         sizes = self.start[keys + 1] - self.start[keys]
@@ -257,8 +257,8 @@ _NO_NAMES = np.zeros(0, np.int32)
 def _by_key(mixed: Objects, codes: Int64, keys: int, kept: Int8) -> Objects:
     """Regroup the operations in ``mixed`` by key.
 
-    ``codes`` holds key ids for a longer list that still includes the failed operations; the mask ``kept`` selects the
-    entries that are in ``mixed``.
+    ``codes`` holds the key id of every operation in the history, including failed ones. The mask ``kept`` marks which
+    of those operations are in ``mixed``.
     """
     m = len(mixed.begin)
     start = np.empty(keys + 1, np.int64)

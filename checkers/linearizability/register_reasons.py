@@ -1,4 +1,4 @@
-"""Explanations why a register cannot have had the value that an operation found, and what may have caused this."""
+"""Explanations of register violations: why an observed value was impossible, and what may have caused it."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from checkers.words import perhaps_initial, plural
 
 class Reason(NamedTuple):
     """The sentences of an explanation. ``why`` proves the violation, ``hints`` help to find its cause, and
-    ``operations`` are the other operations that both mention.
+    ``operations`` are the other operations that these sentences mention.
     """
 
     kind: str

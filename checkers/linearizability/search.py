@@ -73,7 +73,9 @@ def _loaded(objects: Objects, budget: Budget) -> Iterator[search.Search]:
 
 
 def _no_budget(explored: int, held: int) -> int:
-    """Do nothing. A cached search uses this as its budget callback, so that it does not keep the old budget alive."""
+    """Ignore a progress report. This placeholder callback is installed on a search object that is cached for reuse,
+    so that its previous ``Budget`` can be garbage-collected.
+    """
     del explored, held
     return 1
 

@@ -60,7 +60,7 @@ class Smallest(NamedTuple):
 
 
 def smallest(objects: Objects, model: Model, engine: Engine, position: int, budget: Budget) -> Smallest:
-    """Find a minimal counterexample for one key whose history is not linearizable by ``position``.
+    """Find a minimal counterexample for one key with a linearizability violation at or before ``position``.
 
     If the budget runs out, the result has more operations than necessary.
     """
@@ -129,7 +129,7 @@ def fewest(items: Int64, impossible: Callable[[Int64], bool]) -> Int64:
         while count < len(items) and not impossible(np.concatenate((needed, items[:count]))):
             count *= 4
         items = items[:count]
-        # usually only one more item is needed, so halve the range as long as one half is enough
+        # Fast path: usually one more item satisfies the predicate, so keep whichever half satisfies it.
         while len(items) > 1:
             half = len(items) // 2
             for part in (items[:half], items[half:]):
@@ -152,7 +152,9 @@ def fewest(items: Int64, impossible: Callable[[Int64], bool]) -> Int64:
 
 
 def _around(objects: Objects, position: int, numbers: Int64) -> Objects:
-    """Return the operations ``numbers`` of a register, and those near the completion at ``position``."""
+    """Return the part of a register's history that consists of the operations indexed by ``numbers`` and the
+    operations near ``position``.
+    """
     if len(objects.begin) <= AROUND:
         return objects
     at = int(np.searchsorted(objects.begin, position))
@@ -162,7 +164,9 @@ def _around(objects: Objects, position: int, numbers: Int64) -> Objects:
 
 
 def _nearby(objects: Objects, model: Model, position: int) -> list[int]:
-    """Return the operations that overlapped the one that ended at ``position``, and the last change before it."""
+    """Return context for a violation: the operations concurrent with the one that completed at ``position``, and the
+    last update before it.
+    """
     culprit = int(np.flatnonzero(objects.end == position)[0])
     near = (objects.begin < position) & (objects.end >= objects.begin[culprit])
     changes = ~np.isin(objects.f, [at for at, f in enumerate(objects.fs) if f in model.reads])

@@ -58,7 +58,9 @@ def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
 
 
 def states_before(objects: Objects, model: Model, position: int, budget: Budget) -> list[Any]:
-    """Return a single key's possible states just before ``position``, or [] if its first violation is not there.
+    """Return the states that a single key may have had just before its first linearizability violation.
+
+    Returns [] if that violation is not at ``position``.
 
     Raises BudgetExceededError.
     """

@@ -42,8 +42,8 @@ def brief(raw: Any) -> str:
 class Operation(msgspec.Struct):
     """An operation that appears in an explanation.
 
-    ``completed`` is false if its outcome is unknown. ``completion`` may still be set then, for its node, time and
-    error.
+    ``completed`` is false if its outcome is unknown. Even then, ``completion`` may hold an op, which supplies the
+    node, time and error to display.
     """
 
     invoke: Op
@@ -56,7 +56,7 @@ class Operation(msgspec.Struct):
         return [self.invoke.index, self.ended().index] if self.completed else [self.invoke.index]
 
     def ended(self) -> Op:
-        """Return the completion of an operation that has one."""
+        """Return the completion op, which must exist."""
         assert self.completion is not None
         return self.completion
 
@@ -86,7 +86,8 @@ def decode_operations(
 
 
 def failures(objects: Objects, reader: int) -> list[Operation]:
-    """Return a list with the first failed write of the value that operation ``reader`` observed, or [].
+    """Find a failed write of the value that operation ``reader`` observed. Return the first as a one-item list, or
+    [].
 
     Only writes invoked before ``reader`` completed are considered.
     """

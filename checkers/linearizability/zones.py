@@ -91,9 +91,9 @@ def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
 
 
 def _decline(objects: Objects, decisions: Decisions) -> None:
-    """Withdraw the verdict on keys with operations that the register check ignored, marking them DECLINED.
+    """Mark keys as unsupported (DECLINED) if they have operations that the linear-time register check skips.
 
-    A failed compare-and-set only adds constraints, so a key that is invalid without it stays invalid.
+    An invalid verdict is kept if only failed compare-and-sets were skipped, since those cannot remove a violation.
     """
     for role, why, saved in ((Role.MISMATCH, MISMATCH, VALID), (Role.OTHER, OTHER, None)):
         for key in objects.with_role(role):

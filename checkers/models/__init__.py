@@ -1,6 +1,6 @@
 """Sequential specifications: how one object answers operations that come one after another.
 
-A model is a value: a name, an initial state and a step function. A new one takes ten lines::
+A model consists of a name, an initial state and a step function. For example::
 
     from checkers.models import INCONSISTENT, Model, ModelError
 
@@ -17,11 +17,11 @@ To judge by it, run ``splitbrain check history.jsonl --model ./mymodel.py:MODEL`
 
 | module | what |
 |---|---|
-| model | the class of models; registers |
-| values | a key of a store, versioned and several registers, append-only list, counter, set |
+| model | the ``Model`` class and the register models |
+| values | key-value entry, versioned register, multi-register, append-only list, counter, set |
 | containers | queues, stack, priority queue |
 | locks | mutexes: with owner, reentrant, fenced; semaphore |
-| tabled | models as tables of functions |
+| tabled | builds a model from one function per operation |
 """
 
 from __future__ import annotations

@@ -106,10 +106,11 @@ def _take_any(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
 
 
 def _settled(state: tuple[State, ...]) -> Any:
-    """Normalize the state of an unordered queue: groups of elements, separated by dequeues whose result is unknown.
+    """Normalize the state of an unordered queue.
 
-    Drops the leading groups that those dequeues must have emptied. Returns INCONSISTENT if too few elements precede
-    one of the dequeues.
+    ``state`` holds groups of enqueued elements. Each boundary between groups stands for a dequeue with an unknown
+    result, which took one element from an earlier group. Leading groups that must be empty by now are dropped.
+    Returns INCONSISTENT if some dequeue had no element to take.
     """
     elements = 0
     start = 0

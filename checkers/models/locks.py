@@ -1,9 +1,9 @@
 """Models of locks: acquire and release.
 
-The owner of a lock is the ``client`` in an op's value, if that is a map with this field, as in Hazelcast's histories;
-otherwise the process. A fenced lock hands out growing tokens. The answer of acquire is the token, or a map with it as
-``fence``; nil and 0 mean that it is unknown. (The models are those of Hazelcast's suite for Jepsen, described in
-"Testing the CP subsystem with Jepsen".)
+A lock's owner is the ``client`` field of the op's value if there is one, and otherwise the process. A fenced lock
+issues increasing fencing tokens. Acquire returns the token, either directly or in the field ``fence`` of a map; nil
+and 0 mean that the token is unknown. (The models are those of Hazelcast's suite for Jepsen, described in "Testing the
+CP subsystem with Jepsen".)
 """
 
 from __future__ import annotations
@@ -51,8 +51,8 @@ def _wanted(invoked: Any) -> int:
 
 
 class Held(NamedTuple):
-    """The state of a lock: its owner, how often it was acquired, the token of the current owner (0: unknown), and
-    the highest token so far.
+    """The state of a lock: its owner, its reentrant hold count, the owner's fencing token (0 if unknown), and the
+    highest token issued so far.
     """
 
     owner: Any = None
@@ -70,7 +70,7 @@ def _lock(name: str, *, times_max: int | None, fenced: bool) -> Model:
         if times_max is not None and state.times >= times_max:
             return INCONSISTENT
         if fence and fence != state.fence and (state.fence or fence <= state.highest):
-            return INCONSISTENT  # the token is neither that of the current holder nor greater than all before
+            return INCONSISTENT  # a holder's fencing token must not change, and a new one must be the highest yet
         return Held(owner, state.times + 1, fence or state.fence, max(fence, state.highest))
 
     def release(state: Held, invoked: Any, completed: Any, known: bool) -> Any:

@@ -97,7 +97,9 @@ _MISMATCH_CODES = frozenset({22})
 
 
 def is_mismatch(error: Any) -> bool:
-    """Return whether an error means that a precondition failed: by Maelstrom's code or the word "precondition"."""
+    """Return whether an error reports a failed precondition, that is, has Maelstrom's code for one or contains the
+    word "precondition".
+    """
     if isinstance(error, list) and error:
         error = error[0] if type(error[0]) is int else " ".join(map(str, error))
     if isinstance(error, dict):
@@ -112,7 +114,7 @@ _FROZEN = frozenset({int, str, type(None)})
 
 
 def freeze(value: Any) -> Any:
-    """Make a hashable copy of a JSON value, equal exactly if the values are (True is not 1)."""
+    """Convert a JSON value to a hashable form that preserves JSON equality, so True and 1 stay distinct."""
     if type(value) in _FROZEN:
         return value
     if isinstance(value, bool):

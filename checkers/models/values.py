@@ -1,4 +1,4 @@
-"""Models of values: a key of a store, a versioned register, several registers at once, a list, a counter, a set."""
+"""Sequential models of a key-value entry, a versioned register, a multi-register, a list, a counter and a set."""
 
 from __future__ import annotations
 
@@ -43,10 +43,10 @@ def _append(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
 
 
 def kv(name: str, initial: Any) -> Model:
-    """Build a model of one key of a store: get, put, cas [from, to], append, delete. ``initial``: the value of an
-    absent key.
+    """Build a model of one key in a key-value store, supporting get, put, cas [from, to], append and delete.
 
-    Append joins strings. On an absent key a string starts a string, and any other value starts a list.
+    ``initial`` is the value of an absent key. Appending concatenates strings. Appending to an absent key creates a
+    string if the argument is a string, and a list otherwise.
     """
     absent = freeze(initial)
     roles = {
@@ -132,10 +132,9 @@ def multi_register(
 ) -> Model:
     """Build a model of several registers that one operation reads and writes together.
 
-    An operation's value is a list of [f, register, value], where f is read or write. ``initial`` has the registers'
-    first values, as in Knossos. If it is None they are unknown: the first read of a register before any write defines
-    its first value, and all later reads must agree with it. Registers that a given ``initial`` omits begin as
-    ``default``.
+    An operation's value is a list of [f, register, value], where f is read or write. ``initial`` maps registers to
+    their initial values, as in Knossos; unlisted registers start as ``default``. If ``initial`` is None, the initial
+    values are unknown, and the first read of an unwritten register determines its value.
     """
     start = None if initial is None else frozenset((freeze(k), freeze(v)) for k, v in initial.items())
 
@@ -194,7 +193,7 @@ def beginning(model: Model, initial: Any) -> Model:
     if model is VERSIONED_REGISTER:
         return replace(model, initial=Versioned(0, initial))
     if model is KV:
-        # a delete leaves nil, whereas the role DELETE would bring the initial value back
+        # Role.DELETE means "reset to the initial value". Here a delete must leave nil, so it cannot have that role.
         roles = {**(KV.roles or {}), "delete": Role.OTHER}
         return replace(KV, initial=initial, roles=roles, engines=("zones", "search", "table"))
     if REGISTERS.get(model.name) is not model or model.roles is None:

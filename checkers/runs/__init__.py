@@ -5,6 +5,6 @@
 | well_formed | is the history well-formed? |
 | bite | did the faults have an effect? |
 | hidden | which faults could show no effect because of another fault? |
-| earlier | the same two questions for records of earlier versions |
+| earlier | did the faults have an effect, in old histories that do not state this? |
 | stats | did enough operations succeed? |
 """

@@ -40,7 +40,7 @@ def outcome(fault: Fault) -> str:
 
 
 def outcomes(found: Sequence[Fault]) -> list[str]:
-    """Return the outcome of each fault. A fault without effect is ``hidden`` if other faults prevented it."""
+    """Classify each fault by whether it had an effect. A fault that was masked by other faults is ``hidden``."""
     each = [outcome(fault) for fault in found]
     biting = [fault for fault, what in zip(found, each, strict=True) if what == BIT]
     return [

@@ -62,15 +62,15 @@ def _clock_moved(state: State, detail: State) -> bool:
             continue
         asked = detail.get(reading)
         if asked is None and detail.get("rate_ppm" if reading == "offset_ns" else "offset_ns"):
-            continue  # the fault did not target this reading, so its change is incidental
+            continue  # the fault targeted only the other clock property (offset or rate)
         if abs(after - before) * 1000 >= abs(_number(asked)) and asked != 0:
             return True
     return False
 
 
 def _disk_failed(state: State, detail: State) -> bool:
-    """Return whether the node was started on damaged data, was refused access, or had syncs slower by at least half
-    of the requested delay.
+    """Return whether a disk fault had an effect: the node restarted on damaged data, a disk access was refused, or
+    syncs slowed down by at least half of the requested delay.
     """
     if "damaged" in state:
         before, after = state.get("incarnation_before"), state.get("incarnation_after")

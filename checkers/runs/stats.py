@@ -50,7 +50,8 @@ def error_code(error: Any) -> int | None:
 class Stats:
     """A checker that counts the clients' operations by outcome, and measures how long they took.
 
-    Options: ``min_ok_fraction`` (default 0.1): a run with a smaller fraction of answered operations is unknown.
+    Options: ``min_ok_fraction`` (default 0.1): the verdict is unknown if a smaller fraction of the operations was
+    answered.
     """
 
     name = "stats"
@@ -107,7 +108,9 @@ def _reason(found: list[Operation]) -> str:
 
 
 def _served(found: list[Operation]) -> list[Operation]:
-    """Filter out requests rejected by nodes that never served any, since a backup may reject everything by design."""
+    """Drop the requests that were rejected by a node with no successful operation. Such a node may be a backup, which
+    rejects all requests by design.
+    """
     serving = {operation.invoke.node for operation in found if operation.type == "ok"}
     return [
         operation

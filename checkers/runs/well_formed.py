@@ -32,7 +32,7 @@ KEPT_MAX = 20
 class WellFormed:
     """A checker that verifies the rules that every history must follow before it can be judged.
 
-    Options: ``whole`` (default false): the run came to its end, so nothing may be left open.
+    Options: ``whole`` (default false): the history is complete, so no operation or fault may still be pending.
     """
 
     name = "well-formed"
@@ -99,8 +99,8 @@ class _Clients:
 
 
 class _Nemesis:
-    """A validator of nemesis ops. By fault number, ``open`` holds the start op of each active fault and ``over`` the
-    last op of each finished one.
+    """A validator of nemesis ops. ``open`` maps the number of each active fault to its start op; ``over`` maps the
+    number of each finished fault to its last op.
     """
 
     def __init__(self) -> None:

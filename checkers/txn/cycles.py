@@ -3,9 +3,10 @@ graph.
 
 Redundant cycles are not reported (mostly as in Elle):
 
-- The -process and -realtime variants of a type are reported only if the component lacks a weaker variant.
-- A dependency that directly contradicts process order or real time forms a two-transaction cycle. These are all
-  reported, unless both transactions are in a component that has a weaker variant of that type.
+- Each type has three variants, from weakest to strongest: plain, -process and -realtime. Only the weakest variant
+  found in a component is reported.
+- A dependency that directly contradicts process order or real time forms a two-transaction cycle. Every such cycle is
+  reported, unless its component has a weaker variant of the same type.
 - G0 suppresses G1c, G-single suppresses cycles with several rw edges, and G-nonadjacent suppresses G2-item.
 
 The search is limited by a step count, not by time, so its results are deterministic.
@@ -295,8 +296,8 @@ class _Search:
         nodes: Int32,
         classes: Int32,
     ) -> None:
-        """Search a small component exhaustively for a simple cycle, after breadth-first search found only non-simple
-        ones.
+        """Search a small strongly connected component exhaustively for a simple cycle. This is the fallback when
+        breadth-first search finds only cycles that visit a transaction twice.
         """
         low, high = int(part.spans[component]), int(part.spans[component + 1])
         found = simple_cycle(

@@ -41,7 +41,8 @@ def simple_cycle(
 def _direct_edges(graph: Graph, txn: int, txns: list[int], allowed: int) -> list[Edge]:
     """Return the edges from ``txn`` to ``txns`` whose type is in the bit mask ``allowed``.
 
-    Paths through auxiliary nodes, process order and real-time order are all expanded into direct edges.
+    The graph stores some dependencies, process order and real-time order as multi-step paths to save space. Each such
+    path is returned as a single edge.
     """
     inside = set(txns)
     out: list[Edge] = []

@@ -3,19 +3,17 @@
 | evidence | what it shows | holds under |
 |---|---|---|
 | initial state | it comes before every other version | every model |
-| writes follow reads | the version that a transaction read precedes the one it then wrote | from read committed on |
-| process | a process reads and writes versions in their order | strong session models |
-| real time | transactions that follow one another use versions in their order | strong models, strict-serializable |
+| writes follow reads | a transaction writes a later version than the one it read | read committed and stronger |
+| process | a process never goes back to an older version | strong session models |
+| real time | a later transaction never goes back to an older version | strong models, strict-serializable |
 
-Under these models each row is a theorem, not an assumption: any other order of the versions would make a cycle that
-the model forbids. So each kind of evidence is used if the model implies it, and edges that rely on process order or
-on real time have separate edge types. If pairs of versions contradict one another, those found first are used. The
-others are left out, and show up as forbidden cycles of transactions.
+A rule is applied if the consistency model implies it, meaning that any other version order would form a forbidden
+cycle. Edges that rely on process order or real time get their own edge types. If two inferences conflict, the first
+is kept, and the conflict surfaces as a forbidden cycle of transactions.
 
-The options ``wfr_keys``, ``sequential_keys`` and ``linearizable_keys`` *assume* the last three rows under any model,
-as Elle's options do. Then the edges that follow count as ordinary ww and rw edges, and not as edges that rely on
-process order or real time. If the assumed order contradicts itself, this is the anomaly cyclic-versions, and the
-assumption is dropped for the keys concerned.
+As in Elle, the options ``wfr_keys``, ``sequential_keys`` and ``linearizable_keys`` enable the last three rules under
+any model. The resulting edges are then ordinary ww and rw edges. If a rule enabled this way makes a key's version
+order cyclic, the anomaly cyclic-versions is reported and the rule is dropped for that key.
 """
 
 from __future__ import annotations
@@ -66,7 +64,7 @@ class Pairs(NamedTuple):
 
 
 class Touches(NamedTuple):
-    """The ``first`` and the ``last`` version that each transaction read or wrote of a key.
+    """The ``first`` and ``last`` version accessed, for each (transaction, key) pair.
 
     The entries are sorted by key and then by invocation time. ``offsets`` (int64[keys + 1]) has the beginning of each
     key's entries.
@@ -158,7 +156,7 @@ def in_time(found: Registers, met: Touches) -> tuple[Int32, Int32]:
 
 
 def in_process(found: Registers, met: Touches) -> tuple[Int32, Int32]:
-    """Return the pairs of versions that one process used one after the other."""
+    """Return (earlier, later) pairs of versions of a key that one process accessed in succession."""
     process = found.micro.process[met.txn]
     order = np.lexsort((met.txn, process, met.key))
     key, process = met.key[order], process[order]
@@ -169,7 +167,7 @@ def in_process(found: Registers, met: Touches) -> tuple[Int32, Int32]:
 
 
 def after_reads(found: Registers) -> tuple[Int32, Int32]:
-    """Return the pairs of versions of which one transaction read the first and then wrote the second."""
+    """Return (earlier, later) version pairs, where one transaction read ``earlier`` and then wrote ``later``."""
     micro = found.micro
     write = np.flatnonzero((micro.f != 0) & (found.later == 0) & (found.updates >= 0))
     earlier, later = found.version[found.updates[write]], found.version[write]
@@ -190,8 +188,8 @@ def order(found: Registers, used: list[Source]) -> Pairs:
     complete = True
     for source in sorted(used, key=lambda s: not s.assumed):
         a, b = _pairs(found, met, source)
-        # Skip pairs that start at an initial state (version id < keys), as they are trivially true. Keep them for a
-        # user-enabled rule, where they can expose a contradiction.
+        # A key's initial version (id < keys) precedes all others, so pairs that start with it add nothing. Keep them
+        # only if the user enabled this ordering rule, because they can show that the rule does not hold.
         new = np.flatnonzero(a >= keys) if not source.assumed else np.arange(len(a))
         a, b = _unique(a[new], b[new], earlier, later)
         label = _cyclic(np.concatenate([earlier, a]), np.concatenate([later, b]), found, source.assumed)
@@ -299,7 +297,8 @@ def _leads(after: dict[int, list[int]], start: int, goal: int, steps: list[int])
 def edges(found: Registers, pairs: Pairs) -> tuple[Int32, Int32, Classes, int]:
     """Build the ww, wr and rw dependency edges. Return (sources, targets, edge types, node count).
 
-    The count includes auxiliary nodes that compress many-to-many edges (see graph.py).
+    The node count exceeds the transaction count if many-to-many dependencies are routed through helper nodes, which
+    saves edges (see graph.py).
     """
     micro = found.micro
     keys = micro.keys

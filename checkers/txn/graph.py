@@ -13,8 +13,7 @@ replace them. All transactions that were completed between the same two invocati
 
 So a completion leads to all transactions invoked after it, and to no others.
 
-If the order of two versions is known only through the order of a process, or through real time, the edges that follow
-from it have classes of their own.
+Dependencies that were inferred from process order or real time have separate edge classes.
 """
 
 from __future__ import annotations
@@ -106,10 +105,10 @@ class Graph(NamedTuple):
         return self._replace(**_by_source(src, dst, cls, self.nodes))
 
     def inside(self, label: Int32) -> tuple[Graph, Int64]:
-        """Return the subgraph of nodes with ``label >= 0`` and edges between equal labels, and each node's original
-        id.
+        """Restrict the graph to the components given by ``label``, dropping nodes with a negative label and edges
+        between components. Return the subgraph and the original id of each of its nodes.
 
-        All cycles within one label are preserved, including those that use process order or real time.
+        All cycles within one component are preserved, including those that use process order or real time.
         """
         nodes = np.flatnonzero(label >= 0)
         counts = self.start[nodes + 1] - self.start[nodes]
@@ -214,7 +213,8 @@ def components(graph: Graph, classes: int, inside: Bools | None = None) -> Int32
     timed = bool(classes >> RT & 1)
     barriers = len(graph.spans) - 1 if timed else 0
     total = graph.nodes + barriers
-    # Always follow FAN edges: they only continue a dependency that passes through an auxiliary node.
+    # Many-to-many dependencies are routed through helper nodes, whose outgoing edges have the type FAN. Always follow
+    # these, because the edge into the helper node carries the real type.
     classes = classes & ~mask(RT) | mask(FAN)
     rindex = scratch(total, 0)
     kernel.components(

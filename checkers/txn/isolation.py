@@ -9,7 +9,7 @@
 | G-nonadjacent | a cycle with several rw, no two of them adjacent |
 | G2-item | a cycle with several rw: write skew |
 | fractured-read | a read missed a part of a transaction whose other writes were seen: a cycle of one rw and one wr |
-| causality-violation | a read missed a write in its causal past: a cycle of one rw, and else wr and process order |
+| causality-violation | a read missed a write in its causal past: a cycle of one rw plus wr and process edges |
 | lost-update | several transactions read one version, and each overwrote it |
 | G-cursor | a transaction read a version and overwrote a later one; reported if G-single is allowed |
 | dirty-update | a committed append on top of an aborted one |
@@ -18,17 +18,17 @@
 | incompatible-order | two reads of a list, neither a prefix of the other; or a transaction's appends reversed |
 | duplicate-elements | an element is in a list twice |
 | garbage-read | a value that nobody wrote |
-| cyclic-versions | versions of a register that come before one another |
+| cyclic-versions | the inferred version order of a register has a cycle |
 
 ``-process`` and ``-realtime`` variants need the order of one process, or real time, to close the cycle.
 fractured-read and causality-violation are reported only if the model allows G-single.
 
-Sources: Adya 1999 (PL-1 to PL-3, PL-2L, PL-2+, PL-CS, PL-MSR, PL-FCV, PL-SI, PL-3U, PL-SS); Bailis et al., VLDB
-2013; Cerone, Bernardi and Gotsman, CONCUR 2015 (read atomic to snapshot isolation by axioms); Cerone, Gotsman and
-Yang, DISC 2015 (parallel snapshot isolation has no cycle with fewer than two rw); Bouajjani et al., POPL 2017
-(causality has the order of each process in it, so snapshot isolation alone does not imply causal consistency);
-Daudjee and Salem 2004 and 2006 (strong session models). The implications between anomalies and between models
-are otherwise Elle's; models that differ only in predicates are left out.
+Sources: Adya 1999 (PL-1 to PL-3, PL-2L, PL-2+, PL-CS, PL-MSR, PL-FCV, PL-SI, PL-3U, PL-SS); Bailis et al., VLDB 2013;
+Cerone, Bernardi and Gotsman, CONCUR 2015 (read atomic to snapshot isolation by axioms); Cerone, Gotsman and Yang,
+DISC 2015 (parallel snapshot isolation has no cycle with fewer than two rw); Bouajjani et al., POPL 2017 (causality
+includes process order, so snapshot isolation alone does not imply causal consistency); Daudjee and Salem 2004 and
+2006 (strong session models). The implications between anomalies and between models are otherwise Elle's; models that
+differ only in predicates are left out.
 """
 
 from __future__ import annotations
@@ -185,7 +185,7 @@ def known(model: str) -> str:
 
 
 def _above(model: str) -> frozenset[str]:
-    """Return all models stronger than this one."""
+    """Return all consistency models that are stronger than ``model``."""
     found = {model}
     for stronger, weaker in STRONGER.items():
         if not found.isdisjoint(weaker):

@@ -42,8 +42,8 @@ class Level(NamedTuple):
 
     @property
     def needed(self) -> int:
-        """The bit mask of edge types that set this variant apart from the plain one. A cycle must contain at least
-        one.
+        """The bit mask of the edge types that make a cycle a ``-process`` or ``-realtime`` anomaly. Such a cycle must
+        contain at least one edge of these types.
         """
         return (self.ww | self.rw | self.order) & ~mask(WW, RW)
 
@@ -110,7 +110,7 @@ def classify(classes: Sequence[int]) -> str:
 
 
 def short(edges: Sequence[Edge]) -> list[Edge]:
-    """Shorten a cycle: join successive edges of process order, or of real time."""
+    """Shorten a cycle by merging consecutive process-order edges and consecutive real-time edges."""
     out: list[Edge] = []
     for edge in edges:
         if out and out[-1][2] == edge[2] and edge[2] in (PROCESS, RT):

@@ -6,9 +6,8 @@ checkers/txn). Option: ``model``, a consistency model of checkers/txn/isolation.
 Each violation is reported under one name:
 
 - an aborted element is a dirty-update if a committed one follows it in the list, and G1a if it was only read;
-- if a read has elements that nobody appended, that are there twice, or that were aborted, this is reported, and not
-  also an incompatible-order;
-- a lost update, or a read of the middle of a transaction (G1b), is not reported again as the cycle that it forms;
+- a read with unwritten, duplicate or aborted elements is not also reported as incompatible-order;
+- a lost update or an intermediate read (G1b) is not reported again as the cycle that it forms;
 - for cycles see checkers/txn/cycles.py.
 """
 
@@ -41,7 +40,7 @@ ABORTED = 4
 
 
 class ListAppend:
-    """A check that transactions that append to lists and read them keep an isolation level.
+    """An isolation checker for transactions that append to lists and read them.
 
     Any anomaly that the model forbids makes the history invalid. Otherwise, appending the same element to a key twice
     makes the verdict unknown.
@@ -240,8 +239,8 @@ class NonCycleAnomalies:
         return first
 
     def _at(self, position: int) -> tuple[int, Any]:
-        """Return (first read that returned it, value) for the element at ``position`` in the concatenation of all
-        lists.
+        """Look up a list element by its ``position`` in the concatenated lists of all keys. Return the index of the
+        first read that saw the element, and the element's value.
         """
         m = int(self.first[position])
         return m, self._list(m)[int(position) - int(self.found.offsets[self.micro.key[m]])]
@@ -333,10 +332,10 @@ class NonCycleAnomalies:
 
     @cached_property
     def reordered(self) -> tuple[dict[int, int], list[int]]:
-        """The appends that appear in the list before an earlier append of the same transaction.
+        """The appends that appear in their list ahead of an earlier append by the same transaction.
 
-        The first item maps those that the transaction read before appending them to that read. The second lists the
-        rest.
+        The result is (future reads, others). If the transaction read the element before appending it, the dict maps
+        the append to that read. The list holds all other reordered appends.
         """
         micro, found = self.micro, self.found
         some = np.flatnonzero((found.position >= 0) & (found.previous >= 0))
@@ -416,7 +415,8 @@ class NonCycleAnomalies:
             )
 
     def _cursor(self) -> None:
-        """Report appends that follow an append that the transaction had not seen when it read the list.
+        """Report G-cursor anomalies: another transaction appended to a list between a transaction's read and its
+        append.
 
         An example: T1 reads [1], T2 appends 2, then T1 appends 3. Models that forbid G-single report this as a cycle.
         """

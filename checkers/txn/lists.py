@@ -2,7 +2,7 @@
 
 Such a list shows its own history: every read is a prefix of the final list, so the longest read of a key gives the
 order of its appends. Elements must be unique per key. If two transactions appended the same element, the key is
-``ambiguous`` and proves nothing.
+``ambiguous`` and no order is inferred for it.
 """
 
 from __future__ import annotations
@@ -38,13 +38,12 @@ class Lists(NamedTuple):
 
     - ``base``, ``later``, ``updates``, ``updated``, ``previous``: how it relates to the rest of its transaction (see
       ``observe`` in checkers/kernels/lists.py).
-    - ``strange``: whether it is a read that is no prefix of its key's longest one.
+    - ``strange``: whether it is a read that is not a prefix of its key's longest one.
     - ``position``: the index of an append's element in the concatenated longest reads of all keys, or -1 if the
       longest read lacks it.
     - ``places``: the offset of a read's list in ``History.pool`` (the storage of list items), or -1 for nil.
-    - ``span``: for a read from which edges are derived, the length of the list without its transaction's own appends;
-      else -1. If a read contradicts its own transaction, and edges are still derived from it (see ``versions``), this
-      is the length of the whole list.
+    - ``span``: the length of a read's list without its transaction's own appends, or -1 if the read produces no
+      dependency edges. For a read that contradicts its own transaction, the whole list is counted.
 
     For each key:
 
@@ -53,10 +52,10 @@ class Lists(NamedTuple):
     - ``closed``: whether the reads contradict one another, or the key is ambiguous.
     - ``offsets`` (int64[keys + 1]): where its longest read starts in that concatenation.
 
-    For other things:
+    Other arrays:
 
     - ``writers``, for each position in the lists: the append, GARBAGE if nobody appended the element, or TWICE if it
-      is there for the second time.
+      is a duplicate.
     - ``before``, ``after``, for each gap before, between and after the elements of a key: the nearest committed
       appends.
     - ``committed``, for each transaction: whether it was ok, or has an unknown outcome and a read proves that it
@@ -220,7 +219,8 @@ def _elements(micro: Micro) -> tuple[Int64, Int64]:
 def edges(found: Lists) -> tuple[Int32, Int32, npt.NDArray[np.int8], int]:
     """Build the ww, wr and rw dependency edges. Return (sources, targets, edge types, node count).
 
-    The count includes auxiliary nodes that compress many-to-many edges (see graph.py).
+    The node count exceeds the transaction count if many-to-many dependencies are routed through helper nodes, which
+    saves edges (see graph.py).
     """
     micro = found.micro
     n, m, keys = len(micro), len(micro.f), micro.keys

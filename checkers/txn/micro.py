@@ -35,7 +35,7 @@ class Micro(NamedTuple):
 
     - ``txn`` (int32): its transaction.
     - ``f`` (uint8): R, APPEND or W.
-    - ``key`` (int32): a number from 0 on for each key, below ``keys``.
+    - ``key`` (int32): its key's id, in ``range(keys)``.
     - ``value``: what was read, written or appended. Reads of transactions that were not ok are unknown.
 
     ``kinds`` is a bit mask of the element types (INT, STR, ...) in the lists that were read.

@@ -1,4 +1,4 @@
-"""The causal past of transactions, as vector clocks: what their processes did before, and what they had read."""
+"""Vector clocks that represent each transaction's causal past, as defined by process order and reads-from."""
 
 from __future__ import annotations
 
@@ -49,7 +49,8 @@ class ReadsFrom(NamedTuple):
 
 
 class Past(NamedTuple):
-    """Vector clocks: how many transactions of each process a transaction knows, itself included.
+    """Vector clocks. A transaction's clock counts, per process, the transactions in its causal past, including
+    itself.
 
     - ``clock`` (int32[n * width]): the clocks of the n transactions, one after the other.
     - ``slot`` (int32[n]): a number below ``width`` for each transaction's process, or -1 for a failed transaction.

@@ -52,7 +52,9 @@ class RegisterReasons:
         raise AssertionError("a wr edge has a reason")
 
     def _over(self, a: int, b: int, first: str, second: str, *, reading: bool) -> tuple[str, Any]:
-        """Explain that one transaction read or wrote a version, and the other wrote a later one."""
+        """Explain an rw or ww edge: transaction ``a`` read (if ``reading``) or wrote a version, and ``b`` wrote a
+        later one. ``first`` and ``second`` are their display names. Returns the text and the key.
+        """
         micro, found = self._micro, self._found
         for m in self._reads(a) if reading else self._writes(a):
             for other in self._writes(b):
@@ -77,8 +79,8 @@ class RegisterReasons:
         raise AssertionError("an edge between versions has a reason")
 
     def _step(self, step: Step, a: int, first: str, second: str) -> tuple[str, Any]:
-        """Explain an inferred edge: a third transaction wrote the key that was read, so it came before the writer or
-        after the reader.
+        """Explain an edge inferred by this rule: if R read a key from W, any other writer of that key must precede W
+        or follow R. Returns the text and the key.
         """
         read, micro = step.read, self._micro
         m = next(m for m in self._reads(read.reader) if micro.key[m] == read.key)

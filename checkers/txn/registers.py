@@ -1,7 +1,7 @@
 """The versions of registers: which write each read saw, and how each transaction's own operations relate.
 
-Values written must be unique per key. If two transactions wrote one value, the key is ``ambiguous`` and proves
-nothing. The order of the versions: checkers/txn/evidence.py.
+Values written must be unique per key. If two transactions wrote one value, the key is ``ambiguous`` and no order is
+inferred for it. checkers/txn/evidence.py infers the version order.
 """
 
 from __future__ import annotations
@@ -29,8 +29,8 @@ class Registers(NamedTuple):
     - For each micro-operation: ``version`` (-1 for a read by a transaction of unknown outcome), and ``role``,
       ``later``, ``updates``, ``updated`` and ``future``, which relate it to the rest of its transaction (see
       checkers/kernels/registers.py).
-    - For each version: ``writer``, the write or -1; ``key``; and ``ordered``, whether it can have a place in the
-      order of versions. That is so for the initial state, and for the last write of a committed transaction.
+    - For each version: ``writer``, the write or -1; ``key``; and ``ordered``, whether it takes part in the version
+      order, as initial states and the final writes of committed transactions do.
     - For each key: ``ambiguous``, a write of a value that was written before, or -1.
     - For each transaction: ``committed``, whether it was ok, or has an unknown outcome and a read saw it.
 
@@ -71,7 +71,7 @@ def registers(micro: Micro, initial: Any = None, *, contradictions: bool = False
     by_key = (scratch(keys) for _ in range(4))
     seen = role, later, updates, updated, future, writer, ambiguous
     kernel.observe(*map(view, (*did, version, aborted, *by_key, *seen)))
-    # a write of the initial value cannot be told from the initial state
+    # Writing a key's initial value makes the key ambiguous: a read of that value could have seen either version.
     again = np.flatnonzero((micro.f == W) & (version < keys) & (aborted[micro.txn] == 0))
     ambiguous[micro.key[again]] = again
     of_version = np.empty(count, np.int32)

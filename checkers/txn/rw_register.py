@@ -7,7 +7,8 @@ what the model implies (checkers/txn/evidence.py). If the order known so far sho
 checkers/txn/weighing.py infers more of it.
 
 Each violation is reported under one name: a lost update is not also a cycle; a read that contradicts its own
-transaction (internal) or sees the middle of another (G1b) adds no rw edges. For cycles see checkers/txn/cycles.py.
+transaction (internal) or sees another transaction's intermediate write (G1b) adds no rw edges. For cycles see
+checkers/txn/cycles.py.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ _OF_LISTS = ("duplicate-elements", "incompatible-order", "dirty-update", "G-curs
 
 
 class RwRegister:
-    """A check that transactions that write and read registers keep an isolation level.
+    """An isolation checker for transactions that write and read registers.
 
     Any anomaly that the model forbids makes the history invalid. Otherwise, writing the same value to a key twice
     makes the verdict unknown.

@@ -5,9 +5,9 @@ wrote that key first?
 
 - If it was B, there is a cycle: B precedes A (ww), and A precedes B, whose write it missed (rw). It has a single rw
   edge, which the models from consistent view to snapshot isolation forbid.
-- So it was A, if there is any order at all. This gives a ww edge from A to B.
+- So in any valid execution it was A. This gives a ww edge from A to B.
 
-A cycle of edges inferred in this way proves that there is no order.
+A cycle of edges inferred in this way proves that no valid write order exists.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ NAME = "G-single"
 
 class Snapshots:
     """A cycle search with write-write edges inferred from snapshot semantics: if A missed a write of B and both wrote
-    some key, A wrote it first. ``reasons`` explains the graph's original edges.
+    some key, A wrote it first. ``reasons`` supplies the explanations for edges that were not inferred this way.
     """
 
     def __init__(self, micro: Micro, reasons: Reasons) -> None:
@@ -44,7 +44,7 @@ class Snapshots:
     def search(self, graph: Graph, forbidden: frozenset[str]) -> Found | None:
         """Add the inferred write-write edges to a graph that has no forbidden cycle yet, and search it again.
 
-        Returns None if there is still none.
+        Returns None if no forbidden cycle is found.
         """
         levels = [level for level in LEVELS if NAME + level.suffix in forbidden]
         if not levels or "G2-item" + levels[-1].suffix in forbidden:
@@ -79,7 +79,7 @@ class Snapshots:
 
 
 def _missed(graph: Graph, txn: int) -> list[Edge]:
-    """Return the rw edges from ``txn`` to the transactions whose writes it missed, resolving auxiliary nodes."""
+    """Return a direct read-write (rw) edge from ``txn`` to each transaction whose write it missed."""
     found = []
     for first, cls in graph.out(txn):
         open_ = [first] if RWS >> cls & 1 else []

@@ -3,20 +3,21 @@
 Suppose that transaction T read a write of transaction W. Then T must see more:
 
 - all other writes of W (read atomic);
-- all that W's process had done before, and all that it had seen (causal consistency).
+- everything in W's causal past (causal consistency).
 
 So if T reads a key, and must see a certain write of this key, it must return that write or a later one. If the order
 of the two versions is known, or the read returned the initial state, this is decided at once. Otherwise the writer of
 the version that T must see has to precede the writer of the version that T returned. A cycle of such edges proves
 that no order exists (Biswas and Enea, On the Complexity of Checking Transactional Consistency, OOPSLA 2019).
 
-Replicas that are not ``converging`` may each order concurrent writes differently. Then a read is wrong only if the
-write that it missed is certainly the later one: its transaction had itself seen the version that the read returned.
+Without causal convergence, replicas may order concurrent writes differently. A read is then wrong only if the write
+that it missed causally follows the version that it returned.
 
-Models that forbid all read skew imply these rules, too. For registers the rules find violations that the known order
-of versions does not show.
+Models that forbid read skew imply both guarantees. The checks are useful for those models too, because the version
+order of registers is only partly known.
 
-O(n) for read atomic; for causal consistency O(n k) with k processes, by vector clocks, as AWDIT (arXiv 2504.06975).
+Read atomicity takes O(n). Causal consistency takes O(n k) for k processes, using vector clocks as in AWDIT (arXiv
+2504.06975).
 """
 
 from __future__ import annotations
@@ -42,7 +43,9 @@ FRACTURED, CAUSALITY = "fractured-read", "causality-violation"
 
 
 class Visibility:
-    """A detector of fractured reads and causality violations. ``reasons`` explains the graph's original edges."""
+    """A detector of fractured reads and causality violations. ``reasons`` supplies the explanations for ordinary
+    dependency edges in the reported cycles.
+    """
 
     _reads_from: ReadsFrom
 

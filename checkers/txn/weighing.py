@@ -6,13 +6,13 @@ Database Updates, JACM 1979).
 
 - Where the known order excludes one of the two cases, the other one holds. That extends the order, and may exclude
   more.
-- If a transaction comes to precede itself, there is no order.
+- If a transaction ends up preceding itself, no valid order exists.
 - If neither case is excluded, both would have to be tried, which takes exponential time; this module does not.
 
 If the model allows write skew, a transaction need not see everything that came before it. Then "T precedes R" means
 only that R had seen T, and just one conclusion remains: if R had seen T, T came before W.
 
-The order is kept as sets of transactions, in the bits of integers, which suits histories of some thousands.
+The order is stored as bit sets, which scales to a few thousand transactions.
 """
 
 from __future__ import annotations
@@ -49,8 +49,10 @@ class Read(NamedTuple):
 
 
 class Step(NamedTuple):
-    """The reason for an inferred edge. ``other`` wrote the key of ``read``, so it came before the read's writer or
-    after its reader. ``path`` proves that one of these two cases is impossible.
+    """The justification of an inferred dependency edge.
+
+    Transaction ``other`` also wrote ``read.key``, so it must precede ``read.writer`` or follow ``read.reader``.
+    ``path`` is a chain of dependencies that rules out one of these two cases.
     """
 
     read: Read
@@ -168,8 +170,8 @@ class _Order:
     # --- transitive closure of the original graph
 
     def _next(self, node: int) -> list[int]:
-        """Return the successors of ``node``. Ids from ``graph.nodes`` up are the auxiliary nodes for real-time
-        order.
+        """Return the successors of ``node``. Ids of ``graph.nodes`` and above are not transactions but points in
+        time, which encode the real-time order.
         """
         graph = self.graph
         barrier = node - graph.nodes
@@ -258,7 +260,7 @@ class _Order:
         return path[::-1]
 
     def _edges(self, txn: int) -> Iterator[Edge]:
-        """Yield the edges from ``txn`` to other transactions, resolving paths through auxiliary nodes."""
+        """Yield a direct edge from ``txn`` to each transaction that depends on it by an allowed edge type."""
         for target, cls in self.graph.out(txn):
             open_ = [target] if self.level.all >> cls & 1 else []
             while open_:

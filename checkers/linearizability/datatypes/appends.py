@@ -77,7 +77,11 @@ def _are_lists(objects: Objects, model: Model) -> bool:
 
 
 def _decide_lists(objects: Objects, model: Model, status: Int8, why: Int64) -> None:
-    """Mark a key invalid if it has a cycle, an element that nobody appended, or reads that contradict one another."""
+    """Check append-only lists, and write each key's verdict to ``status``.
+
+    A key is invalid if it has a dependency cycle, an element that was never appended, or contradictory reads. For a
+    key that this check cannot handle, ``why`` receives the reason.
+    """
     micro = _transactions(objects)
     found = versions(micro)
     cyclic = components(build(micro, *edges(found), process=False), LEVELS[-1].all)[: len(micro)] >= 0
@@ -94,7 +98,7 @@ def _decide_lists(objects: Objects, model: Model, status: Int8, why: Int64) -> N
 
 
 def _transactions(objects: Objects) -> Micro:
-    """Turn each operation into a transaction, which has a process of its own.
+    """Convert each list operation to a transaction with its own process id, for the transaction checker.
 
     The keys are placed one after the other in time, so that operations on one key do not order those on another.
     """

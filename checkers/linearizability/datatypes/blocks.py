@@ -30,7 +30,7 @@ class Staged(NamedTuple):
 def backwards(staged: Staged) -> Int64:
     """Find real-time violations: operations that completed before one that must precede them was invoked.
 
-    Returns, for each, the latest invocation among the operations that must precede it.
+    Returns, for each such operation, the latest invocation time among the operations that must precede it.
     """
     begin, end, block, stage = staged
     n = len(begin)

@@ -11,11 +11,11 @@ element never makes an order impossible.
   needs a moment p within its interval at which no element was certainly inside. Such a moment is sufficient: outside
   I(v), the put and the take of v can both happen after p (if both end after p), or both before p (if both begin
   before p).
-- unordered-queue: nothing else.
+- unordered-queue: no further condition.
 - queue: there are no v and w such that v's put ends before w's begins, and w's take ends before v's begins
   (Henzinger, Sezgin, Vafeiadis, CONCUR 2013, "VOrd"; Abdulla et al., PLDI 2025, for O(n log n)). A longer cycle
   of such constraints contains a cycle of only two elements, because puts and takes are interval orders.
-- stack: no group of elements may be so entangled that none of them can have been at the bottom
+- stack: in every group of elements with overlapping I(v), one must be able to be pushed first and popped last
   (checkers/kernels/lifo.py; Lee, Mathur, arXiv 2410.04581, "linearizability-preserving values"). An element whose
   I(v) is empty can be pushed and popped in one moment, and is left out.
 - priority-queue: the take of v needs a moment at which no element smaller than v was certainly inside (the same
@@ -23,15 +23,14 @@ element never makes an order impossible.
   moment within its take. Then no smaller element w can still be inside when v is taken: at that moment no element
   smaller than v was certainly inside, so none smaller than w either, and w's take would have happened by then.
 
-A crashed take may have taken any element that no other take returned, or nothing. So there are several steps:
+A crashed take may have taken any element that no other take returned, or nothing. Call these elements *missing*. The
+engine tries the following in order:
 
-1. Without crashed takes: if the history is linearizable, it is valid.
-2. With all such elements given to the first crashed take at once: if the history is still not linearizable, it is
-   invalid.
-3. With one such element for each crashed take, in order of deadline (the element that must be gone first goes to the
-   first crashed take): if the history is linearizable, it is valid.
-4. Otherwise a queue without takes that found nothing is invalid, because its elements' deadlines do not depend on
-   each other (Hall's theorem on nested sets). In other cases the engine declines.
+1. Ignore the crashed takes. If the result is linearizable, the history is valid.
+2. Let the first crashed take remove all missing elements. If even that is not linearizable, the history is invalid.
+3. Give each crashed take one missing element, most urgent first. If that is linearizable, the history is valid.
+4. Otherwise a FIFO queue that was never found empty is invalid, because its elements' removal deadlines are
+   independent (Hall's theorem on nested sets). Any other history is left to the general search.
 """
 
 from __future__ import annotations
@@ -354,9 +353,10 @@ def _decide(kind: str, objects: Objects, model: Model, budget: Budget) -> Decisi
 
 
 def _await_takes(objects: Objects, kind: str, decisions: Decisions) -> None:
-    """Move each violation's position forward to where all removals pending at that point have completed.
+    """Delay the reported position of each violation until all dequeues or pops that were in flight have completed.
 
-    Until then their results could still explain it. If one never completes, the key's last completion is used.
+    A removal that is still in flight could have taken any element, so the violation is not yet certain. If a removal
+    never completes, the position of the key's last completion is reported.
     """
     key = np.repeat(np.arange(objects.keys), np.diff(objects.start))
     last = np.full(objects.keys, -1)
@@ -411,10 +411,10 @@ def _with_crashed_takes(
 
 
 def _assign_to_crashed(kind: str, elements: Elements, crashed: Int64, violations: Violations) -> Elements:
-    """Assign the elements that were never returned to the removals with an unknown outcome, most urgent element
-    first.
+    """Guess which element each dequeue or pop with an unknown outcome removed.
 
-    ``crashed`` holds the invocation times of those removals.
+    ``crashed`` holds the invocation times of those operations. The elements that no operation returned are assigned
+    to them in order of removal deadline.
     """
     del violations
     timeline = elements.timeline

@@ -1,11 +1,11 @@
 """Linearizability of counters whose increments ("steps") all have the same size, so each read gives a step count.
 
-Let T(n) be the moment of the n-th step. Reads set two limits to it. An example: a read that began at 10 returned 2,
-and one that ended at 20 returned 3. So the third step happened after 10 and before 20. In general, T(n) is after the
-latest beginning of a read of fewer steps, and before the earliest end of a read of n or more steps. The limits of a
-later step are never earlier.
+Let T(n) be the moment of the n-th step. Reads give it a lower and an upper limit. For example, a read that began at
+10 returned 2, and one that ended at 20 returned 3. So the third step happened after 10 and before 20. In general,
+T(n) is after the latest beginning of a read of fewer steps, and before the earliest end of a read of n or more steps.
+The limits of a later step are never earlier.
 
-Which operation is the n-th step? The engine chooses the one with the earliest end, of those that began before the
+Which operation is the n-th step? The engine chooses the earliest-ending operation among those that began before the
 upper limit of T(n). Because the limits never decrease, this greedy choice finds an assignment if there is one (Glover
 1967, convex bipartite matching). It also respects real time: an operation that ended before another one began has the
 earlier end, so it is chosen first. Steps with an unknown outcome have no end, come last, and need not happen. O(n log

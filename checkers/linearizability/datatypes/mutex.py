@@ -4,9 +4,9 @@ Acquisitions differ only in their intervals, and so do releases. So among open o
 the earliest end can always go first: in an order that chooses another one, the two can be exchanged. An operation
 with an unknown outcome ("crashed") need not happen, and goes last.
 
-Each operation can wait until its end. If an acquisition ends while the lock is held, a release must come before it;
-if a release ends while the lock is free, an acquisition must. One such operation is enough. An order may have a
-further acquisition and release there, but this pair can as well happen afterwards.
+Each operation is linearized as late as possible. If an acquisition completes while the lock is held, one pending
+release is linearized just before it, and vice versa. One is enough, because any further acquire-release pair can be
+postponed.
 
 So the engine walks through the history once, with a heap of open operations for each type: O(n log n), exact, with
 any number of crashed operations.

@@ -1,20 +1,15 @@
 """Linearizability of sets.
 
-Operations on one element do not see the others, so a set is linearizable if each element is (Horn, Kroening, FORTE
-2015, P-compositionality). Suppose that an element has at most one add, at the moment a, and one remove, at r. Answers
-"in" must lie between a and r, answers "not in" before a or after r.
+Elements are independent, so each is checked separately (P-compositionality; Horn, Kroening, FORTE 2015). If an
+element has at most one add and one remove, it must be observed as present between them and as absent otherwise. A
+no-op add observes it as present, and a no-op remove as absent.
 
-- So the add must come before the first end of an "in", and the remove after the last beginning of an "in".
-- Within these limits, the add is placed as late as possible, and the remove as early as possible. Then the element is
-  there for the shortest time, which contradicts the fewest answers "not in".
+The check places the add as late and the remove as early as the "present" observations allow, which conflicts with the
+fewest "absent" observations. It tests three cases: never added, added, and added then removed. Elements that were
+added or removed repeatedly go to the general search.
 
-That leaves three cases, each decided by a few first and last positions: never added; added; added and then removed. A
-remove that changed nothing says "not in", an add that changed nothing "in". Elements that were added or removed more
-than once are searched, each alone, with two states.
-
-A read of the whole set connects the elements. The engine still decides sets that only grow and have no other reads:
-of two reads one contains the other, which orders them and the adds between them
-(checkers/linearizability/datatypes/blocks.py). It declines other sets with such reads.
+A read of the whole set makes the elements interdependent. Such reads are supported only for grow-only sets with no
+other kind of read. There, the reads are ordered by inclusion, which also orders the adds (see blocks.py).
 """
 
 from __future__ import annotations
@@ -80,8 +75,11 @@ def _is(objects: Objects, f: str) -> Flags:
 
 
 class _Observations(NamedTuple):
-    """Boolean masks over set operations: observed its element as present (``inside``) or absent (``outside``),
-    ``adds`` it, ``removes`` it, or cannot be classified (``odd``).
+    """A classification of set operations, as boolean masks.
+
+    - ``inside``, ``outside``: the operation observed its element as present, or as absent.
+    - ``adds``, ``removes``: it adds or removes its element.
+    - ``odd``: it cannot be classified.
     """
 
     inside: Flags
@@ -190,8 +188,8 @@ def _possible(observed: _Observations, timeline: Timeline, element: Int64, key: 
     earliest_remove = np.maximum(remove_begin, in_last_begin)
     order = added & removed & (add_begin < latest_add) & (earliest_remove < remove_end)
     order &= add_begin < remove_end
-    # No read may answer "not in" between the latest possible add and the earliest possible remove. If this remove can
-    # come before this add, no read lies between them.
+    # The element is certainly present from the latest possible add to the earliest possible remove, so no read within
+    # that interval may report it absent. The interval may be empty.
     shut = looks_out & (begin >= latest_add[element]) & (end <= earliest_remove[element])
     possible |= order & ~some(shut)
     return possible
@@ -262,8 +260,8 @@ def _check_grow_only(objects: Objects, timeline: Timeline, decisions: Decisions,
     smallest = np.full(len(observed.add), most)
     np.minimum.at(smallest, there[known], sizes[observed.reader[known]])
     reject(decisions, timeline, timeline.end[observed.read[np.unique(observed.reader[~known])]])
-    # Each read must contain all smaller ones. To check this, count the different elements that occur in reads of up
-    # to n elements: there must be no more of them than the largest of these reads has.
+    # Each read must be a superset of all smaller reads. Equivalently, for a read of size n, all reads of size n or
+    # less together contain at most n distinct elements.
     level = np.sort(key_of_add * (most + 1) + smallest)
     upto = np.searchsorted(level, key_of_read * (most + 1) + sizes, side="right")
     torn = upto - np.searchsorted(level, key_of_read * (most + 1)) != sizes
@@ -285,8 +283,8 @@ def _check_grow_only(objects: Objects, timeline: Timeline, decisions: Decisions,
 
 
 def _supported(objects: Objects, timeline: Timeline, decisions: Decisions, keys: Int64) -> Flags:
-    """Mark ``keys`` as DECLINED unless they are grow-only sets with unique elements. Return a mask of the operations
-    on the remaining ones.
+    """Mark ``keys`` as unsupported (DECLINED) unless they are grow-only sets with unique elements. Return a mask of
+    the operations on the remaining ones.
     """
     decisions.status[keys] = VALID
 
@@ -327,8 +325,8 @@ def _contents(objects: Objects, timeline: Timeline, fitting: Flags) -> _Shown:
 def _groups(objects: Objects, position: int) -> Groups:
     """Group a set's operations by element, for minimizing a counterexample.
 
-    If the set is read as a whole, each operation is its own group. A dropped add is then treated as possibly having
-    happened at any time, since a remaining read may contain its element.
+    If the set is read as a whole, each operation is its own group. An add that the minimizer drops is then treated as
+    possibly having happened at any time, since a remaining read may contain its element.
     """
     reads = _is(objects, "read")
     if not reads.any():
@@ -372,10 +370,10 @@ def _possible_states(objects: Objects, position: int) -> list[Any] | None:
 
 
 def _shown(objects: Objects, add: Int64, read: Int64) -> tuple[Int64, Column]:
-    """Flatten the results of the set reads ``read``.
+    """Collect the elements that were added to a set or read from it. ``add`` and ``read`` hold operation indexes.
 
-    Returns the index in ``read`` for each returned element, and a column that holds the arguments of the operations
-    ``add`` followed by those elements.
+    Returns (reader, values). ``values`` holds the added elements, followed by the elements of every read. ``reader``
+    maps each element that was read to its read's index in ``read``.
     """
     values, pool = objects.history.value, objects.history.pool
     word = values.word[objects.end[read]]

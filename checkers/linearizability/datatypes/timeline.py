@@ -1,7 +1,7 @@
 """A time axis that lays the histories of all keys end to end, so one array operation can process every key.
 
-A position p of key k becomes k * (n + 2) + p, where n is the length of the history. Operations without an end stand
-at n (LATE), and n + 1 (NEVER) comes after everything. All positions of one key are below all of the next.
+A position p of key k becomes k * (n + 2) + p, where n is the length of the history. Two positions are reserved: n
+(LATE) is the end of operations that never completed, and n + 1 (NEVER) is later than everything else on that key.
 """
 
 from __future__ import annotations
