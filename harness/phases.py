@@ -119,7 +119,7 @@ def quiet_s(planned: Plan) -> float:
     """
     recovery_s = planned.spec.recovery_s or 0.0
     if planned.system is None:
-        # after the quiet period, reads are repeated until nodes agree (``requests.settle``)
+        # A third-party system needs no extra margin: ``requests.settle`` later polls until its nodes agree.
         return max(planned.spec.quiet, recovery_s)
     promised = max(settle_s(planned), PATIENCE * recovery_s)
     return max(planned.spec.quiet, promised + START_S if promised else 0.0)

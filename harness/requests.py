@@ -113,7 +113,7 @@ async def _try_setup(
 
 
 async def await_set_up(subject: Subject, runtime: Runtime, call: Call, nodes: Sequence[str]) -> None:
-    """Wait until every node shows what the set-up wrote or refuses to be read, for at most ``agree_s``."""
+    """Poll each node until it returns the workload's initial data or rejects the read. Give up after ``agree_s``."""
     is_set_up = subject.workload.is_set_up
     if is_set_up is None:
         return

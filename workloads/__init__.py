@@ -10,19 +10,19 @@
 | ``long_fork`` | reads that see two writes in different orders |
 | ``bank`` | transfers between accounts |
 | ``g_set``, ``or_set`` | sets: grow-only; with removal |
-| ``counters`` | counters that grow, or go both ways |
-| ``lww_register`` | registers of which the last write wins |
+| ``counters`` | grow-only and increment/decrement counters |
+| ``lww_register`` | last-write-wins registers |
 | ``broadcast`` | messages that must reach all nodes |
 | ``kafka`` | logs of messages with committed offsets |
 | ``queue`` | jobs that are enqueued, and dequeued once |
 | ``locks``, ``lease`` | locks and elections; leases |
-| ``unique_ids``, ``echo`` | ids that no two answers share; an echo |
+| ``unique_ids``, ``echo`` | unique id generation; echo requests |
 | ``membership`` | the members that each node sees |
 | ``keys`` | keys that are used for a while and then retired |
 | ``grow_only`` | what ``g_set`` and ``broadcast`` share |
 | ``holding`` | what ``locks`` and ``lease`` share |
 | ``replies`` | turning a node's reply into a completion |
 | ``options`` | options of workloads, with defaults and bounds |
-| ``own`` | workloads in files of the users' own |
+| ``own`` | user-defined workloads, loaded from files |
 | ``registry`` | all workloads by name, also those of other packages |
 """

@@ -1,6 +1,6 @@
-"""Bank accounts (Jepsen's bank): transfers between accounts, and reads of all of them, which must add up.
+"""Jepsen's bank workload: clients transfer money between accounts and read all balances, whose total must not change.
 
-``transfer {from, to, amount}`` is a request of our own nodes; balances are read by one transaction.
+The request ``transfer {from, to, amount}`` is specific to Splitbrain's nodes. Balances are read in one transaction.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ OPTIONS = (
 
 
 class BankClient:
-    """Reads all balances in one transaction, and transfers by one request."""
+    """A client that reads all balances in one transaction and sends each transfer as a single request."""
 
     async def invoke(self, op: Op, node: str, call: Call) -> Op:
         if op.f == "transfer":
@@ -39,12 +39,12 @@ async def _balances(node: str, call: Call) -> dict[str, Any]:
 
 
 async def is_set_up(node: str, call: Call) -> bool:
-    """Return whether the node shows every account with its first balance."""
+    """Return whether the node shows every account with its initial balance."""
     return await _balances(node, call) == {str(account): BALANCE for account in ACCOUNTS}
 
 
 def setup(nodes: tuple[str, ...]) -> list[tuple[str, dict[str, Any]]]:
-    """Open the accounts."""
+    """Return the (node, request) pairs that create the accounts."""
     return [(nodes[0], {"type": "write", "key": account, "value": BALANCE}) for account in ACCOUNTS]
 
 

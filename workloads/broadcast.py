@@ -16,7 +16,7 @@ OPTIONS = (READ_PERCENT,)
 
 
 class BroadcastClient:
-    """Sends broadcast's requests."""
+    """A client for the broadcast workload."""
 
     async def invoke(self, op: Op, node: str, call: Call) -> Op:
         if op.f == "read":
@@ -43,7 +43,7 @@ def setup(nodes: tuple[str, ...]) -> list[tuple[str, dict[str, Any]]]:
 
 
 def generator(options: dict[str, Any]) -> Gen:
-    """Return the generator of the main phase, which never ends: messages 0, 1, 2, ..."""
+    """Return the endless main-phase generator, which mixes reads with broadcasts of 0, 1, 2, ..."""
     return adds_and_reads("broadcast", resolve("broadcast", OPTIONS, options)["read_percent"])
 
 

@@ -20,7 +20,7 @@ OPTIONS = (
 
 
 class CounterClient:
-    """Sends g-counter's and pn-counter's requests."""
+    """A client for the g-counter and pn-counter workloads."""
 
     async def invoke(self, op: Op, node: str, call: Call) -> Op:
         if op.f == "read":

@@ -12,7 +12,7 @@ from workloads.replies import field, ok
 
 
 class EchoClient:
-    """Sends echo's request."""
+    """A client for the echo workload."""
 
     async def invoke(self, op: Op, node: str, call: Call) -> Op:
         return ok(op, node, field(await call(node, {"type": "echo", "echo": op.value}), "echo"))

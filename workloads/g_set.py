@@ -15,7 +15,7 @@ OPTIONS = (READ_PERCENT,)
 
 
 class GSetClient:
-    """Sends g-set's requests."""
+    """A client for the grow-only set workload."""
 
     async def invoke(self, op: Op, node: str, call: Call) -> Op:
         if op.f == "read":
@@ -25,7 +25,7 @@ class GSetClient:
 
 
 def generator(options: dict[str, Any]) -> Gen:
-    """Return the generator of the main phase, which never ends: elements 0, 1, 2, ..."""
+    """Return the endless main-phase generator, which mixes reads with adds of 0, 1, 2, ..."""
     return adds_and_reads("add", resolve("g-set", OPTIONS, options)["read_percent"])
 
 

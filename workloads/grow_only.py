@@ -20,5 +20,5 @@ def adds_and_reads(add: str, read_percent: int) -> Gen:
 
 
 def read_once() -> Gen:
-    """Read once on every thread, and so at every node that a thread uses."""
+    """Return a generator that reads once on every client thread, covering every node that has a client."""
     return each_thread(one("read"))

@@ -47,7 +47,7 @@ class Holder(msgspec.Struct, frozen=True):
         if self.held is None:
             return self._holding(ctx, op if op.type == "ok" else None, 0)
         refusals = self.refusals + 1 if op.type == "fail" else 0
-        # an operation without an answer ends its process, and the next process holds nothing
+        # After an unknown outcome (``info``), the thread continues as a new process, which holds no lock.
         over = op.type == "info" or refusals == REFUSALS_MAX or (op.type == "ok" and op.f == self.release_f)
         return self._holding(ctx, None if over else self.held, refusals)
 
@@ -71,7 +71,9 @@ def on_private_keys(holder: Callable[[Callable[[Context], int]], Holder]) -> Gen
 
 
 def owner(op: Op) -> str:
-    """Return the client's name in requests. After an operation without an answer the client has a new name."""
+    """Return the lock owner name to send in requests. It is derived from the process id, so it changes after a
+    timeout.
+    """
     return f"p{op.process}"
 
 

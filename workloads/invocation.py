@@ -1,4 +1,4 @@
-"""Operations written by hand, as data, instead of those that a generator draws."""
+"""Scripted operations: specified as data instead of generated at random."""
 
 from __future__ import annotations
 

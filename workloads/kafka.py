@@ -1,6 +1,6 @@
 """Logs of messages (Maelstrom's kafka): clients send messages to keys, poll them in order, and commit offsets.
 
-A thread polls all keys from where it stopped, so in the end each thread has polled everything.
+Each thread resumes polling every key from its last offset, so it eventually sees every message.
 """
 
 from __future__ import annotations
@@ -85,7 +85,7 @@ class Drain(msgspec.Struct, frozen=True):
 
 
 def _highest_offsets(polled: tuple[int, ...], op: Op) -> tuple[int, ...]:
-    """Return the greatest offset polled of each key, including this poll."""
+    """Return ``polled``, the highest offset seen for each key, updated with the results of the poll ``op``."""
     shown = op.value[0][1]
     return tuple(
         max([offset, *(row[0] for row in shown.get(str(key), ()))]) for key, offset in enumerate(polled)
@@ -126,7 +126,7 @@ class KafkaClient:
 
 
 def generator(options: dict[str, Any]) -> Gen:
-    """Return the generator of the main phase, which never ends: messages 1, 2, ..."""
+    """Return the endless main-phase generator of sends, polls and commits. Messages are numbered from 1."""
     o = resolve("kafka", OPTIONS, options)
     return Logs((-1,) * o["keys"], 1, o["poll_percent"], o["commit_percent"])
 

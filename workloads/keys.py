@@ -77,7 +77,7 @@ class Sweep(msgspec.Struct, frozen=True):
 def sweep(
     read: Callable[[int], Spec], found: Callable[[Op], bool], stop: int, step: int = 1, per_op: int = 1
 ) -> Gen:
-    """Read all keys that were ever written, on every thread, and so at every node that a thread uses.
+    """Return a generator that makes every client thread read all keys that were ever written.
 
     - ``read(key)``: the operation that reads the keys ``key`` to ``key + step - 1``.
     - ``found(op)``: whether the operation found any of them.

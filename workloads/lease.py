@@ -1,6 +1,6 @@
 """Leases: one client at a time holds a lease, for a limited time that it can renew.
 
-``use`` is an operation of the holder only: the system must refuse it once the lease is over.
+``use`` is allowed only for the holder: the system must refuse it once the lease is over.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ def _holder(o: dict[str, int], key_of: Any) -> Holder:
             return "renew", taken.key, lease
         return "use" if kind < o["renew_percent"] + o["use_percent"] else "release", taken.key, lease
 
-    # some holders pause until their lease may be over, to test that the system then refuses what they request
+    # Some holders pause past their lease's TTL, to test that the system rejects expired leases.
     return Holder(
         lambda ctx: ("grant", key_of(ctx), {"ttl_ms": o["ttl_ms"]}), act, "release", 2 * o["ttl_ms"] * MS
     )

@@ -70,7 +70,7 @@ def generator(options: dict[str, Any]) -> Gen:
 
 
 def final(options: dict[str, Any]) -> Gen:
-    """Read every list, several in one transaction, at every node that a thread uses."""
+    """Return the final phase, in which each client thread reads every list, several per transaction."""
     o = resolve("txn-list-append", OPTIONS, options)
     n = o["key_count"]
 

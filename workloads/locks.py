@@ -1,7 +1,7 @@
 """Locks and elections: one client at a time holds a lock, or leads under a key.
 
 A lock may come with a fencing token, a number that grows from holder to holder. An elected leader gets a term, which
-is such a token. ``use`` and ``lead`` are operations of the present holder only: the system must refuse an older
+is such a token. ``use`` and ``lead`` are allowed only for the current holder: the system must refuse an older
 token.
 """
 
@@ -127,6 +127,6 @@ def workload(names: RequestNames, judging: dict[str, Any]) -> Workload:
 
 WORKLOADS = (
     workload(LOCK, {}),
-    # a leader that is cut off may not know that another was elected: only terms tell them apart
+    # A partitioned leader may not know it was replaced, so allow overlapping leaders and check only terms.
     workload(ELECTION, {"leases": True}),
 )

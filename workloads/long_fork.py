@@ -1,8 +1,8 @@
-"""Long forks (Jepsen's): one read sees a first write without a second one, another read the second without the first.
+"""Jepsen's long-fork workload. In a long fork, one read sees write A but not B, while another sees B but not A.
 
-To find them, each key is written once, and read together with the others of its group. A thread that wrote a key next
-reads its group. Otherwise it writes a new key, or reads the group of a key that another thread has just written. The
-requests are those of Maelstrom's txn-rw-register.
+Keys are divided into groups. Each key is written once, and each read covers a whole group. A thread that wrote a key
+next reads its group. Otherwise it writes a new key, or reads the group of a key that another thread has just written.
+The requests are those of Maelstrom's txn-rw-register.
 """
 
 from __future__ import annotations
@@ -62,9 +62,9 @@ class Forks(msgspec.Struct, frozen=True):
 
 
 class Sweep(msgspec.Struct, frozen=True):
-    """Reads group after group, until one was never written.
+    """A generator that reads consecutive groups of keys until it finds a group with no values.
 
-    It also ends once it has read as many keys as there were operations, as no operation writes more than one key.
+    Each operation writes at most one key, so the number of operations in the run also bounds the scan.
     """
 
     group: int
@@ -93,12 +93,12 @@ class LongForkClient:
 
 
 def generator(options: dict[str, Any]) -> Gen:
-    """Return the generator of the main phase, which never ends: keys 0, 1, 2, ..."""
+    """Return the endless main-phase generator, which writes keys 0, 1, 2, ... and reads them in groups."""
     return Forks(resolve("long-fork", OPTIONS, options)["group_size"])
 
 
 def final(options: dict[str, Any]) -> Gen:
-    """Read every group on every thread."""
+    """Return the final phase, in which each client thread reads every group of keys."""
     return each_thread(Sweep(resolve("long-fork", OPTIONS, options)["group_size"]))
 
 

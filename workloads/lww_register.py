@@ -1,8 +1,7 @@
-"""Registers in which the last write wins, at whatever node it was made (lww-register): writes and reads of a few
-keys.
+"""Last-write-wins registers (lww-register): clients write and read a few keys.
 
-Every written value is new, so a read names the write that it saw. A client stays at its node. At the end clients
-read every key at every node.
+Every written value is unique, so a read identifies the write that it saw. Each client always uses the same node. At
+the end clients read every key at every node.
 """
 
 from __future__ import annotations
@@ -21,9 +20,7 @@ OPTIONS = tuple(option for option in register.OPTIONS if option.name != "cas_per
 
 
 class LwwClient(register.RegisterClient):
-    """Sends lin-kv's ``read`` and ``write``. If a node returns the timestamp that orders a write, the history keeps
-    it.
-    """
+    """A register client that also records each write's last-write-wins timestamp, if the node returns one."""
 
     async def invoke(self, op: Op, node: str, call: Call) -> Op:
         if op.f == "read":
@@ -40,7 +37,7 @@ def generator(options: dict[str, Any]) -> Gen:
 
 
 def final(options: dict[str, Any]) -> Gen:
-    """Read every key at every node that a thread uses."""
+    """Return the final phase, in which each client thread reads every key from its node."""
     return register.final(resolve("lww-register", OPTIONS, options))
 
 

@@ -1,7 +1,7 @@
 """Membership: clients ask every node which members it sees, and in what state.
 
-Now and then a client asks a node to remove another one, which still runs and so comes back. All other changes of the
-members come from the nemesis.
+Occasionally a client asks a node to evict another member, which is still running and therefore rejoins. All other
+membership changes are caused by injected faults.
 """
 
 from __future__ import annotations
@@ -34,7 +34,10 @@ class MembershipClient:
     """
 
     async def invoke(self, op: Op, node: str, call: Call) -> Op:
-        """Run an operation. The generator gives the member to remove as a number, the completion has its name."""
+        """Read the node's member list, or evict a member if ``op.f`` is ``force_leave``.
+
+        For an eviction, ``op.value`` is an index into the other members, and the completion holds the evicted name.
+        """
         members = field(await call(node, {"type": "members"}), "members", dict[str, Member])
         states = {name: member.state for name, member in members.items()}
         if op.f == "force_leave":

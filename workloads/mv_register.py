@@ -20,7 +20,7 @@ OPTIONS = lww_register.OPTIONS
 
 
 class MvClient:
-    """Sends ``read`` and ``write`` with the field ``crdt``. A read returns the list of values that the node has."""
+    """A client for multi-value registers. A read returns the list of concurrent values at the node."""
 
     async def invoke(self, op: Op, node: str, call: Call) -> Op:
         body = {"type": op.f, "key": op.key, "crdt": CRDT}
@@ -31,7 +31,7 @@ class MvClient:
 
 
 def final(options: dict[str, Any]) -> Gen:
-    """Read every key at every node that a thread uses."""
+    """Return the final phase, in which each client thread reads every key from its node."""
     o = resolve(CRDT, OPTIONS, options)
     return sweep(lambda key: ("read", key, None), lambda op: bool(op.value), o["keys"])
 

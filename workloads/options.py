@@ -26,7 +26,7 @@ class Option(msgspec.Struct, frozen=True):
 
 
 def outlasting(options: Sequence[Option], recovery_s: float) -> dict[str, int]:
-    """Return raised defaults, by option name, for the durations that must outlast a failover of ``recovery_s``."""
+    """Return new defaults (option name -> ms) for durations too short to outlast a failover of ``recovery_s``."""
     found = {o.name: (o, int(1000 * o.recoveries * recovery_s)) for o in options}
     return {name: min(o.high, ms) for name, (o, ms) in found.items() if ms > o.default}
 

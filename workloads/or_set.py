@@ -1,7 +1,7 @@
 """A set whose elements can be removed (or-set): an add wins over a remove that had not seen it.
 
 Clients remove elements that a node showed them, at that same node. So the remove has certainly seen the add, and the
-element must be gone in the end. Some removed elements are added again.
+element must eventually disappear. Some removed elements are added again.
 """
 
 from __future__ import annotations

@@ -1,9 +1,8 @@
-"""The users' own workloads, in files that are named by their path: ``./seats.py``.
+"""User-defined workloads, loaded from a Python file such as ``./seats.py``.
 
-Such a file lists in ``requests`` the types of requests that its clients send. Its function ``request(number,
-random)`` returns each request: its ``type`` and fields. In the history, an operation's value has the request's fields
-when it is invoked, and the answer's fields when it completes. Instead, the file may have a whole ``WORKLOAD``
-(workloads/port.py).
+The file defines ``requests``, a list of request types, and ``request(number, random)``, which returns the next
+request's ``type`` and fields. The history records the request's fields as the invocation's value and the reply's
+fields as the completion's value. Alternatively, the file may define a complete ``WORKLOAD`` (workloads/port.py).
 """
 
 from __future__ import annotations
@@ -39,7 +38,7 @@ class OwnClient:
 
 
 def _value(fields: Mapping[str, Any]) -> Any:
-    """Make an operation's value from the fields of a message: the field ``value`` if it is the only one, else all."""
+    """Convert a message's fields to an op's value: a lone ``value`` field is unwrapped; other fields stay a dict."""
     if fields.keys() == {"value"} and not isinstance(fields["value"], dict):
         return fields["value"]
     return dict(fields) or None
@@ -98,7 +97,7 @@ def _generator(name: str, request: Request, options: dict[str, Any]) -> Gen:
 
 
 def _final(name: str, request: Request, bodies: Sequence[Any], options: dict[str, Any]) -> Gen:
-    """Send the file's final requests on every thread. If it has none, send a few more as in the main phase."""
+    """Return the final phase: each thread sends ``bodies`` or, by default, a few requests made by ``request``."""
     resolve(Path(name).stem, (), options)
     if bodies:
         return each_thread(concat(*(one(*_spec(name, body)) for body in bodies)))

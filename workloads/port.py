@@ -52,8 +52,8 @@ class Workload(msgspec.Struct):
     """A generator, a client and checkers that belong together.
 
     ``generator(options)`` and ``final(options)`` return fresh generators (workloads/generators/). ``reads``: the
-    ``f`` that change nothing. ``checkers``: names in the registry of checkers. ``requests``: the Maelstrom message
-    types that a node must answer.
+    names of the read-only operations. ``checkers``: names in the registry of checkers. ``requests``: the Maelstrom
+    message types that a node must answer.
     """
 
     name: str

@@ -1,6 +1,6 @@
 """A queue of jobs: clients enqueue messages, and dequeue each of them once.
 
-Every message is new. At the end every thread dequeues messages until the queue is empty.
+Every message is unique. At the end every thread dequeues messages until the queue is empty.
 """
 
 from __future__ import annotations

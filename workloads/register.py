@@ -1,7 +1,7 @@
 """Registers: reads, writes and compare-and-sets of a few keys (Maelstrom's lin-kv).
 
-Every written value is new, so a read names the write that it saw. A cas (compare-and-set) expects the value that was
-last seen, so a good share of them succeed. At the end clients read every key at every node.
+Every written value is unique, so a read identifies the write that it saw. A cas (compare-and-set) expects the value
+that was last seen, so a good share of them succeed. At the end clients read every key at every node.
 """
 
 from __future__ import annotations
@@ -95,7 +95,7 @@ def generator(options: dict[str, Any]) -> Gen:
 
 
 def final(options: dict[str, Any]) -> Gen:
-    """Read every key at every node that a thread uses."""
+    """Return the final phase, in which each client thread reads every key from its node."""
     o = resolve("register", OPTIONS, options)
     return sweep(lambda key: ("read", key, None), lambda op: op.value is not None, o["keys"])
 

@@ -15,7 +15,7 @@ MALFORMED_REPLY = 12
 
 
 def ok(op: Op, node: str, value: Any) -> Op:
-    """Build the completion, with the result ``value``, of an operation that succeeded. The caller sets the time."""
+    """Return an ``ok`` completion of ``op`` with the result ``value``. The caller sets its time."""
     return Op(-1, op.time, op.process, "ok", op.f, op.key, value, node)
 
 

@@ -27,7 +27,7 @@ def generator(options: dict[str, Any]) -> Gen:
 
 
 def final(options: dict[str, Any]) -> Gen:
-    """Read every register, several in one transaction, at every node that a thread uses."""
+    """Return the final phase, in which each client thread reads every register, several per transaction."""
     o = resolve("txn-rw-register", OPTIONS, options)
     n = o["key_count"]
 

@@ -1,7 +1,7 @@
 """A store of keys whose values can be deleted: gets, puts, compare-and-sets and deletes of a few keys.
 
-A deleted key reads like one that never existed, and a later put creates it again. Every put value is new. In the end
-clients read every key at every node.
+A deleted key reads like one that never existed, and a later put creates it again. Every put value is unique. In the
+final phase, clients read every key at every node.
 """
 
 from __future__ import annotations
@@ -73,7 +73,10 @@ def generator(options: dict[str, Any]) -> Gen:
 
 
 def final(options: dict[str, Any]) -> Gen:
-    """Read every key at every node that a thread uses, until many keys in a row are missing: some were deleted."""
+    """Return the final phase, in which each client thread reads keys 0, 1, 2, ...
+
+    Deleted keys leave gaps, so the scan stops only after many consecutive missing keys.
+    """
     o = resolve("store", OPTIONS, options)
     return sweep(lambda key: ("get", key, None), lambda op: op.value is not None, 4 * o["keys"])
 

@@ -1,7 +1,7 @@
 """Tasks with dependencies: workers add them, claim the next one that is ready, renew their lease, and finish it.
 
-Some workers die without a word, so that their task must become free by itself. Some freeze, and come back with a
-result when their task may have been given away. At the end the workers finish what is left.
+Some workers crash silently, so their leases must expire. Others pause, and submit a result after their task may have
+been reassigned. At the end the workers finish what is left.
 """
 
 from __future__ import annotations
@@ -164,7 +164,7 @@ class WorkerPool(msgspec.Struct, frozen=True):
         return msgspec.structs.replace(self, workers=workers, recent=recent, left=left, empty=empty)
 
     def _plan_work(self, ctx: Context, worker: Worker, task: tuple[str, int]) -> Worker:
-        """Draw what a worker does with its new task: finish it, fail it, give it back, freeze, or die."""
+        """Randomly choose whether the worker will finish, fail or release its new task, or will pause or crash."""
         o, stream = self.options, ctx.stream
         fate = stream.below(100)
         if fate < o["die_percent"]:
@@ -184,14 +184,12 @@ class WorkerPool(msgspec.Struct, frozen=True):
 
 
 class Finisher(msgspec.Struct, frozen=True):
-    """A worker in the final phase: adds a task, and finishes tasks until the list shows that none is left.
+    """A final-phase worker that adds one task and then completes tasks until none is left.
 
-    - ``first``: types of requests that it has not made successfully yet. It makes one of each before it only finishes
-      tasks, so that each type is answered in the end.
-    - ``empty``: how many attempts in a row gave it no task. If the workload sends no requests for the list, the
-      worker ends after ``LIST_AFTER`` such attempts.
-    - ``late``: how many of its results came too late. Its leases double each time, as a slow network may take longer
-      than a lease.
+    - ``first``: the request types that have not succeeded yet. They are sent first, to show that each type works.
+    - ``empty``: the number of consecutive attempts that yielded no task. If the workload never lists tasks, the
+      worker stops when this reaches ``LIST_AFTER``.
+    - ``late``: the number of results that arrived too late. Each doubles the lease, to allow for a slow network.
     """
 
     options: dict[str, int]

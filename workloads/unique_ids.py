@@ -12,7 +12,7 @@ from workloads.replies import field, ok
 
 
 class UniqueIdsClient:
-    """Sends unique-ids' request."""
+    """A client for the unique-ids workload."""
 
     async def invoke(self, op: Op, node: str, call: Call) -> Op:
         return ok(op, node, field(await call(node, {"type": "generate"}), "id"))

@@ -10,9 +10,9 @@ that must have included it, that read becomes an anomaly at that moment.
 | counter | every read | a least and a greatest possible sum, as Jepsen's checker does |
 | pn-counter | final reads; with the option ``linearizable`` every read | the exact set of possible sums |
 
-The least sum has all certain additions, and of the uncertain ones only the negative ones; the greatest sum has only
-the positive ones. The exact set is stricter: after a single addition of 5, whose outcome is unknown, a read may
-return 0 or 5 but not 3, though 3 is between the bounds.
+Both bounds include every required addition. The lower bound also includes the negative optional additions, and the
+upper bound the positive ones. The exact set is stricter: after a single addition of 5, whose outcome is unknown, a
+read may return 0 or 5 but not 3, though 3 is between the bounds.
 """
 
 from __future__ import annotations
@@ -118,11 +118,13 @@ class _CounterState(msgspec.Struct):
 class PnCounter(Running):
     """Do the last reads of an eventually consistent counter show every acknowledged addition?
 
-    Options: ``linearizable`` (default false: only the last read of each node in the final phase must show everything;
-    earlier reads may show any of the additions begun before they ended). ``quiet`` (default false): in a history
-    without phases, the reads after the last addition are final. Without this option such a history is valid if these
-    reads show everything, and otherwise unknown, because the replicas may have needed more time. ``final_from``: the
-    index of the first op of the final phase, in a history that does not mark it.
+    Options:
+
+    - ``linearizable`` (false): every read must include all additions acknowledged before it. By default this applies
+      only to each node's last read in the final phase; other reads may include any additions invoked so far.
+    - ``quiet`` (false): in a history without phases, treat the reads after the last addition as final. By default, an
+      addition missing from these reads makes the verdict unknown, as replicas may still have been converging.
+    - ``final_from``: the index at which the final phase starts, for histories that do not mark it.
 
     Only operations in progress, and the reads that depend on them, are kept in memory.
     """
@@ -215,7 +217,7 @@ class PnCounter(Running):
             return
         self._judged += 1
         if not self._check_read(read):
-            # An addition in progress may still fail. If the read needs it, the read is judged again then.
+            # If the read's sum depends on a pending addition, it must be rechecked if that addition fails.
             still = [add for add in key.adds.values() if add in read.maybe]
             if still and not self._possible(read, without=still):
                 for add in still:
@@ -239,7 +241,7 @@ class PnCounter(Running):
         return sums.has(number)
 
     def _check_read(self, read: _Read) -> bool:
-        """Return whether the read is impossible, and report it the first time."""
+        """Return whether the read returned an impossible sum. Report each such read once."""
         if not read.wrong and not self._possible(read, []):
             read.wrong = True
             if self._count_anomaly(read, self.found):

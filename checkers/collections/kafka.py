@@ -14,21 +14,22 @@ its offset; ``poll`` returns messages with their offsets.
 | poll-skip, nonmonotonic-poll | between two successive polls of a process, messages are skipped, or come again |
 | int-poll-skip, int-nonmonotonic-poll | the same within one operation |
 | nonmonotonic-send | a process' later send has a smaller offset |
-| int-send-skip | within one operation, messages of others stand between two sends |
+| int-send-skip | within one operation, two consecutive sends have another operation's message between them |
 | int-nonmonotonic-send | within one operation, a later send has a smaller offset |
-| lost-commit | a read returned a smaller offset than any commit that may have been in force |
+| lost-commit | ``committed`` returned an offset below every commit that could still be current |
 | unexpected-commit | a read returned an offset above every one that was ever committed |
-| G1c, G0 | a cycle of operations: each polled a message of the one before, or sent the message after it |
+| G1c, G0 | a dependency cycle among operations (see kafka_cycles.py) |
 
 ``G1c-process``, ``G1c-realtime`` and so on: cycles that also need the order of operations within a process, or in
 real time.
 
-If an operation has an unknown outcome, its sends with a known offset count as soon as one of its messages is polled.
-Messages must be distinct per key. Offsets without a message are no gap (transactions leave such). Operations:
-``send``, ``poll`` and ``txn`` (kafka_log.py), ``assign`` and ``subscribe`` of a list of keys, ``commit`` of a map of
-key to offset, ``committed``, which returns such a map. After ``subscribe`` the keys of a process may be rebalanced at
-any time, so its polls are not compared from one operation to the next. What a transaction polled counts even if it
-was not ok, because messages keep their offsets. The next one goes on where the last ok one ended.
+Operations: ``send``, ``poll`` and ``txn`` (see kafka_log.py); ``assign`` and ``subscribe``, which take a list of
+keys; ``commit``, which takes a map from key to offset; and ``committed``, which returns such a map.
+
+- Messages must be unique per key. Unused offsets are allowed, because transactions create them.
+- An indeterminate operation's sends with known offsets count as successful once any of them is polled.
+- After ``subscribe``, keys may be rebalanced at any time, so polls are compared only within an operation.
+- Polls in unsuccessful transactions still reveal offsets, but do not advance the consumer's position.
 """
 
 from __future__ import annotations
@@ -238,7 +239,7 @@ class Kafka(Running):
         self._check_order(invoke, op, found)
 
     def _record_uncommitted_polls(self, invoke: Op, op: Op) -> None:
-        """Record the messages that a failed or unknown operation polled."""
+        """Record the messages polled by an operation that failed or has an unknown outcome."""
         found = uncommitted_polls(op)
         for message in found:
             self._record_offset(self._log(message.key), message, identity(message.value), Witness(invoke, op))
@@ -449,7 +450,7 @@ def _describe_message(message: Message) -> str:
 
 
 def _check_answer(invoke: Op, op: Op, found: Sequence[Message]) -> None:
-    """Raise MalformedHistoryError if the answer names other messages than the invocation."""
+    """Raise MalformedHistoryError if the sends in the completion (``found``) differ from those in the invocation."""
     requested, answered = (
         [(m.key, identity(m.value)) for m in some if m.kind == SEND] for some in (messages(invoke), found)
     )

@@ -1,8 +1,8 @@
-"""The committed offsets of logs, and those that a read of them may return.
+"""Checks reads of committed offsets in Kafka-style logs.
 
-A commit is current from some moment within its operation until another commit takes effect. It was certainly replaced
-if a later commit, which began after the end of the first one, has completed. A read may return the offset of any
-commit that was not certainly replaced before the read began. Only a few commits per key can be current at a time.
+A commit is definitely superseded once another commit, invoked after it completed, has also completed. A read may
+return the offset of any commit that was not definitely superseded when the read began. This leaves only a few
+candidates per key.
 """
 
 from __future__ import annotations
@@ -103,7 +103,7 @@ class Commits:
                 )
         for key, offset in got.items():
             state = self._keys.get(key)
-            # 0 is always allowed: it is the beginning of the log, where a client starts that has committed nothing
+            # Offset 0 is always valid: a client with no commits starts at the beginning of the log.
             if offset > max(0, state.greatest if state is not None else 0):
                 most = "nothing" if state is None else f"no more than {state.greatest}"
                 self._report(

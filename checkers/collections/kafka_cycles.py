@@ -1,8 +1,8 @@
-"""Cycles of operations on logs.
+"""Finds dependency cycles among operations on Kafka-style logs.
 
-An operation that polled a message follows the one that sent it (wr). With ``ww_deps`` the sender of a message also
-follows the sender of the message before it in the log (ww). The names are those of checkers/txn/isolation.py: G1c has
-a wr edge, G0 has none; ``-process`` and ``-realtime`` cycles need the order of a process, or real time, to close.
+A poll depends on the send of each message it returns (a wr edge). With the option ``ww_deps``, a send also depends on
+the previous send to the same log (a ww edge). Cycles are named as in checkers/txn/isolation.py: G1c has a wr edge, G0
+has none. The suffixes ``-process`` and ``-realtime`` mark cycles that include a process-order or real-time edge.
 """
 
 from __future__ import annotations

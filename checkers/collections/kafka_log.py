@@ -1,4 +1,4 @@
-"""Logs of messages, as sends and polls show them: which message stands at which offset of which key."""
+"""Reconstructs each key's log (the message at each offset) from the sends and polls in a history."""
 
 from __future__ import annotations
 
@@ -26,9 +26,9 @@ class Message(NamedTuple):
 def messages(op: Op) -> list[Message]:
     """Return the messages of a send, a poll or a txn, in order.
 
-    Keys are compared as text, because keys of JSON maps are texts. An invocation has ``["send", key, value]`` and
-    ``["poll"]`` or ``["poll", [key, ...]]``; an ok completion ``["send", key, [offset, value]]`` and ``["poll", {key:
-    [[offset, value], ...]}]``. Raises MalformedHistoryError.
+    Keys are compared as strings, because JSON object keys are always strings. An invocation has ``["send", key,
+    value]`` and ``["poll"]`` or ``["poll", [key, ...]]``; an ok completion ``["send", key, [offset, value]]`` and
+    ``["poll", {key: [[offset, value], ...]}]``. Raises MalformedHistoryError.
     """
     found: list[Message] = []
     for micro in op.value if isinstance(op.value, list | tuple) else (op.value,):
@@ -90,7 +90,7 @@ def _polled(op: Op, got: Any) -> list[Message]:
 
 
 def uncommitted_polls(op: Op) -> list[Message]:
-    """Return the messages that a failed or unknown operation polled, if its completion lists them."""
+    """Return the polled messages listed in a ``fail`` or ``info`` completion, if any."""
     micros = op.value if isinstance(op.value, list | tuple) else ()
     polls = [m for m in micros if isinstance(m, list | tuple) and len(m) == 2 and m[0] == POLL]
     return [message for m in polls if isinstance(m[1], dict) for message in _polled(op, m[1])]

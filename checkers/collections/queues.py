@@ -9,14 +9,14 @@ use the checker "linearizability" with the model fifo-queue or another one.
 | duplicated | a value came out more often than it was put in (not judged with ``at_least_once``) |
 | lost | an acknowledged value never came out, though the queue was found empty afterwards (total-queue) |
 
-Each anomaly counts a value once, however many dequeues returned it. A queue that delivers a message again may say so:
-the ``ok`` of such a dequeue has ``{"value": v, "redelivered": true}``, and is no duplicate.
+Each anomaly counts a value once, however many dequeues returned it. A dequeue that returns ``{"value": v,
+"redelivered": true}`` is a declared redelivery and does not count as a duplicate.
 
-A ``drain`` finds the queue empty, and so does a ``dequeue`` that is ok without a value, or that fails with an error
-that says "empty" or "exhausted". A dequeue of unknown outcome may have taken one value. So values count as lost only
-if there are more missing values than dequeues of unknown outcome. With the option ``crashed_take: false`` every
-missing value counts as lost, as in Jepsen's total-queue. This suits queues that deliver a value again until the
-client has acknowledged it. ``recovered`` counts values that came out though their enqueue was not acknowledged.
+The queue is known to be empty after a ``drain``, or after a ``dequeue`` that returns no value or fails with "empty"
+or "exhausted". A dequeue of unknown outcome may have taken one value. So values count as lost only if there are more
+missing values than dequeues of unknown outcome. With the option ``crashed_take: false`` every missing value counts as
+lost, as in Jepsen's total-queue. This suits queues that deliver a value again until the client has acknowledged it.
+``recovered`` counts values that came out though their enqueue was not acknowledged.
 """
 
 from __future__ import annotations
@@ -75,8 +75,8 @@ class _Queue(msgspec.Struct):
 class Queue(Running):
     """Does a queue return only what was put in, and nothing twice?
 
-    Options: ``at_least_once`` (default false: a value that comes out twice is an anomaly). Memory holds all values,
-    as each may come out a second time.
+    Options: ``at_least_once`` (default false: a value that comes out twice is an anomaly). All values are kept in
+    memory to detect duplicates.
     """
 
     name = "queue"
@@ -204,12 +204,12 @@ class Queue(Running):
 class TotalQueue(Queue):
     """Does a queue that is emptied in the end return everything that was put in, and nothing twice?
 
-    Options: ``at_least_once``, as queue's; ``drained`` (default ``auto``: only values acknowledged before the queue
-    was found empty can be lost; true: the history ends with an empty queue); ``crashed_take`` (default true: a
+    Options: ``at_least_once``, as for ``Queue``; ``drained`` (default ``auto``: only values acknowledged before the
+    queue was found empty can be lost; true: the history ends with an empty queue); ``crashed_take`` (default true: a
     dequeue of unknown outcome may have taken a value). To get the same verdict as Jepsen, set ``drained`` to true,
     ``crashed_take`` to false and ``at_least_once`` to true.
 
-    While a run goes on, a missing value may still come out. So only the verdict reports losses.
+    Losses are reported only after the run, because until then a missing value may still be dequeued.
     """
 
     name = "total-queue"

@@ -3,9 +3,8 @@
 An element that is never removed is judged by its last reads. This takes O(n), where n counts the ops and the elements
 in all reads.
 
-For an element that is removed, two things are anomalies: one read lacks it and a later read has it, though no add can
-have taken effect between them; or one read has it and a later read lacks it, though no remove can have taken effect
-between them. This looks at every read for each removed element.
+An element that is removed is checked against every read. It must not appear between two reads unless an add could
+have taken effect in between, nor disappear unless a remove could have.
 """
 
 from __future__ import annotations
@@ -43,15 +42,16 @@ class Table(NamedTuple):
 
 
 class Sets:
-    """Sets, elements and operations, all with numbers. ``reads`` has the reads that are ok, sorted by set and then by
-    invocation.
+    """A history's sets, elements and operations, indexed by integer ids.
+
+    ``reads`` holds the successful reads, sorted by set and then by invocation.
 
     - ``names``: the key of each set.
     - ``key``: the set of each element.
-    - ``known``: the position from which on the element was certainly there.
-    - ``present``: of the reads that had the element, the one that was invoked last, or -1.
+    - ``known``: the history position at which the element was first known to be in the set.
+    - ``present``: the last-invoked read that contained the element, or -1.
     - ``absent``: the same for the reads that lacked it.
-    - ``first``: of the reads that had the element, the one that ended first, or -1.
+    - ``first``: the earliest-completed read that contained the element, or -1.
     - ``final``: set -> node -> its last read of the final phase.
     """
 
@@ -157,7 +157,7 @@ class Sets:
         return found
 
     def lacking(self) -> Int64:
-        """Count for each element the nodes whose final read lacks it, although it was certainly added before."""
+        """Count, for each element, the nodes whose final read lacks it even though it had definitely been added."""
         lacking = np.zeros(len(self.key), np.int64)
         by_key = np.argsort(self.key, kind="stable")
         bounds = np.searchsorted(self.key[by_key], np.arange(len(self.names) + 1))
@@ -170,10 +170,10 @@ class Sets:
         return lacking
 
     def misread(self, elements: Int64, *, linearizable: bool) -> Iterator[tuple[int, int, bool]]:
-        """Find removed elements that a read shows wrongly: (element, read, whether the read had it).
+        """Yield (element, read, whether the read contained it) for elements that are wrongly present or absent.
 
-        In a linearizable set every read is judged, and each read that lacks an element proves that the element was
-        absent. Otherwise only final reads are judged.
+        ``elements`` are those targeted by a remove. If ``linearizable``, every read is checked, and a read without an
+        element proves that the element was absent. Otherwise only the final reads are checked.
         """
         reads, span = self.reads, len(self.history) + 1
         final = sorted(number for nodes in (self.final or {}).values() for number in nodes.values())
@@ -208,7 +208,7 @@ class Sets:
                 element, end
             )
             wrong = np.flatnonzero(np.where(has, back, lost))
-            # for each element the first wrong read that has it, else the last one that lacks it
+            # Pick one read per element: the first that wrongly contains it, else the last that wrongly lacks it.
             wrong = wrong[np.lexsort((np.where(has[wrong], wrong, -wrong), ~has[wrong], element[wrong]))]
             for at in wrong[np.unique(element[wrong], return_index=True)[1]].tolist():
                 yield int(element[at]), int(which[at]), bool(has[at])
@@ -246,16 +246,13 @@ class Sets:
 
 
 class _LatestBefore(NamedTuple):
-    """A lookup table for the latest of an element's operations before a position of the history.
+    """A per-element prefix-maximum table over (``at``, ``value``) pairs of history positions.
 
-    An example: reads that ended before position 50 lacked an element. When did the last of these reads begin? If no
-    add can have taken effect after that, a read that begins at 50 must lack the element too. To answer this, the
-    table is built from a pair (at, value) for each read: its end and its beginning. ``before(element, 50)`` then
-    returns the greatest ``value`` among the element's pairs whose ``at`` is less than 50.
+    ``before(element, p)`` returns the greatest ``value`` among the element's pairs with ``at`` < p. For example, with
+    one (completion, invocation) pair per read, it returns the latest invocation of any read completed before p.
 
-    In ``at`` and ``value`` a position is stored as element * span + position, so that one sorted array serves all
-    elements. Pairs are sorted by ``at``. In place of its own ``value`` each pair has the greatest one so far, so that
-    a binary search for ``at`` finds the answer.
+    Positions are encoded as element * span + position, so that one array serves all elements. ``at`` is sorted and
+    ``value`` holds the running maximum, so a lookup is one binary search.
     """
 
     at: Int64
@@ -272,10 +269,10 @@ class _LatestBefore(NamedTuple):
     def from_observations(
         cls, done: Table, element: Int64, begin: Int64, end: Int64, span: int
     ) -> _LatestBefore:
-        """Build the table of operations that prove whether an element was there: adds and removes that were ok, and
-        the given reads.
+        """Build a table of the successful updates in ``done`` and the reads given by ``element``, ``begin``, ``end``.
 
-        ``before(element, p)`` then returns when the last of these operations began, of those that ended before p.
+        Each of these operations proves an element present or absent. ``before(element, p)`` returns the latest
+        invocation among those that completed before position p.
         """
         ok = done.where(done.outcome == OK)
         of, at = np.concatenate((ok.element, element)), np.concatenate((ok.end, end))

@@ -42,7 +42,7 @@ class _Set(msgspec.Struct):
 class FinalSet(Running):
     """Checks that the last read of a set shows every element that was added.
 
-    No options. Every anomaly may disappear with the next read, so anomalies are reported only at the end. Memory: the
+    No options. Anomalies are reported only after the run, when the last read is known. Memory: the
     elements, and the last read.
     """
 

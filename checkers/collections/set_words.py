@@ -16,10 +16,10 @@ ADDS = frozenset({"add", "broadcast"})
 class Element(NamedTuple):
     """One element of the set at ``key``.
 
-    - ``known``: the completion from which on the element was certainly there.
-    - ``first``: the read that ended first, of those that had the element.
-    - ``present``: the read that was invoked last, of those that had the element.
-    - ``absent``: the read that was invoked last, of those that lacked the element.
+    - ``known``: the completion that first proved that the element was in the set.
+    - ``first``: the earliest-completed read that contained the element.
+    - ``present``: the last-invoked read that contained the element.
+    - ``absent``: the last-invoked read that lacked the element.
     """
 
     key: bytes
@@ -105,7 +105,7 @@ def describe_stale_read(element: Element, read: Operation) -> str:
 
 
 def misread(found: Findings, kind: str, element: Element, read: Operation) -> None:
-    """Explain a read that shows a removed element wrongly. ``kind``: lost, stale or resurrected."""
+    """Report a read that contradicts the element's adds and removes. ``kind`` is lost, stale or resurrected."""
     removals = [m for m in element.removes if m.type == "ok" and m.end is not None and m.end < read.begin]
     done = removals[-1].completion if removals else None
     if kind == "lost":

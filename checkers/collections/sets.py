@@ -1,14 +1,14 @@
 """Do reads of a set or a broadcast show every acknowledged element, and keep showing it? ("set-full")
 
-After Jepsen's checker of that name. An element is *known* from the first moment at which it certainly is in the set:
-when its ``add`` (or ``broadcast``) was acknowledged, or when the first read that has it returned. Every read invoked
-later must have it if the set is linearizable; only the final reads must if it is eventual. Outcomes of an element:
+Modelled on Jepsen's checker of that name. An element is *known* once its ``add`` (or ``broadcast``) is acknowledged
+or a read returns it. In a linearizable set, every later read must contain it. In an eventually consistent set, only
+the final reads must. Outcomes of an element:
 
 | outcome | meaning |
 |---|---|
 | stable | the last reads have it; *stale* if an earlier one lacked it although it was known |
 | lost | known, and missing from the last reads |
-| resurrected | ``remove``d, not added again, and read all the same (in an eventual set: by a final read) |
+| resurrected | read after its removal without being re-added (if eventually consistent: by a final read) |
 | never-read | not known, or nothing was read afterwards |
 | unexpected | read before any add of it had begun; failed adds do not count |
 | duplicated | twice in one read |
@@ -35,9 +35,10 @@ from checkers.words import quantiles_ms
 
 
 class SetFull:
-    """Checks that reads of a set show every element from the time on at which it certainly was in the set.
+    """Checks that once an element is known to be in a set, reads keep returning it.
 
-    Options: ``linearizable`` (default false: eventual, as Maelstrom's broadcast and g-set are).
+    Options: ``linearizable`` (false). By default only eventual consistency is required, as in Maelstrom's broadcast
+    and g-set workloads.
     """
 
     name = "set-full"
@@ -46,10 +47,10 @@ class SetFull:
 
     @staticmethod
     def lasting(options: Mapping[str, Any]) -> tuple[str, ...]:
-        """Return the anomalies that no later read can undo.
+        """Return the anomaly types that no later read can undo.
 
-        In a linearizable set these are all, because every read must be right. In an eventual set a later read may
-        still show a missing element, or stop showing a removed one.
+        For a linearizable set, that is every type. In an eventually consistent set, a missing element may still
+        appear and a removed one may still disappear.
         """
         return SetFull.anomalies if options.get("linearizable") else ("unexpected", "duplicated")
 
@@ -131,9 +132,9 @@ class _SetAnalysis:
             set_words.duplicated(self._found, sets.read(number))
 
     def _count_and_sample(self, kind: str, numbers: Int64, *, judged: bool = True) -> list[int]:
-        """Count ``numbers``, the ids of elements or reads, under ``kind``, and return the first few to explain.
+        """Add the element or read ids in ``numbers`` to the count for ``kind``, and return a few as examples.
 
-        If ``judged`` is false, they only go into the statistics, and the result is empty.
+        If ``judged`` is false, they are not anomalies: only the statistics are updated, and the result is empty.
         """
         self.counts[kind] = self.counts.get(kind, 0) + len(numbers)
         if not judged or not len(numbers):
@@ -144,7 +145,7 @@ class _SetAnalysis:
         return few
 
     def _report_lost(self, elements: Int64, lacking: Int64) -> None:
-        """Report lost elements, first those that no node has any more."""
+        """Report lost elements, starting with those missing from every node."""
         sets, final = self._sets, self._sets.final or {}
         nodes = np.array([len(final.get(key, ())) for key in range(len(sets.names))], np.int64)
         partly = lacking[elements] < nodes[sets.key[elements]]

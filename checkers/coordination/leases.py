@@ -1,27 +1,26 @@
 """Is each lease held by one client at a time, and worth nothing once it is over? ("leases")
 
-Client operations, times by the harness's clock (docs/formats.md):
+Client operations, timed by the harness's clock (docs/formats.md):
 
 | f | invocation | ok |
 |---|---|---|
-| grant | key: what is leased; ``{ttl_ms}`` | ``{lease}``, its id; ``ttl_ms`` if the system granted another time |
+| grant | key: what is leased; ``{ttl_ms}`` | ``{lease}``, its id; ``ttl_ms`` if the system granted a different TTL |
 | renew, release | key; ``{lease}`` | |
-| any other | key; ``{lease}``: it needs this lease; ``{lease, value}``: binds the value to key and lease | |
+| any other | key; ``{lease}`` to use a lease, or ``{lease, value}`` to write a value that expires with it | |
 | read | key | the value, null if there is none |
 
-A server grants a lease at some unseen moment between the invocation and the completion. So a lease is held *for
-certain* from the completion until ``ttl`` after the invocation, and over *for certain* ``ttl`` after the completion.
-Between these two moments nothing is an anomaly (Gray and Cheriton 1989); clocks that drift by ``drift_ppm`` widen
-this gap. A renewal postpones both moments. A renewal of unknown outcome postpones only the second, because the lease
-may last longer, but need not.
+A server grants a lease at some unseen moment between the invocation and the completion. So a lease is *definitely
+held* from the completion until invocation + ``ttl``, and has *definitely expired* from completion + ``ttl``. In
+between, either state is accepted (Gray and Cheriton 1989). The option ``drift_ppm`` widens this window. A successful
+renewal postpones both deadlines; one with an unknown outcome postpones only the definite expiry.
 
 | anomaly | what was seen |
 |---|---|
-| two-holders | two leases of one key, held for certain by two processes at one moment |
-| use-after-expiry | an operation under a lease was accepted that began when the lease was over for certain |
-| renewed-after-expiry | a lease that was over for certain was renewed |
-| outlived-lease | a read that began when the lease was over for certain showed the value bound to it |
-| expired-early | a read showed nothing though the key certainly had a value, bound to a lease held for certain |
+| two-holders | two processes definitely held leases on the same key at once |
+| use-after-expiry | an operation succeeded although its lease had definitely expired before it began |
+| renewed-after-expiry | a definitely expired lease was renewed |
+| outlived-lease | a read returned a value whose lease had definitely expired before the read began |
+| expired-early | a read missed the key's value while that value's lease was definitely held |
 
 For fencing by tokens, without time, see the checker "lock". Memory: an entry per lease and per bound value.
 """
@@ -89,9 +88,7 @@ class _Write(msgspec.Struct, gc=False):
 
 
 class _Key(msgspec.Struct):
-    """A key. ``leases`` has the leases of the key that may still be held. ``current`` is the value that the key
-    certainly has, if known.
-    """
+    """The state of a leased key: the ``leases`` that may still be held, and its ``current`` value if known."""
 
     leases: list[_Lease] = []
     bound: dict[Hashable, list[_Binding]] = {}
@@ -234,7 +231,7 @@ class Leases(Running):
         for other in key.leases:
             if (
                 other.granted.process == invoke.process
-            ):  # a system may replace the lease of a holder who asks again
+            ):  # a new grant may replace the same process's earlier lease
                 other.end = min(other.end, invoke.time)
         self._report_overlaps(key, lease, op)
         key.leases.append(lease)

@@ -3,9 +3,9 @@
 On each key, ``acquire`` is ok if the client obtained the lock, and may return a fencing token; ``release`` gives it
 back. A process holds a lock for certain from the completion of its ``acquire`` to the beginning of a ``release`` that
 may have happened. If two such spans overlap, two processes held the lock at once, and mutual exclusion is broken. If
-no spans overlap, the history is possible: the lock changed hands between the spans. A token protects any operation of
-another name whose value is a map with the field ``token`` (Kleppmann, How to do distributed locking, 2016: storage
-must refuse a token older than one it has seen).
+no spans overlap, the history is possible: the lock changed hands between the spans. Any other operation whose value
+has a ``token`` field is *protected* by that token (Kleppmann, How to do distributed locking, 2016: storage must
+refuse a token older than one it has seen).
 
 | anomaly | meaning |
 |---|---|
@@ -36,12 +36,13 @@ class Hold(msgspec.Struct):
 
 
 class _Lock(msgspec.Struct):
-    """One lock. ``holders`` are the processes that certainly hold it now.
+    """The state of one lock.
 
-    ``releasing`` maps each process whose release is in progress to its own hold of the lock, and to the holds that
-    other processes obtained since the release began. If the release fails, the process held the lock all the time, so
-    those holds overlapped with its own. ``greatest`` is the ended acquire with the greatest token, and ``accepted``
-    the ended protected operation with the greatest token.
+    - ``holders``: the processes that definitely hold it.
+    - ``releasing``: for each process with a pending release, its own acquisition and those made by other processes
+      since. If the release fails, these acquisitions violate mutual exclusion.
+    - ``greatest``: the completed acquire with the highest fencing token.
+    - ``accepted``: the completed fenced operation with the highest token.
     """
 
     holders: dict[int | str, Hold] = {}

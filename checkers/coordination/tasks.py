@@ -15,9 +15,9 @@ token. When that time is over, the task is free for the next worker.
 
 | anomaly | what was seen |
 |---|---|
-| claimed-too-early | a task was given out before one that it depends on can have been done |
+| claimed-too-early | a task was given out while one of its dependencies was definitely unfinished |
 | stale-token-accepted | a result, renewal or release was accepted from a worker who no longer held the task |
-| finished-twice | two results of one task were accepted: under two tokens, or different ones under the same |
+| finished-twice | two results of one task were accepted: either their tokens or their outcomes differ |
 | reopened | a task that was done was given out again, or listed as not done |
 | lost-task | a list of all tasks lacks one that was added |
 | held-by-nobody | a list shows a task as claimed under a token that no claim of its holder can have returned |
@@ -25,9 +25,9 @@ token. When that time is over, the task is free for the next worker.
 | two-holders | a task was given to a worker while another one's lease was running for certain |
 | withheld | a worker was given no task, though one had been ready for longer than a lease and an election take |
 
-Tokens tell who holds a task; times count where they are certain. A lease runs for certain for nine tenths of its time
-from the request on, unless a fault moved clocks. It is over for certain after its time and a tenth of it, in which no
-fault was in force, and ``settle_s`` after each heal do not count. An operation of unknown outcome may have happened.
+Tokens determine who holds a task. Timing checks use a margin. A lease is definitely held for 90% of its duration,
+counted from the request, unless a clock fault occurred. It has definitely expired after 110% of its duration, not
+counting time under faults or the ``settle_s`` after each heal. An operation of unknown outcome may have happened.
 """
 
 from __future__ import annotations
@@ -101,16 +101,14 @@ class _Task(msgspec.Struct, eq=False):
 
 
 class _Holder(msgspec.Struct):
-    """The tokens that one holder's claims returned. ``unknown``: how many of its claims have no answer, and may have
-    got a token too.
-    """
+    """The tokens issued to one worker. ``unknown`` counts its unanswered claims, which may also have been granted."""
 
     tokens: set[int]
     unknown: int = 0
 
 
 class _FaultFreeClock:
-    """A clock that stands still while a fault is in force, and for ``settle`` ns after each heal."""
+    """A clock that is paused while a fault is active and for ``settle`` ns after each heal."""
 
     def __init__(self, settle: int) -> None:
         self._settle = settle
@@ -251,7 +249,7 @@ class Tasks(Running):
             self._record_claim(task, _Claim(token, invoke, op, end, invoke.time, lease), begin)
 
     def _record_claim(self, task: _Task, claim: _Claim, begin: int) -> None:
-        """Judge a claim that a worker was given, and record it."""
+        """Check a successful claim for anomalies and record it."""
         last = task.last
         given = f"{who(claim.done)} was given it at {seconds(claim.done.time)}, with token {claim.token}"
         self._check_claim_order(task, claim, begin, given)
@@ -260,9 +258,7 @@ class Tasks(Running):
             other = twin if twin is not claim or last is None else last
             text = f"{given}, after {who(other.done)} had been given it with token {other.token}"
             self._report("token-not-monotonic", task, text, claim.invoke, claim.done, other.done)
-            task.claims[claim.token] = (
-                claim  # of a token that was given twice, the later holder is the rightful one
-            )
+            task.claims[claim.token] = claim  # if a token is issued twice, the later claim owns it
         elif last is not None:
             first, second = sorted((last, claim), key=lambda one: one.token)
             until = first.begin + first.lease * 9 // 10
@@ -286,9 +282,7 @@ class Tasks(Running):
             task.last = claim
 
     def _check_claim_order(self, task: _Task, claim: _Claim, begin: int, given: str) -> None:
-        """Check that a task was given out after the tasks that it depends on were done, and before it was done
-        itself.
-        """
+        """Check that when the task was claimed, its dependencies were finished and the task itself was not."""
         for name in sorted(task.after, key=canonical):
             other = self._tasks.get(name)
             if other is None or other.finished is not None:
@@ -379,7 +373,7 @@ class Tasks(Running):
         self._given_up = self._given_up or (invoke.f == "fail" and _finishes_task(invoke))
 
     def _repeats(self, task: _Task, invoke: Op) -> bool:
-        """Return whether a worker sends the accepted result again, as it does if it got no answer."""
+        """Return whether ``invoke`` is a retry of the ``done`` request already accepted for the task."""
         accepted = task.finished is not None and task.finished[0] == _token(invoke)
         return invoke.f == "done" and accepted and task.outcome == _outcome(invoke)
 
@@ -451,7 +445,7 @@ class Tasks(Running):
         return result
 
     def _untested(self) -> Iterable[str]:
-        """Say what a valid verdict does not cover."""
+        """Return caveats for a valid verdict: the properties that this history did not test."""
         if self._unjudged:
             yield f"two-holders is not judged under clock faults, where {plural(self._unjudged, 'lease')} ended early"
         if not self._fenced:
@@ -466,7 +460,7 @@ def _name(task: _Task) -> str:
 
 
 def _proof(gone: Op) -> str:
-    """Say how an op proves that a claim was over, as in "its release was accepted at ..."."""
+    """Describe the op ``gone`` as evidence that a claim had ended, e.g. "its release was accepted at ..."."""
     at = seconds(gone.time)
     if gone.f == "claim":
         return f"{who(gone)} had been given it at {at}"

@@ -10,7 +10,7 @@ Client operations (docs/formats.md); a revision is an integer that grows with ev
 | txn | ``[["put", key, value], ["delete", key], ...]``, at one revision | ``{revision}`` |
 | watch | key (null: all), ``{watch, from, prefix}`` | ``{events, bookmark}`` |
 
-A watch is a series of ``watch`` operations with one id, each of which returns the events since the one before. With
+A watch is a series of ``watch`` operations with one id, each of which returns the next batch of events. With
 ``from`` the watch starts anew at that revision. An event is ``{revision, key, value}``, with ``type: delete`` if the
 key was deleted, and perhaps ``previous``, the value before. A ``bookmark`` says that all events up to that revision
 were delivered.
@@ -124,7 +124,7 @@ class Watch(Running):
         self._written: dict[
             int, dict[Hashable, _Written]
         ] = {}  # acknowledged writes: revision -> key -> write
-        self._possible: dict[_Change, int] = {}  # change -> how many unacknowledged writes may make it
+        self._possible: dict[_Change, int] = {}  # number of unacknowledged writes per change
         self._seen: dict[tuple[int, Hashable], tuple[_Change, int]] = {}
         """(revision, key) of an event -> its change, and the index of the op that delivered it first"""
         self._unexplained: dict[_Change, list[tuple[int, int, Any]]] = {}
@@ -342,7 +342,7 @@ class Watch(Running):
                     key=name,
                 )
         elif seen[1] == op.index:
-            if self._possible.get(change) or not self._possible:  # or the history records no writes
+            if self._possible.get(change) or not self._possible:  # empty if the history has no writes
                 self._unexplained.setdefault(change, []).append((revision, op.index, name))
             else:
                 self._report_phantom(revision, change, name, op.index)

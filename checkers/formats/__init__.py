@@ -76,8 +76,10 @@ OURS = Meant()
 
 
 def read(path: Path, form: str = AUTO, meant: Meant = OURS) -> History:
-    """Read a history. Raises MalformedHistoryError, one line; OSError; KeyError for an unknown format; and
-    ValueError, one line, if ``meant`` does not fit the file.
+    """Read a history file in the format ``form``, applying the user's renaming and key options in ``meant``.
+
+    Raises MalformedHistoryError for invalid content, OSError for an unreadable file, KeyError for an unknown format,
+    and ValueError if the options do not match the file. Messages are one line long.
     """
     from checkers.formats._fields import Fields  # noqa: PLC0415 (it needs numpy)
 
@@ -86,7 +88,7 @@ def read(path: Path, form: str = AUTO, meant: Meant = OURS) -> History:
         try:
             name = detect(file) if form == AUTO else form
             if fields.named and name == "jsonl":
-                name = "elle-json"  # this reader requires only the field ``type``
+                name = "elle-json"  # unlike jsonl, this reader accepts ops that lack standard fields
             found: History = module(name).read(file, fields)
             fields.check(found, file)
             return _normalize(found, fields, meant, register=name == "maelstrom")
@@ -110,7 +112,10 @@ def _normalize(history: History, fields: Fields, meant: Meant, *, register: bool
 
 
 def translated(history: History, meant: Meant) -> History:
-    """Rename functions and separate keys from values, as ``meant`` says. Raises ValueError, one line."""
+    """Rename functions and split keys from values according to the user's options in ``meant``.
+
+    Raises ValueError with a one-line message if the options do not match the history.
+    """
     if meant.names is not None:
         from checkers.functions import renamed  # noqa: PLC0415 (it needs numpy)
 
@@ -123,14 +128,14 @@ def translated(history: History, meant: Meant) -> History:
 
 
 def read_in_order(path: Path, form: str = AUTO, meant: Meant = OURS) -> History:
-    """Read a history, and sort its ops into real-time order if its lines are not (``_ordered``)."""
+    """Read a history and, if necessary, sort its ops into real-time order (see ``_ordered``)."""
     from checkers.formats._ordered import ordered  # noqa: PLC0415 (it needs numpy)
 
     return ordered(read(path, form, meant), path)
 
 
 def write(history: History, out: BinaryIO, form: str) -> None:
-    """Write a history. Raises CannotWriteError, one line, for what the format cannot express, and OSError."""
+    """Write a history in the format ``form``. Raises OSError, or CannotWriteError if the format cannot express it."""
     module(form).write(history, out)
 
 

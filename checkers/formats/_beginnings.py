@@ -24,13 +24,15 @@ def _columns(head: bytes) -> bool:
 
 
 def _etcd(head: bytes) -> bool:
-    """Return whether the file begins with an operation as Porcupine writes it, or with the request of a watch."""
+    """Return whether the file looks like an etcd report, which starts with a Porcupine operation or watch request."""
     return _REPORT.match(head) is not None
 
 
 def _elle_json(head: bytes) -> bool:
-    """Return whether the file begins with an array of objects, with an object over several lines, or with an op that
-    lacks at least one of the fields index, time, process and f.
+    """Return whether the file looks like elle-cli's JSON.
+
+    Such a file starts with an array of objects, a multi-line object, or an op that lacks one of the fields ``index``,
+    ``time``, ``process`` and ``f``.
     """
     if _LIST.match(head):
         return True

@@ -13,11 +13,11 @@ TXN = "txn"
 
 
 def apart(history: History) -> History:
-    """Give each operation a process of its own if operations overlap. For files that name no process.
+    """Assign a separate process to each operation if the history has overlapping operations but no process ids.
 
-    Ops without a process belong to process 0, which can do only one thing at a time. A completion is matched with the
-    open invocation of the same function and key. If there are several, it is matched with the one that has the same
-    value. If no invocation fits, or several do, the history is returned unchanged, and the checker refuses it.
+    Otherwise all ops would default to process 0, which cannot run operations concurrently. Completions are matched to
+    pending invocations by function and key, then by value. If a completion has no unique match, the history is
+    returned unchanged for the checker to reject.
     """
     client = history.process != NEMESIS
     invoked = history.type[client] == INVOKE
@@ -46,9 +46,9 @@ def apart(history: History) -> History:
 def begun(history: History) -> History:
     """Add invocations to a history of transactions that has only completions.
 
-    It is unknown then which transactions ended before others began. So all of them are taken to begin before the
-    first one ends, and each invocation gets the index of its completion. If a process has more than one transaction,
-    each transaction gets a process of its own. Other histories are returned unchanged.
+    Their real-time order is unknown, so all transactions are treated as concurrent, and each invocation gets the
+    index of its completion. If a process has more than one transaction, each transaction gets a process of its own.
+    Other histories are returned unchanged.
     """
     client = history.process != NEMESIS
     kinds, fs = (

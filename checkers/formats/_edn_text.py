@@ -8,8 +8,8 @@
 | ratios | str, unchanged: ``"1/3"`` |
 | lists, vectors | list |
 | sets | list, sorted |
-| maps | dict; keys that are no names become strings, as in JSON: ``"1"`` |
-| tagged values, records | the value; ``#jepsen.independent.Tuple`` and ``MapEntry`` a ``Tuple`` |
+| maps | dict; all keys become strings, as in JSON: ``"1"`` |
+| tagged values, records | the untagged value; ``Tuple`` for ``#jepsen.independent.Tuple`` and ``MapEntry`` |
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from typing import Any
 
 from checkers.columns import DEPTH_MAX
 
-# Possessive quantifiers (``++``) never backtrack. Others would keep gigabytes of states for a million escapes.
+# Quantifiers are possessive (``++``): backtracking would need gigabytes for a string with a million escapes.
 _LEXEME = re.compile(
     r"""
     (?P<blank> (?:[\s,]++|;[^\n]*+)++ ) | (?P<lexeme> \#_ | \#\{ | \#\# | [()\[\]{}^]
@@ -52,7 +52,7 @@ NOTHING = object()
 
 
 class EdnError(ValueError):
-    """The text is not EDN: what is wrong, and at which ``offset``."""
+    """An EDN syntax error at position ``offset`` of the text."""
 
     def __init__(self, offset: int, what: str) -> None:
         super().__init__(what)
@@ -70,7 +70,7 @@ class _Reader:
         self.start = 0
 
     def lexeme(self) -> str | None:
-        """Return the next lexeme, None at the end. It begins at ``start``."""
+        """Return the next lexeme and store its offset in ``self.start``. Return None at the end of the text."""
         while self._at < len(self._text):
             found = _LEXEME.match(self._text, self._at)
             if found is None:
@@ -82,7 +82,7 @@ class _Reader:
         return None
 
     def form(self, lexeme: str, depth: int = 0) -> Any:
-        """Return the value that begins with a lexeme."""
+        """Parse and return the EDN value whose first token is ``lexeme``."""
         start = self.start
         if lexeme in _CLOSING:
             if depth >= DEPTH_MAX:
@@ -136,7 +136,7 @@ class _Reader:
         found = _INTEGERS.match(self._text, self._at)
         try:
             integers = [int(digits) for digits in found[0].replace(",", " ").split()] if found else []
-        except ValueError:  # misplaced signs or digits: the parser of single values reports them
+        except ValueError:  # malformed integer: fall back to the slow path, which reports the error
             return []
         self._at = found.end() if found else self._at
         return integers

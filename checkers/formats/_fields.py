@@ -1,8 +1,8 @@
-"""The fields of a file's ops: those that checkers read, perhaps under other names, and those that no checker reads.
+"""Maps the field names in a history file to the standard ones, and detects misnamed fields.
 
-A field that is not read may matter: if writes have their value in a field ``v``, a checker that reads ``value`` sees
-writes of nothing. So a history is refused if no op has a field that checkers need, such as ``value``, and an unread
-field may be that field under another name. The names of other unread fields are reported.
+If a file stores values in ``v`` instead of ``value``, checkers would see only nulls. A history is therefore rejected
+if a required field is missing from every op and an unknown field could be a misnamed version of it. Other unknown
+fields are only reported.
 """
 
 from __future__ import annotations
@@ -92,9 +92,7 @@ class Fields:
         return [name for name in self.passed if name not in self.named and name != FINAL]
 
     def check(self, history: History, path: Path) -> None:
-        """Raise MalformedHistoryError if no op has a field that checkers need, such as ``value``, but an unread field
-        may be that field under another name.
-        """
+        """Raise MalformedHistoryError if a required field, such as ``value``, seems to be misnamed in the file."""
         for name in self.named:
             if name not in self._used:
                 raise ValueError(f"{OPTION}: no op has a field {name!r}")
@@ -127,7 +125,7 @@ class Fields:
 
 
 def _grouped_by_process(history: History) -> bool:
-    """Return whether the lines of each process stand together, as if every client had written its own file."""
+    """Return whether the lines of each process are contiguous, as if every client had written its own file."""
     process = history.process
     return int((process[1:] != process[:-1]).sum()) + 1 == len(set(process.tolist()))
 

@@ -27,11 +27,11 @@ def read_forms(
     fields: Fields | None = None,
     extent: Callable[[Input, int], int] | None = None,
 ) -> History:
-    """Read the ops of a file.
+    """Parse a JSON or EDN file of ops into a history.
 
-    ``parser`` handles the simple ops, and ``fallback`` the others. ``extent`` returns where an op for ``fallback``
-    ends, or -1 if its end is not in memory yet; without ``extent`` the parser finds the end. Ops without a function
-    are transactions, as in Elle's examples. Raises MalformedHistoryError and OSError.
+    The fast ``parser`` handles simple ops and leaves the rest to ``fallback``. The optional ``extent`` overrides how
+    the end of such an op is found: it returns the end offset, or -1 if more input is needed. A missing ``f`` defaults
+    to ``txn``, as in Elle's examples. Raises MalformedHistoryError and OSError.
     """
     rows = Rows(parser, fields)
     parser.default_f = rows.string("txn")
@@ -72,8 +72,10 @@ def _fail_not_an_op(source: Input, at: int) -> None:
 
 
 def eased(form: dict[str, Any]) -> dict[str, Any]:
-    """Normalise a map that another program wrote: ``INVOKE`` as a type, whole numbers written as floats, nodes
-    that are numbers.
+    """Normalise a third-party op in place, and return it.
+
+    Lowercases ``type``, converts ``node`` to a string, and converts whole floats in ``index``, ``time`` and
+    ``process`` to integers.
     """
     kind = form.get("type")
     if isinstance(kind, str):
@@ -88,10 +90,10 @@ def eased(form: dict[str, Any]) -> dict[str, Any]:
 
 
 def op_of(form: Any, number: int, fields: Fields) -> Op:
-    """Build the op number ``number`` of a file from a map. Raises NotAnOpError.
+    """Convert a parsed map into an op. Raises NotAnOpError.
 
-    Defaults are: ``index`` is the number, ``time`` and ``process`` are 0, and ``f`` is a transaction. A value that is
-    a ``Tuple`` becomes a key and a value.
+    ``index`` defaults to ``number``, ``time`` and ``process`` to 0, and ``f`` to ``txn``. A ``Tuple`` value is split
+    into a key and a value.
     """
     if not isinstance(form, dict):
         raise NotAnOpError(f"expected an op, a map with its type, got {form!r:.40}")

@@ -35,26 +35,23 @@ class _Parts(NamedTuple):
 
 
 def keyed(history: History, keys: bool | None = None, *, register: bool = False) -> History:
-    """Separate keys and values if the history's values are pairs of both; otherwise return it unchanged.
+    """Split Jepsen-style ``[key value]`` values into the ops' ``key`` and ``value`` fields.
 
-    The clients' invocations decide. Each must have the form ``[key value]``, or ``[key old new]`` for a cas, or be a
-    key alone that also occurs in a pair. Then the functions are compared:
+    ``keys=True`` forces the split, raising MalformedHistoryError if it is impossible; ``keys=False`` disables it. By
+    default, every client invocation must be ``[key value]``, ``[key old new]``, or a bare key that also occurs in a
+    pair. The shapes of the invocations then decide:
 
-    | read | write or cas | the values are |
+    | read | write or cas | split? |
     |---|---|---|
-    | ``[x nil]`` or ``x`` | ``[x 3]`` | keys and values, because reads never have more than a key |
-    | ``[x [nil nil]]`` | ``[x [nil 3]]`` | keys and values: each value is a pair of an unknown version and a value |
-    | ``[1 2]`` | ``[3 4]`` | plain lists, but with the argument ``register`` keys and values |
-    | ``nil`` | ``[1 2]`` | plain: the reads have no key |
+    | ``[x nil]`` or ``x`` | ``[x 3]`` | yes: reads carry only a key |
+    | ``[x [nil nil]]`` | ``[x [nil 3]]`` | yes: values are ``[version value]`` pairs |
+    | ``[1 2]`` | ``[3 4]`` | only if ``register`` is true |
+    | ``nil`` | ``[1 2]`` | no: reads have no key |
 
-    The second and third row apply only if clients do nothing but read, write and cas.
+    Rows two and three apply only to histories limited to read, write and cas. Nothing is split if reads completed but
+    none of their results includes the key.
 
-    A completion has its invocation's key. Its value is what stands next to the key, or the whole value if it repeats
-    no key. If reads were answered, but no answer repeats its key, the values are plain, and the history is returned
-    unchanged.
-
-    ``keys`` is the option of that name, which decides this. Raises MalformedHistoryError if it does not fit the
-    history.
+    A completion inherits its invocation's key. If its value repeats the key, the key is stripped from the value.
     """
     invoke = (history.process != NEMESIS) & (history.type == INVOKE)
     if keys is False or not invoke.any() or (history.key.kind != NIL).any():
@@ -98,7 +95,7 @@ def _has_keys(
     *,
     register: bool,
 ) -> bool:
-    """Return whether the values are keys and values, by the rules of ``keyed``.
+    """Return whether the ops' values are ``[key value]`` pairs, by the rules of ``keyed``.
 
     ``bare`` marks invocations whose value is a key alone, ``listed`` those whose value is a list that may begin with
     a key. ``opened`` has the invocation of each completion.
@@ -166,7 +163,7 @@ def _bare_keys_occur_in_pairs(value: Column, bare: Array, first: Column, pairs: 
 
 
 def _versioned(pool: Column, second: Column, pairs: Array) -> bool:
-    """Return whether the value next to each key is a list of two that begins with nil."""
+    """Return whether every op selected by ``pairs`` is ``[key [nil x]]``, where nil is an unknown version."""
     if not (second.kind[pairs] == LIST).all():
         return False
     lists = second.word[pairs]

@@ -1,12 +1,11 @@
-"""Sorting ops by their indexes, or by their times if each client wrote a file of its own.
+"""Restores the real-time order of a history's ops, using their indexes or timestamps.
 
-The lines of a history normally stand in real-time order, and their times may deviate a little, because a recorder's
-threads read the clock before they write. So the order of the lines is kept, unless the file consists of several
-clients' files, joined one after the other. This is assumed if the lines of some processes begin after all lines of
-others, but have earlier times.
+Line order is normally trusted over timestamps, because a recorder's threads read the clock some time before they
+write. Ops are sorted by timestamp in two cases:
 
-Ops are also sorted by time if invocations are directly followed by their completions although the times overlap.
-Such a recorder writes both lines when the operation has ended, so the order of its lines hides all concurrency.
+- The file is a concatenation of per-client files: some processes appear only after all lines of other processes, yet
+  have earlier timestamps.
+- The recorder wrote each invocation together with its completion, so that line order hides all concurrency.
 """
 
 from __future__ import annotations
@@ -39,10 +38,10 @@ def ordered(history: History, path: Path) -> History:
 
 
 def _written_in_pairs(history: History) -> bool:
-    """Return whether invocations were written only when their operations had ended.
+    """Return whether the recorder seems to have logged each invocation only when the operation completed.
 
-    This is assumed if more invocations are older than the completion above them than are separated from their own
-    completion, and no client's time goes backwards.
+    An invocation timestamped before the preceding completion is evidence for this. An invocation followed by another
+    process's line is evidence against. The majority decides, provided that each client's timestamps are monotonic.
     """
     client = history.process != NEMESIS
     process, time, invoked = history.process[client], history.time[client], history.type[client] == INVOKE
@@ -63,9 +62,10 @@ def _has_usable_times(history: History) -> bool:
 
 
 def _check_processes(history: History, path: Path) -> None:
-    """Refuse a history in which a process jumps back to the start of time, as at the beginning of another file.
+    """Raise MalformedHistoryError if a process's timestamps jump far back, which suggests that two clients share its
+    id.
 
-    A small step back is accepted: somebody set the clock.
+    Small backward steps are accepted as clock adjustments.
     """
     order = np.argsort(history.process, kind="stable")
     process, time = history.process[order], history.time[order]
@@ -81,10 +81,9 @@ def _check_processes(history: History, path: Path) -> None:
 
 
 def _monotonic_times(history: History) -> Int64:
-    """Return for each op the greatest time so far in its client's file.
+    """Return the running maximum of the timestamps, computed separately for each concatenated per-client file.
 
-    The history has the files one after the other, and no process occurs in two files. So a file ends where none of
-    its processes occurs again.
+    No process occurs in two files, so a file boundary is assumed wherever none of the earlier processes occurs again.
     """
     first = np.unique(history.process, return_index=True)[1]
     last = len(history) - 1 - np.unique(history.process[::-1], return_index=True)[1]
@@ -100,9 +99,7 @@ def _monotonic_times(history: History) -> Int64:
 
 
 def _order_by_time(clock: Int64, history: History) -> Int64:
-    """Sort positions by time. Ops of the same time count as concurrent, as far as the order within each process
-    allows.
-    """
+    """Sort op positions by ``clock``. Ties preserve process order, and otherwise put invocations first."""
     position = np.arange(len(history))
     order = np.lexsort((position, clock, history.process))
     process, at = history.process[order], clock[order]

@@ -1,8 +1,7 @@
-"""Turning a file into what readers need: uncompressed on a disk, in UTF-8, without a console's colours and
-timestamps.
+"""Prepares input for the readers: decompresses it, converts it to UTF-8, and strips console colours and timestamps.
 
-Histories come through pipes, as archives, from PowerShell (UTF-16) and from the consoles of continuous integration. A
-file that is not plain is converted into a temporary copy.
+Histories come through pipes, as archives, from PowerShell (UTF-16) and from the consoles of continuous integration.
+Such input is converted into a temporary copy.
 """
 
 from __future__ import annotations
@@ -53,7 +52,7 @@ DAMAGED = (EOFError, gzip.BadGzipFile, lzma.LZMAError, zlib.error, zipfile.BadZi
 def plain(path: Path) -> Iterator[Path]:
     """Yield the file itself if it is plain text, else an unpacked copy in UTF-8, which is deleted at the end.
 
-    Raises OSError, and MalformedHistoryError, one line, for an archive that does not hold exactly one file.
+    Raises OSError, and MalformedHistoryError for an archive that does not hold exactly one file.
     """
     with tempfile.TemporaryDirectory(prefix="splitbrain-") as scratch:
         yield _plain(path, Path(scratch))
@@ -84,7 +83,7 @@ def _copy(source: IO[bytes], scratch: Path) -> Path:
 
 
 def _opener(file: BinaryIO, path: Path) -> Callable[[BinaryIO], Any] | None:
-    """Return the reader of a compressed file; None for an uncompressed one, and for columnar histories."""
+    """Return a function that decompresses the file, or None if it is uncompressed or a columnar (npz) history."""
     head = file.read(HEAD_BYTES)
     file.seek(0)
     refused = next((name for magic, name in UNSUPPORTED_ARCHIVES.items() if head.startswith(magic)), None)
@@ -95,7 +94,7 @@ def _opener(file: BinaryIO, path: Path) -> Callable[[BinaryIO], Any] | None:
     try:
         members = [name for name in zipfile.ZipFile(file).namelist() if not name.endswith("/")]
     except DAMAGED:
-        return None  # the reader of columns will report what is wrong
+        return None  # corrupt zip file: the columnar (npz) reader will report the error
     finally:
         file.seek(0)
     if COLUMNS in members:

@@ -143,7 +143,7 @@ class Rows:
         return int(parser.intern(len(raw)))
 
     def add(self, op: Op) -> None:
-        """Append an op. Raises MalformedHistoryError for a value that no history can hold."""
+        """Append an op. Raises MalformedHistoryError if its value cannot be encoded."""
         parser = self.parser
         if parser.rows + 1 >= self._row_capacity:
             self.piece(1 << 16)
@@ -225,8 +225,9 @@ class Rows:
         raise MalformedHistoryError(f"{value!r:.40} is no value of a history: expected what JSON can say")
 
     def _put(self, value: Any, kinds: list[int], words: list[int], base: int, depth: int) -> tuple[int, int]:
-        """Do the same as ``put``, but append the items to ``kinds`` and ``words``, which will be copied to index
-        ``base`` of the pool.
+        """Encode a value like ``put``, but buffer its nested items in ``kinds`` (type tags) and ``words`` (payloads).
+
+        The caller copies both lists into the pool of nested values at offset ``base``.
         """
         if not isinstance(value, (list, dict)):
             return self._scalar(value)

@@ -1,10 +1,11 @@
-"""Tables: a header with the names of the fields, in any order, then an op a row.
+"""Reads CSV histories: a header that names the fields in any order, then one op per row.
 
     time,process,type,f,key,value
     1000,0,invoke,write,x,1
 
-The separator is a comma, semicolon, tab or bar. Lines above the header and empty rows are skipped. An empty cell, nil
-and null are nothing; numbers, true, false, lists and maps are what JSON or Python read them as; all else is text.
+The separator is a comma, semicolon, tab or bar. Lines above the header and empty rows are skipped. Empty cells,
+``nil`` and ``null`` become None. Numbers, booleans, lists and maps are parsed as JSON or Python literals. Anything
+else is a string.
 """
 
 from __future__ import annotations
@@ -99,7 +100,7 @@ def _form(names: Sequence[str], row: Sequence[str]) -> dict[str, Any]:
 
 
 def _value(cell: str) -> Any:
-    """Return the value that a cell stands for. Raises NotAnOpError for a number that lost its last digits."""
+    """Parse a CSV cell. Raises NotAnOpError for a number that a spreadsheet has rounded or formatted ambiguously."""
     text = cell.strip()
     if text[:1] in ("[", "{", "("):
         return _structure(text.replace("\xa0", " "))

@@ -51,13 +51,13 @@ _ESCAPES = {"\\": "\\\\", '"': '\\"', "\n": "\\n", "\r": "\\r", "\t": "\\t"}
 
 
 def write(history: History, out: BinaryIO) -> None:
-    """Write one map a line. A key goes into the value, ``[key value]``, as Jepsen's ``independent`` does it."""
+    """Write one EDN map per line. Keyed ops get the value ``[key value]``, as in ``jepsen.independent``."""
     has_keys = uniform_keys(history)
     out.writelines(_line(op, has_keys=has_keys and op.process != "nemesis").encode() for op in history)
 
 
 def uniform_keys(history: History) -> bool:
-    """Return whether the clients' ops have keys. Raises CannotWriteError if only some have."""
+    """Return whether the clients' ops have keys. Raises CannotWriteError if only some of them do."""
     kinds = history.key.kind[history.process >= 0]
     without = int((kinds == NIL).sum())
     if 0 < without < len(kinds):

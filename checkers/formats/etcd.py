@@ -1,21 +1,21 @@
-"""Reports of etcd's robustness tests: a folder with a folder for each client, or all files of a report in one file.
+"""Reports of etcd's robustness tests: one directory per client, or all files concatenated into one.
 
-``operations.json`` has the requests of a client as Porcupine's operations, ``watch.json`` what its watches delivered.
+``operations.json`` holds a client's requests in Porcupine's format, and ``watch.json`` its watch events.
 https://github.com/etcd-io/etcd/tree/main/tests/robustness
 
 | in a report | here |
 |---|---|
 | a range of one key | ``get`` |
 | a range of many keys | a ``get`` of each known key in the range, found or not, at the same time |
-| a transaction | its puts, deletes and ranges, at the same time, without those of the branch not taken |
-| a put or delete if the key has not changed since a revision | ``cas`` from the value at that time, if it is known |
+| a transaction | the puts, deletes and ranges of the executed branch, as concurrent operations |
+| a put or delete conditional on a revision | a ``cas`` that expects the value at that revision, if known |
 | a deletion of a key that is not there | a ``get`` that finds nothing |
 | the revocation of a lease | a ``delete`` of each key that was attached to it |
 | an error as the answer | the outcome is unknown |
 | a watch | ``watch`` (docs/formats.md) |
 
-Left out are compactions, defragmentations, leases as such and ranges of an old revision, which promise nothing about
-the order of requests.
+Compactions, defragmentations, other lease requests and reads of old revisions are skipped, because they do not
+constrain the order of requests.
 """
 
 from __future__ import annotations
@@ -248,7 +248,7 @@ class _Report:
                     yield self._write(step, txn if name == "OperationsOnSuccess" else {})
 
     def _write(self, step: Form, txn: Form) -> Step:
-        """Translate a put or a delete, with the conditions of its transaction."""
+        """Translate a put or delete. It becomes a ``cas`` if ``txn`` requires a known revision of the same key."""
         is_put = step["Type"] == PUT
         key = step["Put" if is_put else "Delete"]["Key"]
         value = _text(step["Put"]) if is_put else None
@@ -269,7 +269,7 @@ class _Report:
         if not end:
             yield Step("get", start, None, shown.get(start))
             return
-        if answer.get("Count", 0) > len(shown):  # the answer was limited, and ends with the last key shown
+        if answer.get("Count", 0) > len(shown):  # truncated response: it covers only keys up to its last one
             end = max(shown, default=start)
         for key in sorted(self._keys):
             if start <= key < end or key in shown:
@@ -306,7 +306,7 @@ def _event(event: Form, request: Form) -> dict[str, Any]:
 
 
 def _text(holder: Form) -> str:
-    """Return the value in a put, a pair or an event. The report has only a hash of long values."""
+    """Return the value of an etcd put, key-value pair or event; ``#<hash>`` if the report has only its hash."""
     value = holder.get("Value") or {}
     return value.get("Value") or (f"#{value['Hash']}" if value.get("Hash") else "")
 

@@ -1,11 +1,11 @@
 """Jepsen's text log: ``INFO  jepsen.util - 3 :invoke :write 4`` (``jepsen.print`` since 0.3.12).
 
-Also the ops alone, one a line: ``3 :invoke :write 4`` in ``history.txt``, ``[3 :invoke :write 4]`` in Knossos' first
-files.
+Files of bare ops, one per line, are also accepted: ``3 :invoke :write 4`` (``history.txt``) or ``[3 :invoke :write
+4]`` (early Knossos).
 
-The reader skips other lines of a log. In a file of ops alone it refuses them, unless they continue an op's error. The
-error of an op stands in the place of its value (``:timed-out``), or behind the value. There it is an EDN form, or any
-text after a tab. Times are ignored: they come from the wall clock, and the lines stand in real-time order.
+Lines that are not ops are skipped in a log. In a file of bare ops they are rejected, unless they continue a
+multi-line error. An op's error either replaces its value (``:timed-out``) or follows it, as an EDN form or as free
+text after a tab. Wall-clock timestamps are ignored, because the lines are already in real-time order.
 """
 
 from __future__ import annotations
@@ -124,7 +124,7 @@ def _reject_partial_op(path: Path, line: int, raw: bytes, *, bare: bool) -> None
 
 
 def _cached_values(text: str, parsed: dict[str, list[Any]]) -> list[Any]:
-    """Return the same as ``_values``, but parse equal short texts only once. Raises EdnError."""
+    """Parse an op's value and optional error from ``text``, caching short inputs in ``parsed``. Raises EdnError."""
     values = parsed.get(text)
     if values is None:
         if not text.strip() or text.strip() in _TRUNCATED_LITERALS:

@@ -1,7 +1,8 @@
 """The project's own format: one op a line, as runs write it to ``history.jsonl``. File order is real-time order.
 
-A line is an op if msgspec can decode it as ``Op``. The kernel parses the plain lines, and msgspec the others one by
-one. If the kernels are not compiled, msgspec parses all of them, which takes over ten times as long.
+A line is an op if msgspec can decode it as ``Op``. A compiled parser (checkers/kernels) handles simple lines, and
+msgspec the others one by one. If the kernels are not compiled, msgspec parses all of them, which takes over ten times
+as long.
 """
 
 from __future__ import annotations
@@ -55,12 +56,15 @@ def read(path: Path, fields: Fields | None = None) -> History:
 
 
 def _parse_chunk(source: Input, rows: Rows, parser: JsonParser, timeless: list[int]) -> int:
-    """Parse all whole lines, and return the position behind them. ``timeless`` collects ops whose time is null."""
+    """Parse the complete lines in the buffer into ``rows``, and return the number of bytes consumed.
+
+    The positions of ops with a null time are appended to ``timeless``.
+    """
     size = source.data.rfind(b"\n", 0, source.size) + 1
     if not size:
         return 0
     rows.piece(size)
-    # the byte behind the lines is restored below
+    # Temporarily NUL-terminate the input for the parser.
     behind, source.data[size] = source.data[size], 0
     parser.buffer(view(source.data), size)
     while parser.at < size:
@@ -83,7 +87,7 @@ def _parse_chunk(source: Input, rows: Rows, parser: JsonParser, timeless: list[i
 
 
 def _op(line: bytes, number: int, timeless: list[int], fields: Fields) -> Op:
-    """Decode a line, also in the dialects of other programs. Raises ValueError."""
+    """Decode a JSON line into an op, tolerating third-party variations such as a null time. Raises ValueError."""
     try:
         return _exact.decode(line)
     except msgspec.ValidationError:
@@ -102,13 +106,13 @@ def _op(line: bytes, number: int, timeless: list[int], fields: Fields) -> Op:
             form["time"] = 0
             timeless.append(number)
         if repr(eased(form)) == given:
-            raise  # there was nothing to translate, so the line is wrong in another way
+            raise  # normalising changed nothing, so the validation error stands
         try:
             return msgspec.convert(form, Op)
         except msgspec.ValidationError:
             pass
         raise
-    # an unread field may have a number that msgspec cannot decode, which does not matter
+    # Decode again only to record unknown field names; an undecodable number in such a field is harmless.
     with suppress(msgspec.DecodeError):
         fields.known(msgspec.json.decode(line))
     return op
@@ -119,7 +123,7 @@ _PATH = re.compile(r" - at `\$\.(\w+)")
 
 
 def _describe_error(line: bytes, error: Exception) -> tuple[str, int]:
-    """Return what is wrong with a line, from the decoder's error, and at which byte."""
+    """Convert a decoder's exception into (error message, byte offset within the line)."""
     if isinstance(error, RecursionError):
         return "not an op of a history: nested too deeply", 0
     # msgspec raises a UnicodeDecodeError for invalid UTF-8, and a DecodeError from version 0.23 on
@@ -156,7 +160,7 @@ def _not_utf8(line: bytes) -> int:
 
 
 def _field_offset(line: bytes, name: str) -> int:
-    """Return the offset at which the last value of a field of a JSON object begins; 0 if it cannot be found."""
+    """Return the byte offset of field ``name``'s value in a JSON line, or 0 if absent. The last duplicate wins."""
     text_ = line.decode("utf-8", "replace")
     decoder, found = JSONDecoder(parse_int=len, parse_float=len), 0
     at = text_.find("{") + 1

@@ -1,4 +1,4 @@
-"""Maelstrom's ``history.edn``: Jepsen's format, with ``[key value]`` as the values of its lin-kv."""
+"""Maelstrom's ``history.edn``, which uses Jepsen's format. Its lin-kv values are ``[key value]`` pairs."""
 
 from __future__ import annotations
 

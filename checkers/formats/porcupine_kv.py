@@ -1,6 +1,6 @@
-"""The text of Porcupine's key-value tests: ``{:process 0, :type :invoke, :f :get, :key "0", :value nil}`` a line.
+"""Porcupine's key-value test logs, with lines like ``{:process 0, :type :invoke, :f :get, :key "0", :value nil}``.
 
-The functions are put, append and get of texts; an absent key has the empty text. Porcupine's
+The functions are put, append and get. Values are strings, and an absent key reads as "". Porcupine's
 own reader takes everything between the outer quotes literally, and so does this one.
 """
 
@@ -48,7 +48,7 @@ def _line_end(source: Input, begin: int) -> int:
 
 
 def _take(source: Input, begin: int, end: int, rows: Rows) -> None:
-    """Parse a line that has unusual characters between its quotes."""
+    """Parse one line into ``rows``. This is the slow path for keys and values that contain special characters."""
     raw = bytes(source.data[begin:end])
     try:
         found = _LINE.fullmatch(raw.decode().rstrip())
@@ -70,7 +70,7 @@ def write(history: History, out: BinaryIO) -> None:
     """Write for Porcupine's reader, which knows neither failures nor unknown outcomes.
 
     Leaves out operations that certainly failed, and reads without an answer; writes that may have happened stay
-    without a completion. Numbers become texts, and a read of nothing returns the empty text. Raises CannotWriteError
+    without a completion. Numbers become strings, and a read of an absent key returns "". Raises CannotWriteError
     for other functions and values, and if two different values would become equal.
     """
     for f in {history.fs[code] for code in history.f[history.process >= 0].tolist()}:

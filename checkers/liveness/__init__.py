@@ -1,9 +1,9 @@
-"""Checkers of liveness: something good must happen in the end, after faults are healed or nodes are started.
+"""Checkers of liveness: something good must eventually happen after faults are healed or nodes are started.
 
 | module | what |
 |---|---|
 | progress, pace | operations succeed again after a heal, and as fast as before |
-| contention | refusals that locks and leases explain |
+| contention | recognises requests rejected because of lock or lease contention |
 | elections | elections settle |
 | leadership | one leader at a time, which nobody disturbs |
 | takeover | another member takes the lead after the leader is gone |

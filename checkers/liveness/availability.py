@@ -1,8 +1,8 @@
 """How available was the system, during faults and after them? ("availability")
 
-The result only measures and is never invalid. Rates are answered operations per second. The calm rate is that of the
-main phase without the times of faults. The checker "progress" (checkers/liveness/progress.py) judges what must hold
-after a heal.
+This checker only measures and never reports a violation. Rates are answered operations per second. The baseline
+("calm") rate covers the fault-free parts of the main phase. The checker "progress" (checkers/liveness/progress.py)
+judges what must hold after a heal.
 """
 
 from __future__ import annotations

@@ -1,10 +1,10 @@
 """Recognises refusals that a working lock service or job queue has to make, for the "progress" checker.
 
-A client file reports every refusal with one code, so only the history tells "somebody else holds it" from "I cannot
-serve". Two kinds of refusal say nothing about progress:
+User-supplied clients report all refusals with the same error code, so only the history can distinguish contention
+from an outage. Two kinds of refusal are not evidence of an outage:
 
-- of an ``acquire`` or a ``grant`` while somebody may hold the key, perhaps by a request whose reply was lost;
-- of a holder's request, since its lock, lease or task may have expired.
+- a refused ``acquire`` or ``grant`` while the key may be held, even through a request whose reply was lost;
+- a refused request from a holder, whose lock, lease or task may have expired.
 """
 
 from __future__ import annotations
@@ -22,7 +22,9 @@ TAKES = frozenset({"acquire", "grant"})
 
 
 class _Hold(NamedTuple):
-    """A possible hold of a key, for ``ttl`` ns from ``since``. ``certain``: the holder got its reply."""
+    """A period of ``ttl`` ns from ``since`` in which a client may hold a lock. ``certain``: the grant was
+    acknowledged.
+    """
 
     since: int
     ttl: float
@@ -30,7 +32,7 @@ class _Hold(NamedTuple):
 
 
 class Contention:
-    """The possible holders of each key. ``grace``: how many ns late a system may end a lease."""
+    """A tracker of who may hold each lock or lease. ``grace``: how long a lease may outlive its TTL, in ns."""
 
     def __init__(self, grace: int) -> None:
         self._grace = grace
@@ -38,11 +40,14 @@ class Contention:
         self._holds: dict[Hashable, dict[int | str, _Hold]] = {}
 
     def healed(self, time: int) -> None:
-        """Note a heal, after which a new leader may give each lease its full time again."""
+        """Record when a fault was healed, because a new leader may then restart every lease's TTL."""
         self._healed = time
 
     def explains(self, invoke: Op, op: Op, pending: Iterable[tuple[Op, int]]) -> bool:
-        """Return whether a working system might have refused this too. ``pending``: open invocations."""
+        """Return whether lock contention or an expired lease could explain why ``op`` was refused.
+
+        ``pending`` holds the invocations still in progress.
+        """
         if op.type != "fail" or answers(op) or not refused(op.error):
             return False
         if invoke.f in TAKES:
@@ -73,7 +78,7 @@ class Contention:
 
 
 def _ttl(*ops: Op) -> float:
-    """Return the first ``ttl_ms`` that the ops name, in ns. A lock without one may be held for ever."""
+    """Return the first ``ttl_ms`` found in the ops' values, converted to ns, or infinity if there is none."""
     for op in ops:
         if isinstance(op.value, dict) and isinstance(ttl_ms := op.value.get("ttl_ms"), int | float):
             return ttl_ms * MS

@@ -1,15 +1,15 @@
 """Do elections settle while no fault is in force? ("elections")
 
-A leader should stay from ``settle_s`` after the last heal (or after the start) until the next fault.
+Leadership should be stable from ``settle_s`` after the last heal (or after the start) until the next fault.
 
-| anomaly | what was seen in such a time |
+| anomaly | what was seen in that interval |
 |---|---|
 | unsettled | the leader changed more than ``leader_changes_max`` times |
 | leaderless-terms | more than ``terms_max`` terms in a row had no leader |
 | no-leader | at the end there had been no leader for ``settle_s``, and for at least 2 s |
 
-It reads the events ``role {role, term}``, and ``killed``, ``power_lost``, ``panic`` and ``started``, after which a
-node no longer leads. Memory grows with the number of elections.
+Leaders are identified by ``role {role, term}`` trace events. A ``killed``, ``power_lost``, ``panic`` or ``started``
+event ends a node's leadership. Memory grows with the number of elections.
 """
 
 from __future__ import annotations

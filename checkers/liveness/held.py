@@ -55,9 +55,7 @@ class Held(Paired):
             self.leases.append(lease)
 
     def over(self, start: int, stop: int) -> bool:
-        """Return whether a lease granted by ``start`` was still held when a client requested its key after
-        ``stop``.
-        """
+        """Return whether a lease granted by time ``start`` was contended, while still held, after time ``stop``."""
         return any(lease.begin <= start and lease.asked > stop for lease in self.leases)
 
     def _named(self, op: Op) -> Lease | None:

@@ -8,17 +8,18 @@ A leader that was replaced does not know it at first. Clients must not notice th
 | hasty-leader | a leader answered a request before it had committed an entry of its own term |
 | isolated-leader | a leader answered a request that was made after it had been cut off from every majority |
 | isolated-candidate | a member stood for election again though it was cut off from every majority all the time |
-| clinging-leader | a leader led on for longer than recoveries take after another one had committed in a later term |
+| clinging-leader | a leader did not step down within ``patience_s`` of its successor's first commit |
 | disturbed-leader | a member stood for election again and again while the leader went on committing |
 
-Before a leader answers a request, it must learn that a majority still follows it. So a stale leader is wrong whatever
-it answered. So is a hasty one, because it does not know yet what was committed before its term.
+A leader must confirm its majority before answering, so any answer from a stale leader is a violation. The same goes
+for a hasty leader, which does not yet know what was committed before its term.
 
-Faults excuse the other anomalies. A member whose clock or processor is slow may cling to its role. While messages or
-members are late, followers may believe that a leader is gone which still leads.
+Faults can excuse the other anomalies: a slow clock or CPU may delay stepping down, and delays may make followers
+suspect a healthy leader.
 
-Events: ``role {role, term}``, ``commit {term, entry_term}``, ``members {voters}`` and what ends a life (``killed``,
-``power_lost``, ``panic``, ``started``). Members that lied are not judged, because their events prove nothing.
+Events: ``role {role, term}``, ``commit {term, entry_term}``, ``members {voters}`` and node stops or restarts
+(``killed``, ``power_lost``, ``panic``, ``started``). Byzantine members are not judged, because their events prove
+nothing.
 """
 
 from __future__ import annotations
@@ -87,9 +88,9 @@ class _Candidacies(msgspec.Struct):
 class Leadership(Stepwise):
     """Finds leaders that do not notice that they were replaced, and members that disturb a working leader.
 
-    Options: ``patience_s`` (2): how long a leader may take to notice that it was replaced; ``leader`` ("leader")
-    and ``epoch`` ("term"): what the trace calls them; ``one_clock`` (true): ops and events have one clock;
-    ``lease_s``: for how long a leader that hears nobody may still answer (0: there are no leases).
+    Options: ``patience_s`` (2): how long a leader may take to notice that it was replaced; ``leader`` ("leader") and
+    ``epoch`` ("term"): the trace's names for the leader role and the term; ``one_clock`` (true): the history and the
+    trace share a clock; ``lease_s``: how long an isolated leader may still answer (0: there are no leases).
     """
 
     name = "leadership"
@@ -282,7 +283,7 @@ class Leadership(Stepwise):
             if self._lease and self._in_force(CLOCKS, first, last, reign.node):
                 continue  # leases assume bounded clock drift, and a clock fault broke that assumption
             if fault.since < first:
-                last -= HEALING  # a real partition heals shortly before the history records its end
+                last -= HEALING  # outside simulation, a partition heals shortly before the heal is recorded
             answer = self._first_answer(
                 reign.node, max(first + self._lease, reign.since), min(last, self._until(reign))
             )
@@ -380,9 +381,8 @@ class Leadership(Stepwise):
     def _uses_pre_vote(self, node: str, before: int) -> bool:
         """Return whether the node has had time to learn from a leader that all members support pre-votes.
 
-        With pre-votes a member asks the others before it stands for election, and so does not disturb a leader whom
-        they follow. Members of earlier versions cannot answer that question. So until a node knows that all can, it
-        stands without asking, and this is no anomaly.
+        Pre-vote keeps a candidate from disrupting a healthy leader, but older node versions lack it. Until a node
+        knows that all members support it, the node may legitimately start elections without a pre-vote.
         """
         spans = self._nemesis.spans(self._end)
         calm = zip(

@@ -3,14 +3,15 @@
 The pace before the first fault tells how many operations the system should have served after the last heal. This
 number is the *demand*. There are two estimates of it, and the greater one counts:
 
-- by time: the earlier number of operations per second, times the seconds in which clients waited for answers. Time in
-  which clients have nothing to ask does not count, so a workload that slows down by itself demands less.
+- by time: the earlier number of operations per second, times the seconds in which clients waited for answers. Idle
+  time is excluded, so a slower workload lowers the demand.
 - by requests: the number of requests after the heal, times the share of requests that were served earlier. For
   example, of 200 requests 180 should succeed if nine in ten did before. This estimate is the greater one if the
   system refuses requests at once, because then clients hardly wait.
 
-A system is slow if it serves less than a tenth of the demand for as long as it may take to recover. The checker says
-nothing if the demand is below ``DEMAND_MIN`` operations, or if fewer than ``KNOWN_MIN`` were served before.
+A system is slow if it serves less than a tenth of the demand over a period as long as its allowed recovery time. The
+checker says nothing if the demand is below ``DEMAND_MIN`` operations, or if fewer than ``KNOWN_MIN`` were served
+before.
 """
 
 from __future__ import annotations
@@ -94,7 +95,7 @@ class Pace:
         self._main = self._late = None
 
     def healed(self, time: int) -> None:
-        """Note that a fault is over. After the last one, measure again once the system has had time to recover."""
+        """Record a heal. If no fault remains active, restart measuring throughput after the allowed recovery time."""
         self._in_force = max(0, self._in_force - 1)
         if not self._in_force:
             self._main, self._late = _Window(time + self._bound), _Window(time + self._bound)
@@ -157,7 +158,7 @@ class Pace:
 
 
 def is_served(op: Op) -> bool:
-    """Return whether a completion shows that the system works: ``ok``, or a refusal of just this request."""
+    """Return whether the system processed the request: it succeeded, or failed other than by outage or timeout."""
     return op.type == "ok" or (
         op.type == "fail" and error_code(op.error) not in UNSERVED and not timed_out(op.error)
     )

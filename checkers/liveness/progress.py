@@ -7,20 +7,21 @@ default.
 |---|---|
 | slow-recovery | no operation succeeded within ``max_recovery_s`` after a heal, though no other fault was in force |
 | no-progress-after-heal | after the last heal clients asked for longer than the bound, and no operation succeeded |
-| slow-after-heal | later than the bound, the system served less than a tenth of its pace before the first fault |
+| slow-after-heal | after the bound had elapsed, throughput was below a tenth of its pre-fault level |
 | dead-node | after the last heal a node answered nothing, not even with a refusal, though others answered |
 | dead-key | after the last heal no operation on a key succeeded, though others did |
 
 ``no-progress-after-heal`` is also reported if some operations succeeded within the bound, but all later ones failed,
-over a time of at least half the bound. pace.py defines the pace, and when too little is known to judge it.
+over a time of at least half the bound. See pace.py for how throughput is compared.
 
-An operation succeeds if it is answered (stats.py), so a cas that does not match has succeeded. If all clients give up
-in less than half a second, their silence proves nothing. Nodes and keys are judged by operations that began later
-than the bound after the last heal, or after the start of a run without faults. If a client tries other nodes by
-itself, this checker cannot see a dead one. checkers/liveness/startup.py finds it in the trace.
+An operation succeeds if it is answered (stats.py), so a cas that does not match has succeeded. Less than half a
+second without a response is not evidence of an outage. ``dead-node`` and ``dead-key`` consider only operations
+invoked once the bound has elapsed since the last heal (or since the start, in a run without faults). If a client
+tries other nodes by itself, this checker cannot see a dead one. checkers/liveness/startup.py finds it in the trace.
 
-Refusals that locks and leases explain (contention.py) count against neither a key nor the pace. The verdict is
-unknown if the final phase ends in failures at every node, and no node served a quarter of its requests in that phase.
+Refusals caused by lock or lease contention (contention.py) do not count towards ``dead-key`` or ``slow-after-heal``.
+The verdict is unknown if the final phase ends in failures at every node, and no node served a quarter of its requests
+in that phase.
 
 The checker "availability" measures rates and recovery times, and this one judges them. Memory grows with the number
 of faults, and of keys used since the last heal.
@@ -70,10 +71,10 @@ class _Silent(msgspec.Struct, gc=False):
 class Progress(Running):
     """Checks that operations succeed again soon after faults are healed.
 
-    Options: ``max_recovery_s``: the longest time from a heal to the first success. Without this option the bound
-    is 2 s, and only the time after the last heal is judged, not the recovery from each single fault. ``patience_s``:
-    a longer default for systems that are known to recover slowly. ``asks_all`` (false): clients ask all nodes, so no
-    single node can be dead to them.
+    Options: ``max_recovery_s``: the longest time from a heal to the first success. Without this option the bound is 2
+    s, and only the time after the last heal is judged, not the recovery from each single fault. ``patience_s``: a
+    longer default for systems that are known to recover slowly. ``asks_all`` (false): skip the ``dead-node`` check,
+    because clients send each request to all nodes.
     """
 
     name = "progress"
@@ -245,7 +246,7 @@ class Progress(Running):
         return f"nothing succeeded {since}, and the history ends before the bound of {seconds(self._bound)}"
 
     def _hardly_serving(self) -> str:
-        """Return why the final phase does not show that the system serves, or an empty string."""
+        """Return an explanation if most final requests, including the last, failed at every node; otherwise ""."""
         nodes = (self._final or {}).values()
         total = sum(asked for asked, _, _ in nodes)
         if total < FINAL_MIN or any(last or served * FINAL_SHARE >= asked for asked, served, last in nodes):

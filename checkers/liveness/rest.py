@@ -1,12 +1,12 @@
 """Do members stop sending and growing while there are no requests? ("rest")
 
-This project's own nodes write to the trace how many bytes they hold and have sent (``usage``, docs/formats.md). If no
-request is open and no fault is in force, they get half of ``settle_s`` to finish their work, and more time while some
-member still learns something new. After that, until the next request:
+This project's own nodes write to the trace how many bytes they hold and have sent (``usage``, docs/formats.md). Once
+no request or fault is active, nodes get ``settle_s`` / 2 to finish their work, or longer if replication is still
+progressing. They must then be idle until the next request:
 
 | anomaly | what was seen |
 |---|---|
-| still-sending | a member sent more than heartbeats need: 16 KB to each other member in the time of a recovery |
+| still-sending | a member sent more than heartbeats need: 16 KB to each peer per recovery time (default 1 s) |
 | still-growing | a member's memory or log grew by more than 16 KB plus a tenth of its size |
 
 A member is judged only if it wrote two ``usage`` events in that time, at least a second apart. If no member did, as
@@ -53,8 +53,8 @@ class _Usage(msgspec.Struct, gc=False):
 class Rest(Stepwise):
     """Finds members that go on sending or growing while there are no requests.
 
-    Options: ``nodes``: all members. ``settle_s`` (10). ``patience_s``: four times as long as the system takes to
-    recover. ``byzantine``: members that are not judged.
+    Options: ``nodes``: all members. ``settle_s`` (10): members must be idle after half of this time. ``patience_s``
+    (4): the traffic limit applies per quarter of this time. ``byzantine``: members that are not judged.
 
     Memory holds the events of kind ``usage``: one per second and member.
     """

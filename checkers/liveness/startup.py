@@ -7,13 +7,13 @@
 | panic | a node stopped by itself and was not started again, though all faults were healed |
 | panic-loop | a node stopped by itself ``panics_max`` times in a row, and did nothing in between |
 
-A panic during a fault of the node's disk or memory (nemesis families ``disk``, ``resource``), or while such a fault
-is being applied, does not count, and the count of ``panic-loop`` begins anew. The history shows a fault only once it
-has been applied. So during a run a ``panic-loop`` is reported only ``startup_s`` after its last panic.
+A panic is ignored, and resets the ``panic-loop`` count, if a ``disk`` or ``resource`` fault is active or being
+injected on the node. Faults are recorded only after injection, so online checking waits ``startup_s`` before it
+reports a ``panic-loop``.
 
-It reads the events ``started`` and ``panic``, and ``killed`` and ``power_lost``, with which somebody else stops a
-node. Any other event of a node except ``paused``, ``resumed``, ``clock``, ``synced``, ``usage`` and ``members`` shows
-that it works, and so does an answer to a client. Spares and removed members need not do anything.
+The trace events ``started``, ``panic``, ``killed`` and ``power_lost`` show when a node starts and stops. Any other
+event of a node except ``paused``, ``resumed``, ``clock``, ``synced``, ``usage`` and ``members`` shows that it works,
+and so does an answer to a client. Spares and removed members need not do anything.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ UP, DOWN, PANICKED = "up", "down", "panicked"
 
 
 class _Life(msgspec.Struct, gc=False):
-    """The state of a node since its last start. ``panics``: index and time of panics in a row without any work."""
+    """The state of a node since its last start. ``panics``: (trace index, time) of each consecutive panic."""
 
     state: str = DOWN
     event: int = -1
@@ -57,9 +57,9 @@ class _Life(msgspec.Struct, gc=False):
 class Startup(Stepwise):
     """Checks that every node that was started begins to work.
 
-    Options: ``nodes``: all members. ``startup_s`` (10), ``panics_max`` (3). ``answers`` (true): an answer to a
-    client shows that the node works, which is wrong if clients turn to other nodes by themselves. ``byzantine``:
-    nodes whose events do not count.
+    Options: ``nodes``: all members. ``startup_s`` (10), ``panics_max`` (3). ``answers`` (true): treat a reply as
+    proof that the addressed node works; disable this if clients fail over to other nodes. ``byzantine``: nodes whose
+    events do not count.
     """
 
     name = "startup"

@@ -1,7 +1,7 @@
 """Do nodes come to rest, instead of sending each other messages without end? ("storm")
 
 A simulated run ends when a node handles more than ``limit`` events in a virtual second. Its trace then has an event
-of kind ``storm``, which names that node, and who sent what to whom how often.
+of kind ``storm``, which names that node, and counts the messages by sender, receiver and type.
 """
 
 from __future__ import annotations

@@ -7,12 +7,12 @@ hits all members does not count, because nobody is left to take over. Systems wi
 A member takes over when its trace says that it leads, or when it serves a client for the first time, having refused
 others before, as a standby does.
 
-The same holds if somebody took over, but no lease was held meanwhile: a new leader that forgets leases shows only if
-one was granted before the fault, and another client asks for it after the takeover, before it is over.
+In lease workloads, a takeover counts as tested only if a lease granted before the fault is still held when another
+client requests it after the takeover. Otherwise a new leader that forgets leases would go unnoticed.
 
 | anomaly | what was seen |
 |---|---|
-| standstill | a single fault hit the leader, and no client was answered for longer than a recovery takes |
+| standstill | a single fault hit the leader, and no client was answered within the allowed recovery time |
 """
 
 from __future__ import annotations

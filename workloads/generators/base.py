@@ -11,7 +11,7 @@
 ``gen'`` replaces ``gen`` only if the caller uses the answer. ``gen.update(ctx, op)`` returns the generator after
 ``op``. The caller passes every invocation and every completion to it, in the order of the history.
 
-An op of type ``info`` is a *mark*, a line of the history that is no client's operation: it goes into the history
+An op of type ``info`` is a *mark*, an annotation rather than a client operation: it goes into the history
 unchanged, needs no thread, is never sent to a node, and is passed to ``update`` once. Only ``nemesis``, ``log`` and
 ``sleep`` make marks.
 """
@@ -77,7 +77,7 @@ class Context:
 
     def restrict(self, threads: Collection[int]) -> Context:
         """Return a copy of this context that contains only the given threads."""
-        if len(threads) == 1:  # fast path, because ``each_thread`` calls this for each of thousands
+        if len(threads) == 1:  # fast path: ``each_thread`` calls this once per thread, for up to thousands
             return Context(
                 self.time,
                 tuple(t for t in threads if t in self.threads),
@@ -98,9 +98,8 @@ class Context:
     def thread_of(self, process: int | str) -> int | None:
         """Return the thread that a process runs or ran on; None for the nemesis.
 
-        A process that crashed is no longer in ``processes``. The thread's next process has the crashed one's number
-        plus the number of threads (Jepsen's convention). So the remainder of a process by the number of threads is
-        its thread.
+        As in Jepsen, a crashed process p is replaced by p + thread count. The thread is therefore the process id
+        modulo the thread count, even for a process that is no longer in ``processes``.
         """
         if not isinstance(process, int):
             return None
@@ -111,7 +110,7 @@ class Context:
 
 
 class Gen(Protocol):
-    """A generator, which is an immutable value. The module's docstring explains the methods."""
+    """An immutable generator of operations. ``op`` proposes the next one; ``update`` reacts to a history event."""
 
     def op(self, ctx: Context, /) -> Emission: ...
     def update(self, ctx: Context, op: Op, /) -> Gen: ...

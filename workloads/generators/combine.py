@@ -1,4 +1,4 @@
-"""Combining generators: which of several makes the next operation, and how many."""
+"""Combinators that mix, sequence, limit and repeat generators."""
 
 from __future__ import annotations
 
@@ -175,7 +175,7 @@ class Cycle(msgspec.Struct, frozen=True):
             if answer is not None:
                 op, after = answer
                 return op, Cycle(remaining, self.gen, after)
-            if fresh:  # an empty round will always be empty
+            if fresh:  # ``gen`` is empty even after a restart, so cycling again would yield nothing
                 return None
             remaining, current, fresh = remaining - 1, self.gen, True
         return None

@@ -180,7 +180,7 @@ class Nemesis(msgspec.Struct, frozen=True):
     gen: Gen
 
     def op(self, ctx: Context) -> Emission:
-        # a single thread that is always free, because marks need no client thread
+        # Nemesis annotations occupy no client thread, so give ``gen`` one dummy thread that is always idle.
         answer = self.gen.op(Context(ctx.time, (0,), (0,), {0: 0}, ctx.stream, ctx.asked))
         if answer is None:
             return None
@@ -219,12 +219,12 @@ def phases(*gens: Gen) -> Gen:
 
 
 def then(first: Gen, second: Gen) -> Gen:
-    """Run ``first``, and ``second`` once that is exhausted and no operation is open."""
+    """Run ``first`` until it is exhausted, wait for pending operations to complete, then run ``second``."""
     return Concat((first, Synchronize(second)))
 
 
 def process_limit(n: int, gen: Gen) -> Gen:
-    """Run ``gen`` until more than ``n`` processes would take part."""
+    """Run ``gen``, stopping before it uses more than ``n`` distinct process ids."""
     return ProcessLimit(n, gen)
 
 

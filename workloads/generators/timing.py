@@ -63,10 +63,10 @@ class Spaced(msgspec.Struct, frozen=True):
 
 
 class Sleep(msgspec.Struct, frozen=True):
-    """Makes no operation for ``length_ns``.
+    """A generator that emits no client operations for ``length_ns``.
 
-    It makes two marks: ``sleep`` at once, which fixes the end, and ``wake`` at the end. It cannot return PENDING
-    instead: the caller would ask again only after the next update, which never comes if no operation is open.
+    It emits two annotations: ``sleep`` immediately and ``wake`` at the deadline. Returning PENDING instead could
+    hang: the caller would wait for an update, and none arrives unless an operation is in progress.
     """
 
     length_ns: int
@@ -101,7 +101,7 @@ class TimeLimit(msgspec.Struct, frozen=True):
         return op, TimeLimit(self.length_ns, after, until)
 
     def update(self, ctx: Context, op: Op) -> Gen:
-        # if the caller discarded the first answer, the first event starts the clock
+        # The deadline is still unset if the caller discarded the result of ``op()``; start the timer now.
         until = ctx.time + self.length_ns if self.until_ns == UNSET else self.until_ns
         return TimeLimit(self.length_ns, self.gen.update(ctx, op), until)
 

@@ -64,7 +64,7 @@ class UntilOk(msgspec.Struct, frozen=True):
             return None
         answer = self.gen.op(ctx)
         if answer is None:
-            # ``gen`` has no more operations. So do not wait for those that are open: if they fail, none can follow.
+            # ``gen`` is exhausted and could not retry a failure, so do not wait for pending operations.
             return None
         op, after = answer
         if isinstance(op, Pending):
