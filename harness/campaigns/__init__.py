@@ -2,13 +2,13 @@
 
 | module | what |
 |---|---|
-| `campaign` | a campaign file, read and checked, and its plan: a list of runs |
+| `campaign` | parses a campaign file and expands it into a list of runs (the plan) |
 | `conduct` | executes the plan and resumes it after an interruption |
 | `jobs` | executes runs in parallel |
 | `processes`, `dask_cluster` | worker pools: local, or on a Dask cluster |
-| `limits` | the real time and memory that a simulated run may use |
+| `limits` | time and memory limits for simulated runs |
 | `journal_entry` | one line of the journal `runs.jsonl` |
-| `known`, `recurrence` | failures that were seen before, and what became of them |
+| `known`, `recurrence` | earlier failures, and whether they still reproduce |
 | `odds` | confidence bounds on the failure rate |
 | `caught` | which planted bugs the runs caught |
 | `gate` | the conditions under which a campaign passes |

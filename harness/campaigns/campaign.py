@@ -50,7 +50,7 @@ class Seeds(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Group(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
-    """A group of runs in a campaign file. A field that it leaves out has the campaign's value."""
+    """A group of runs in a campaign file. Omitted fields default to the campaign-level values."""
 
     name: Name | None = None
     defaults: dict[str, Any] = {}
@@ -158,7 +158,7 @@ def load(path: Path) -> Campaign:
 
 
 def _fields(given: dict[str, Any], place: str, source: str) -> None:
-    """Check each field of ``given`` alone, so that the error message names the wrong one."""
+    """Validate the fields of ``given`` one at a time, so that an error can name the invalid field."""
     for name, value in given.items():
         if name in FIXED:
             raise UsageError(f"{source}: {place}.{name}: is set by the campaign itself")
@@ -187,7 +187,7 @@ def _cells(matrix: dict[str, Any], place: str, source: str) -> list[dict[str, An
 
 
 def _names(campaign: Campaign, groups: Sequence[Group], overrides: Overrides, source: str) -> list[str]:
-    """Return each group's name. A group without one is called by its number, from 1."""
+    """Return the name of each group of runs. An unnamed group is named by its 1-based position."""
     names = [group.name or (str(n) if campaign.runs is not None else "") for n, group in enumerate(groups, 1)]
     for name in overrides.groups:
         if name not in names:
@@ -220,9 +220,9 @@ def _counted(seeds: Seeds | list[int], overrides: Overrides) -> Sequence[int]:
 
 
 def plan(campaign: Campaign, overrides: Overrides, source: str) -> list[Planned]:
-    """List every run of the campaign in order. Raises UsageError with the place in ``source`` that is wrong.
+    """Expand the campaign into a list of runs. Raises UsageError, citing the file ``source``, if it is invalid.
 
-    The order is: groups as written, cells with the matrix's last field changing fastest, then seeds.
+    Runs are ordered by group, then by parameter combination (the last matrix field varies fastest), then by seed.
     """
     groups = [Group()] if campaign.runs is None else campaign.runs
     names = _names(campaign, groups, overrides, source)
@@ -336,7 +336,8 @@ def digest(planned: Sequence[Planned]) -> str:
     """Compute the SHA-256 of the plan. An interrupted campaign can be resumed only if its plan is still the same."""
     content: list[dict[str, Any]] = msgspec.to_builtins(list(planned))
     for run in content:
-        del run["setting"]  # the setting follows from the other fields
+        del run["setting"]  # a label derived from the other fields, so it need not be hashed
         run["spec"] = {key: value for key, value in run["spec"].items() if value or key not in LATER}
-        run["spec"]["interval"] = run["spec"]["interval"] or INTERVAL_S  # earlier versions wrote the default
+        # Hash an unset fault interval as its default, as older releases did, so that their campaigns can be resumed.
+        run["spec"]["interval"] = run["spec"]["interval"] or INTERVAL_S
     return sha256(msgspec.json.encode(content)).hexdigest()

@@ -41,7 +41,7 @@ class Progress(Protocol):
 
     def begin(self, name: str, total: int, done: Sequence[Entry]) -> None: ...
     def started(self, folder: str) -> None:
-        """Note that a run has started. ``folder`` is relative to the campaign's."""
+        """Report that a run has started. ``folder`` is its path relative to the campaign folder."""
 
     def waiting(self) -> None:
         """Note that no run has ended for a while."""
@@ -123,8 +123,8 @@ class _Lane:
 
 
 def _lanes(planned: Iterable[Planned]) -> dict[tuple[bool, int], _Lane]:
-    """Make the queues of runs, in the plan's order: one for each cell whose planted bug must be caught, and one for
-    all other runs.
+    """Split the planned runs into ordered queues: one per configuration that is expected to fail, one for the other
+    simulated runs, and one for the other real-time runs.
     """
     lanes: dict[tuple[bool, int], _Lane] = {}
     for run in planned:
@@ -140,8 +140,8 @@ def _lane_of(run: Planned) -> tuple[bool, int]:
 
 
 class Conductor:
-    """Executes the plan of a campaign. When an interrupted campaign is resumed, the runs that were finished are not
-    made again.
+    """The executor of a campaign's planned runs. When resuming a campaign, it skips the runs that
+    already finished.
     """
 
     def __init__(
@@ -235,7 +235,7 @@ class Conductor:
         return None
 
     def simulated(self) -> int:
-        """Count the simulated runs that wait for a worker process."""
+        """Return the number of simulated runs that are still queued."""
         return sum(len(lane.waiting) for lane in self._lanes.values() if not lane.live)
 
     def more(self) -> Planned | None:
@@ -310,9 +310,9 @@ class Conductor:
         return recurrences(self._known, tried, self._runs(), self.asks, utc_now())
 
     def asks(self, failure: RunSpec) -> bool:
-        """Return whether some run that is expected to pass has the settings of the known ``failure``.
+        """Return whether the campaign expects the configuration of a previously failing run to pass.
 
-        Only then can a recurrence of that failure fail the campaign.
+        If it does not, reproducing ``failure`` does not fail the campaign.
         """
         cells = {run.cell: run.spec for run in self.planned if run.expect == "valid"}
         return any(asks(spec, failure) for spec in cells.values())
@@ -354,7 +354,7 @@ class Conductor:
 
 
 def _cut_to_lines(path: Path) -> None:
-    """Remove an unfinished last line, so that the next one begins on a line of its own."""
+    """Remove an incomplete last line from the file, so that new lines can be appended safely."""
     data = path.read_bytes()
     if not data.endswith(b"\n"):
         write_atomic(path, data[: data.rfind(b"\n") + 1])
@@ -371,7 +371,7 @@ def read_journal(folder: Path) -> tuple[Header | None, list[Entry]]:
 
 
 def read_state(folder: Path) -> State | None:
-    """Read ``campaign.json``; None if there is none that this version can read."""
+    """Read ``campaign.json``. Return None if it is missing or cannot be parsed."""
     with suppress(OSError, msgspec.MsgspecError):
         return msgspec.json.decode((folder / CAMPAIGN_FILE).read_bytes(), type=State)
     return None

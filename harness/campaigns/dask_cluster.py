@@ -88,7 +88,8 @@ def _made(request: RunRequest) -> RunResponse:
             spec = msgspec.yaml.decode((folder / RUN_FILE).read_bytes())
             spec["made_by"]["folder"] = request.folder
             (folder / RUN_FILE).write_bytes(msgspec.yaml.encode(spec))
-        judged = (folder / RESULTS_FILE).is_file()  # an aborted run's history and trace may be huge
+        # A run without results was aborted. Its history and trace may be huge, so do not send them back.
+        judged = (folder / RESULTS_FILE).is_file()
         left_out = () if judged else DROPPED
         paths = sorted(path for path in folder.rglob("*") if path.is_file() and path.name not in left_out)
         files = tuple((path.relative_to(folder).as_posix(), path.read_bytes()) for path in paths)
@@ -121,7 +122,10 @@ class DaskCluster:
     """
 
     def __init__(self, address: str, runs: int | None = None) -> None:
-        """Connect, and wait for the first worker. Raises UsageError, also if a worker has another build."""
+        """Connect to the scheduler and wait for a worker.
+
+        Raises UsageError if that fails, or if a worker runs a different Splitbrain build.
+        """
         try:
             from distributed import Client  # noqa: PLC0415 (an extra)
         except ImportError as e:
@@ -159,7 +163,7 @@ class DaskCluster:
 
     @contextmanager
     def _connected(self) -> Iterator[None]:
-        """Turn the error of a lost connection into a UsageError that says that the scheduler is gone."""
+        """Convert connection errors in the block into a UsageError reporting the loss of the Dask scheduler."""
         try:
             yield
         except OSError as e:
@@ -183,8 +187,9 @@ class DaskCluster:
         self._client.close()
 
     def capacity(self) -> int:
-        """Return how many tasks may be submitted at a time: one for each thread of the workers, and a few that wait
-        in the queue. Even without workers it is at least 1, so that the first worker finds a task.
+        """Return the maximum number of tasks in flight: one per worker thread, plus a small backlog.
+
+        The result is at least 1, so that a task is already queued when the first worker joins.
         """
         with self._connected():
             threads: int = sum(self._client.nthreads().values())
@@ -196,7 +201,7 @@ class DaskCluster:
         return future
 
     def ended(self, job: Job, future: Future[RunResponse]) -> Entry | Failure:
-        """Write the run's record and its HTML page into the run's folder."""
+        """Return a finished job's outcome, after saving the worker's files and an HTML report in ``job.folder``."""
         from distributed import KilledWorker  # noqa: PLC0415 (an extra)
 
         try:

@@ -19,14 +19,14 @@ LIMITS = ("max_convergence_s", "max_recovery_s", "min_ok_fraction")
 
 
 class Gate(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """The conditions under which a campaign passes.
+    """The pass criteria of a campaign.
 
-    ``min_ok_fraction``: share of client operations that must succeed. ``min_bite``: share of applied faults that must
-    bite (have a visible effect), for all families or by family. ``max_recovery_s``: longest time from a heal to the
-    first success.
-    ``max_convergence_s``: how long an update may take to reach a member while no fault is in force. ``invalid``,
-    ``unknown``: how many runs with this verdict are tolerated. ``min_leader_changes``, ``max_leader_changes``: how
-    often another member becomes leader in each run.
+    - ``min_ok_fraction``: fraction of client operations that must succeed.
+    - ``min_bite``: fraction of injected faults that must have an observable effect; may be set per fault family.
+    - ``max_recovery_s``: time allowed from the end of a fault to the next successful operation.
+    - ``max_convergence_s``: replication lag allowed while no fault is active.
+    - ``invalid``, ``unknown``: number of runs allowed to have that verdict.
+    - ``min_leader_changes``, ``max_leader_changes``: bounds on the number of leader changes per run.
     """
 
     invalid: Annotated[int, msgspec.Meta(ge=0)] = 0
@@ -40,8 +40,9 @@ class Gate(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
 
 
 class Judgement(msgspec.Struct):
-    """The result of evaluating the pass criteria. ``lines`` has one ``met:`` or ``NOT MET:`` line each; ``code``
-    is the exit code.
+    """The result of evaluating a campaign's pass criteria.
+
+    ``lines`` has one line per criterion, starting with ``met:`` or ``NOT MET:``. ``code`` is the exit code.
     """
 
     passed: bool
@@ -116,7 +117,7 @@ def judge(
 def _check_leader_changes(
     gate: Gate, changes: Sequence[int], demand: Callable[[bool, str, str, int], None]
 ) -> None:
-    """Compare how often the leader changed in each run with the gate's minimum and maximum."""
+    """Check that the number of leader changes in each run is within the bounds set in ``gate``."""
     least, most = gate.min_leader_changes, gate.max_leader_changes
     if least is not None:
         name = "fewest changes of the leader in a run"
@@ -156,9 +157,7 @@ def _check_totals(gate: Gate, total: Figures, demand: Callable[[bool, str, str, 
 def _check_convergence(
     gate: Gate, total: Figures, entries: Sequence[Entry], demand: Callable[[bool, str, str, int], None]
 ) -> None:
-    """Check ``gate.max_convergence_s`` against the replication lag in the traces or, failing that, in client
-    reads.
-    """
+    """Check replication lag against ``gate.max_convergence_s``. If no lag was measured, check for stale reads."""
     most = gate.max_convergence_s
     if most is None:
         return

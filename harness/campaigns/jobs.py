@@ -154,8 +154,9 @@ def attempt(job: Job) -> Entry | Failure:
 
 
 def guarded(job: Job, made: Callable[[], Entry]) -> Entry | Failure:
-    """Call ``made`` to execute the run, under the job's time and memory limits if simulated. Errors are returned,
-    not raised.
+    """Execute a run by calling ``made()``, and convert any error into a ``Failure``.
+
+    Simulated runs are subject to the job's time and memory limits.
     """
     import traceback  # noqa: PLC0415 (rarely)
 

@@ -23,8 +23,8 @@ MORE = " \u2026"
 
 
 class Bite(msgspec.Struct):
-    """Fault counts: ``bit`` had an observable effect, ``did_not_bite`` had none, and ``unfired`` were never
-    triggered.
+    """Numbers of faults by outcome: observable effect (``bit``), no effect (``did_not_bite``), or never triggered
+    (``unfired``).
     """
 
     bit: int = 0
@@ -33,17 +33,16 @@ class Bite(msgspec.Struct):
 
 
 class Entry(msgspec.Struct, kw_only=True):
-    """One run in a campaign's journal.
+    """The record of one run in a campaign's journal.
 
-    ``folder`` is relative to the campaign's. ``failed``: the harness had an internal error; ``refused``: it could
-    not start, and ``why`` has the reason.
-
-    ``anomalies``: each type that was found, as ``checker:type``. ``wanted``: the types that a planted bug must cause;
-    ``caught_by``: the types in ``wanted`` that were found. ``caught``: the run is invalid, and shows at least one
-    type in ``wanted`` unless that is empty.
-
-    ``operations`` counts invocations of clients with their completions, ``ok`` those that succeeded. A replay in
-    simulation must reproduce ``history_sha256`` and ``trace_sha256``.
+    - ``folder``: the run's path, relative to the campaign folder.
+    - ``failed``: the harness had an internal error.
+    - ``refused``: the run could not start; ``why`` gives the reason.
+    - ``anomalies``: the anomaly types found, each as ``checker:type``.
+    - ``wanted``: the anomaly types expected from a planted bug. ``caught_by`` is the subset that was found.
+    - ``caught``: the run is invalid and, if ``wanted`` is set, shows at least one of those types.
+    - ``operations``, ``ok``: the numbers of client operations, in total and successful.
+    - ``history_sha256``, ``trace_sha256``: hashes that a simulated replay must reproduce.
     """
 
     number: int
@@ -92,7 +91,9 @@ class Entry(msgspec.Struct, kw_only=True):
 
     @property
     def task(self) -> str:
-        """The workload name, followed in parentheses by the run's distinguishing matrix settings."""
+        """The run's label: its workload, plus any parameters that the campaign varies, e.g.
+        ``register (nodes=3)``.
+        """
         return f"{self.workload} ({self.setting})" if self.setting else self.workload
 
     @property
@@ -108,9 +109,7 @@ class Entry(msgspec.Struct, kw_only=True):
 
 
 class Figures(msgspec.Struct, kw_only=True):
-    """Totals of the runs of a campaign. Each line of ``trend.jsonl`` has those of one execution, with the time when
-    it started.
-    """
+    """Aggregate statistics for one execution of a campaign, stored as one line of ``trend.jsonl``."""
 
     started: str = ""
     runs: int = 0
@@ -167,10 +166,9 @@ def figures(entries: Iterable[Entry], started: str = "") -> Figures:
 
 
 def why(results: Sequence[Result], verdict: Verdict) -> str:
-    """Return a short explanation of the verdict: the worst anomaly if invalid, else the first matching checker's
-    reason.
+    """Explain a run's verdict briefly: by its worst anomaly, or else by the reason that a checker gave.
 
-    For a valid run it is empty, or a warning that no leader change was exercised.
+    For a valid run, return either "" or a warning that the run tested no leader change.
     """
     from harness.report import words  # noqa: PLC0415 (it imports the pages)
 
@@ -186,7 +184,7 @@ def why(results: Sequence[Result], verdict: Verdict) -> str:
 
 
 def warnings(entries: Iterable[Entry]) -> list[str]:
-    """Return a line for each kind of warning of the valid runs. Warnings that differ only in numbers are one kind."""
+    """Summarize the warnings from valid runs, one per line, merging those that differ only in their numbers."""
     kinds: dict[str, list[Entry]] = {}
     for entry in entries:
         if entry.verdict == "valid" and entry.why:
@@ -210,9 +208,9 @@ def convergence_s(results: Sequence[Result]) -> float | None:
 
 
 def recovery_s(results: Sequence[Result]) -> float | None:
-    """Return the longest time from a heal to the first success after it, in seconds.
+    """Return the longest time, in seconds, from the end of a fault to the next successful operation.
 
-    A heal does not count if another fault was still in force, or if one began before the first success.
+    Intervals that overlap another fault are ignored.
     """
     found = next((r for r in results if r.checker == "availability"), None)
     rows: list[dict[str, Any]] = found.coverage.get("faults", []) if found else []

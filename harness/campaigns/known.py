@@ -1,6 +1,7 @@
 """Stores the failures found by earlier campaigns, each with a minimal reproducer that later campaigns run first.
 
-store/known/<system>/<sign>/    run.yaml, schedule.yaml, test_shrunk.py, known.json
+Each failure has a folder ``store/known/<system>/<anomaly signature>/`` containing ``run.yaml``, ``schedule.yaml``,
+``test_shrunk.py`` and ``known.json``.
 """
 
 from __future__ import annotations
@@ -48,7 +49,7 @@ class Known(msgspec.Struct, kw_only=True):
 
 
 class Failure(msgspec.Struct, kw_only=True):
-    """A known failure with its run. ``name`` is its path below ``known/``."""
+    """A failure from an earlier campaign. ``spec`` reproduces it; ``name`` is its path under ``store/known/``."""
 
     name: str
     known: Known
@@ -68,7 +69,7 @@ def _folder(store: Store, spec: RunSpec, sign: str) -> Path:
 
 
 def failures(store: Store) -> Iterator[Failure]:
-    """Yield the known failures of a store, without those that this version cannot read."""
+    """Yield the failures that earlier campaigns saved in ``store``, skipping unreadable ones."""
     root = store.root / PLACE
     for path in sorted(root.glob(f"*/*/{KNOWN_FILE}")):
         with suppress(OSError, msgspec.MsgspecError, UsageError):
@@ -90,8 +91,9 @@ def same_system(one: RunSpec, other: RunSpec) -> bool:
 
 
 def asks(spec: RunSpec, failure: RunSpec) -> bool:
-    """Return whether ``spec`` covers the failing run: same system and workload, and at least its fault families,
-    checkers and options.
+    """Return whether ``spec`` tests everything that the run ``failure`` tested.
+
+    It must have the same system and workload, and a superset of the fault families, checkers and options.
     """
     return (
         same_system(spec, failure)
@@ -107,7 +109,7 @@ def families(spec: RunSpec) -> set[str]:
 
 
 def settings(spec: RunSpec) -> Iterator[str]:
-    """Yield each option of a run with its value."""
+    """Yield the run's options as ``name=value`` strings, with dotted names for nested options."""
     for name, value in spec.options.items():
         if isinstance(value, dict):
             yield from (f"{name}.{key}={inner!r}" for key, inner in value.items())
@@ -135,7 +137,7 @@ def of_systems(store: Store, specs: Iterable[RunSpec]) -> list[Failure]:
 
 
 def _attempts(spec: RunSpec) -> int:
-    """Return how often a run must pass before its failure counts as gone. Real clusters do not fail every time."""
+    """Return how many times to try to reproduce a failure: once in simulation, several times on a real cluster."""
     return 1 if spec.simulated else REPEATS
 
 

@@ -21,9 +21,7 @@ Positive = Annotated[int, msgspec.Meta(gt=0)]
 
 
 class Limits(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The limits of one simulated run: seconds of real time, and memory beyond what its process had before the
-    run.
-    """
+    """Resource limits for one simulated run: wall-clock seconds, and growth of the process's memory in MB."""
 
     real_s: Positive = 1800
     memory_mb: Positive = 4096
@@ -59,7 +57,7 @@ def within(limits: Limits) -> Iterator[None]:
 
 
 def resident_mb() -> int:
-    """Return the memory of this process; 0 if the system does not report it."""
+    """Return this process's resident memory in MB, or 0 if the OS does not report it."""
     with suppress(OSError):
         return int(Path("/proc/self/statm").read_text().split()[1]) * getpagesize() >> 20
     return 0

@@ -23,9 +23,9 @@ def odds(runs: Iterable[Entry]) -> str:
 
 
 def said(failed: int, judged: int) -> str:
-    """Format a failure count, as in ``0 of 500 failed: below 0.6 % with 95 % confidence``.
+    """Format a failure count and rate bound, e.g. ``0 of 500 failed: below 0.6 % with 95 % confidence``.
 
-    If runs failed, the bound on the failure rate is given only if it is low enough to tell more than the count.
+    The bound is omitted if there were failures and it exceeds ``USEFUL_BOUND``.
     """
     if not judged:
         return ""

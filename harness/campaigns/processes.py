@@ -51,7 +51,7 @@ class RunProcess:
         return self._process.poll() is None
 
     def call(self, function: Callable[[A], T], argument: A) -> T:
-        """Return ``function(argument)``. Raises DiedError if the process dies before that."""
+        """Run ``function(argument)`` in the worker and return the result. Raises DiedError if the worker dies."""
         try:
             self._pipe.send((function, argument))
             result: T = self._pipe.recv()
@@ -107,7 +107,7 @@ class Processes:
         return RunProcess()
 
     def stop_idle(self) -> None:
-        """End the idle processes. Later calls start new ones, which import the code as it then is on the disk."""
+        """Stop the idle workers, so that later calls start new ones with freshly imported code."""
         with suppress(IndexError):
             while True:
                 self._idle.pop().end()

@@ -32,16 +32,17 @@ Key = tuple[str, str | None, str, int, bytes]
 
 
 class Recoveries:
-    """The recovery times known so far, by system, environment and size."""
+    """A cache of the time that each system needs to recover from a fault, per environment and cluster size."""
 
     def __init__(self) -> None:
         self._known: dict[Key, float | None] = {}
 
     def with_recovery_time(self, spec: RunSpec) -> RunSpec:
-        """Return ``spec`` with ``recovery_s`` filled in; fault intervals and lease durations are derived from it.
+        """Return ``spec`` with ``recovery_s`` set to the time that the system needs to recover from a fault.
 
-        It is unchanged if it sets ``recovery_s``, has no nemesis, or sets ``interval`` and needs no lease
-        duration. Measuring can take half a minute, and is cached per system, environment, size and configuration.
+        This time determines the default fault interval and lease duration. ``spec`` is returned unchanged if it
+        already has a value, has no nemesis, or needs neither default. Measuring the time can take half a minute, so
+        the result is cached per system, environment, cluster size and configuration.
         """
         if (
             spec.recovery_s is not None
@@ -68,8 +69,9 @@ def _leases(spec: RunSpec) -> bool:
 
 
 def recovery_s(subject: Subject) -> float | None:
-    """Return how long the system takes to recover from a fault: as stated by the system, else as measured. None if
-    the measuring run failed or got no answers.
+    """Return the system's fault recovery time in seconds, measuring it if the system declares none.
+
+    Return None if the measurement fails.
     """
     if subject.system is not None:
         return subject.system.recovery_s(subject.config) if subject.system.recovery_s else None
@@ -79,9 +81,9 @@ def recovery_s(subject: Subject) -> float | None:
 
 
 def measured_s(subject: Subject) -> float | None:
-    """Measure the longest time without an answer in a run with three faults.
+    """Measure recovery time as the longest outage, in seconds, in a calibration run. Return None on failure.
 
-    The leader, or a random member, is killed, then one is cut off, and then all are killed and started at once.
+    The run kills the leader (or a random node), then isolates the leader, then restarts all nodes at once.
     """
     from harness.run import execute  # noqa: PLC0415 (imports every environment)
 

@@ -1,4 +1,4 @@
-"""Writes a campaign in Markdown, for reviewers of a pull request who have not opened the report."""
+"""Renders a campaign's results as a Markdown summary for pull requests."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ def baseline_rows(baseline: Sequence[Entry]) -> list[list[str]]:
 
 
 def trend_rows(trend: Sequence[Figures]) -> list[list[str]]:
-    """List the newest executions of a campaign, oldest first, in the columns of ``TREND``."""
+    """Return a table row for each recent execution of a campaign, oldest first. ``TREND`` has the headings."""
     return [
         [
             t.started,

@@ -1,20 +1,20 @@
-"""The command line: a module for each command. This one turns every error into an exit code and one line.
+"""The command line: one module per command. This module maps errors to exit codes and one-line messages.
 
 | module | what |
 |---|---|
-| `test`, `run`, `replay`, `shrink`, `report`, `bugs`, `known` | commands about runs, by their names |
-| `check`, `export`, `evidence` | commands about histories and proofs alone |
-| `serve`, `compare` | the store in a browser, and two of its campaigns side by side |
-| `init`, `cluster` | commands that begin a project, and a cluster to play with |
-| `advise`, `fleet` | the cluster that a fleet of agents needs, and its board |
+| `test`, `run`, `replay`, `shrink`, `report`, `bugs`, `known` | commands that execute or inspect test runs |
+| `check`, `export`, `evidence` | commands that process history files and proofs of Byzantine behaviour |
+| `serve`, `compare` | commands that browse stored results and compare campaigns |
+| `init`, `cluster` | commands that create an example project or a cluster for experiments |
+| `advise`, `fleet` | commands that size and operate a cluster for coordinating agents |
 | `catalogue` | the command `list` |
-| `judging` | how `check` judges a file: picks the checkers, their options and the page |
+| `judging` | selects and runs the checkers for `check` |
 | `inference` | infers the workload or model of a history from its operations |
 | `aliases` | names of models and workloads in other tools |
 | `histories` | reads the history of a file or a run's folder |
 | `starter` | the files that `init` writes |
 | `common` | shared options, and how a verdict is printed |
-| `plain_arguments` | parses plain arguments without typer, which starts slowly |
+| `plain_arguments` | parses simple command lines without typer, which starts slowly |
 
 | code | means |
 |---|---|
@@ -22,7 +22,7 @@
 | 1 | some invalid |
 | 2 | some unknown, none invalid |
 | 130 | interrupted by ctrl-C |
-| 254 | bad arguments or a bad file: one line says what, where, what was expected |
+| 254 | invalid arguments or input file |
 | 255 | splitbrain itself failed, which says nothing about the system under test |
 """
 
@@ -81,7 +81,7 @@ def app_of(argv: Sequence[str]) -> typer.Typer:
         epilog="Exit codes: 0 valid, 1 invalid, 2 unknown, 130 interrupted, 254 bad arguments or file, "
         "255 splitbrain failed.",
     )
-    # if an app has a single command and no callback, typer does not expect the command's name
+    # Without a callback, typer would run a lone subcommand directly and reject its name as an argument.
     app.callback()(_options)
     asked = COMMANDS.get(argv[0]) if argv else None
     for module in dict.fromkeys(COMMANDS.values()) if asked is None else (asked,):
@@ -129,7 +129,8 @@ def _run(argv: list[str]) -> int:
         if code is None:
             code = app_of(argv)(args=argv, prog_name="splitbrain", standalone_mode=False)
         sys.stdout.flush()
-        if code == INTERRUPTED:  # newer versions of the parser return it in place of the exception
+        # On Ctrl-C, newer versions of typer return this exit code instead of raising an exception.
+        if code == INTERRUPTED:
             raise KeyboardInterrupt  # noqa: TRY301 (reported by the handler below)
     except UsageError as e:
         say_error(str(e))
@@ -151,7 +152,7 @@ def _run(argv: list[str]) -> int:
 
 
 def _run_without_typer(argv: list[str]) -> int | None:
-    """Run a command in ``QUICK`` and return its exit code, or return None if its arguments need typer's parser."""
+    """Run a command without typer, for faster startup. Return the exit code, or None if typer is needed."""
     name = argv[0]
     if name not in QUICK:
         return None
@@ -163,8 +164,9 @@ def _run_without_typer(argv: list[str]) -> int | None:
 
 
 def _format_parser_error(error: Exception) -> str:
-    """Return the parser's error with the command in front, such as ``cluster up: No such option: --nods``. If a group
-    was called without a command, list the group's commands.
+    """Prefix an argument error with the command name, e.g. ``cluster up: No such option: --nods``.
+
+    If a subcommand is missing, list the available ones.
     """
     context = getattr(error, "ctx", None)
     path = getattr(context, "command_path", "").removeprefix("splitbrain").strip()
@@ -176,7 +178,7 @@ def _format_parser_error(error: Exception) -> str:
 
 
 def _store(argv: Sequence[str]) -> Path:
-    """Return the store that the command line names, or the default one."""
+    """Return the results directory given by ``--store``, or the default."""
     named = [after for word, after in pairwise(argv) if word == "--store"]
     named += [word.removeprefix("--store=") for word in argv if word.startswith("--store=")]
     return Path([os.environ.get("SPLITBRAIN_STORE") or DEFAULT_STORE, *named][-1])

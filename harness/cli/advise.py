@@ -1,4 +1,4 @@
-"""``splitbrain advise``: which strategy, and how many members, a fleet of agents needs."""
+"""``splitbrain advise``: recommends a replication protocol and a cluster size for coordinating agents."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def advise(
     ] = False,
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
-    """Print the recommended cluster and the reasons. With ``--prove``, test it and return that exit code."""
+    """Print a recommended cluster configuration. With ``--prove``, also test it and return the test's exit code."""
     if json and prove:
         raise UsageError("advise: --json and --prove exclude each other")
     answer = advised(Requirements(agents, machines, survive, liars, cut_off))

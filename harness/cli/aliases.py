@@ -1,4 +1,4 @@
-"""Translates the names of models, checkers and workloads in other tools."""
+"""Maps the model, checker and workload names used by other tools to Splitbrain's names."""
 
 from __future__ import annotations
 
@@ -27,10 +27,10 @@ MEASURES = frozenset({"stats", "availability", "bite"})
 
 
 def named(model: str | None, workload: str | None) -> tuple[str | None, str | None]:
-    """Translate the names of the model and the workload. Raises UsageError if one has no equivalent here.
+    """Translate ``--model`` and ``--workload`` to Splitbrain's names. Raises UsageError if there is no equivalent.
 
-    elle-cli and Knossos call some checkers and workloads models. So the name of a checker or workload is accepted as
-    the model, and the name of a model as the workload.
+    A name given to the wrong flag is accepted, because elle-cli and Knossos also use the term "model" for checkers
+    and workloads.
     """
     from checkers.txn.isolation import ALIASES, FORBIDDEN  # noqa: PLC0415
 
@@ -54,9 +54,9 @@ def named(model: str | None, workload: str | None) -> tuple[str | None, str | No
 
 
 def checker_of_model(name: str, write: str) -> str:
-    """Return the checker of a model: a sequential specification, or a consistency model of transactions.
+    """Return the name of the checker for the model ``name``, which is a data type or an isolation level.
 
-    ``write``: the name of the operation by which transactions write, such as ``w`` or ``append``.
+    For isolation levels, the choice depends on ``write``, the history's write micro-operation: ``w`` or ``append``.
     """
     from checkers.txn.isolation import ALIASES, FORBIDDEN  # noqa: PLC0415
 

@@ -50,7 +50,7 @@ def bugs(
     ] = None,
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
-    """Run the groups of the campaign in which bugs are planted. Returns the exit code of its gate."""
+    """Try to detect each deliberately planted bug, print a table of results, and return the exit code."""
     known = list(dict.fromkeys(name for system in SYSTEMS.values() for name in system.bugs))
     for name in bug or ():
         if name not in known:
@@ -78,7 +78,7 @@ def bugs(
     rows = []
     for system, name in names:
         own = [e for e in runs if (e.system, e.bug) == (system, name)]
-        # several cells may test the same bug
+        # A bug may be tested in several configurations; each gets a row.
         rows += [_row(SYSTEMS[system], name, hunt, own, conductor.folder) for hunt in hunts(own)]
     for line in columns([HEAD, *rows]):
         say(line)

@@ -1,4 +1,4 @@
-"""``splitbrain list``: lists the names for the command line and campaigns."""
+"""``splitbrain list``: lists the available systems, workloads, checkers and other components."""
 
 from __future__ import annotations
 
@@ -117,7 +117,7 @@ def catalogue(
         typer.Option(help="Replace the table of checkers in this Markdown file.", metavar="FILE"),
     ] = None,
 ) -> int:
-    """Print a listing, one line each, in columns."""
+    """Print the available items of the category ``what``, one per line."""
     if what not in LISTINGS:
         raise UsageError(f"list: nothing is called {what!r}{nearest(what, LISTINGS)}")
     if selftest:
@@ -153,9 +153,7 @@ def columns(rows: Sequence[Sequence[str]]) -> list[str]:
 
 
 def _selftest(what: str) -> int:
-    """Try every checker on its test cases, pairs of a valid and an invalid history (checkers/selftest.py). Returns
-    255 if a checker judged one of them wrongly, or has no test cases.
-    """
+    """Test every checker on its example histories. Return 255 if any gives a wrong verdict or has no examples."""
     from checkers import registry, selftest  # noqa: PLC0415
 
     if what != "checkers":

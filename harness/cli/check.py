@@ -1,4 +1,4 @@
-"""``splitbrain check``: judges a history without its run, and with its trace for the checkers that use one."""
+"""``splitbrain check``: checks a recorded history, and optionally the nodes' event trace, for violations."""
 
 from __future__ import annotations
 

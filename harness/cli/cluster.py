@@ -63,7 +63,7 @@ def up(
     ] = None,
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
-    """Start a cluster. Returns when it can be used: all nodes answer, and one leads if the system has leaders."""
+    """Start a cluster and wait until all nodes respond and, in leader-based systems, a leader is elected."""
     from harness.live.containers.playground import Wanted, await_ready  # noqa: PLC0415
     from nodes.systems import SYSTEMS  # noqa: PLC0415
 
@@ -153,7 +153,7 @@ def watch(
     ] = None,
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
-    """Show a live table; without a terminal, print a new table at each refresh."""
+    """Show the cluster's status as a live table. If output is not a terminal, print a new table at each refresh."""
     from harness.live.containers.playground import look, looks  # noqa: PLC0415
 
     cluster = slug(name)
@@ -255,9 +255,7 @@ def sweep_over_ssh(path: Path, *, force: bool) -> int:
 
 @contextmanager
 def place(env: str, store: Path) -> Iterator[Play]:
-    """Open the environment (containers or processes) in which clusters run. Raises UsageError, with a hint if there
-    is no container engine.
-    """
+    """Yield a cluster manager for ``env`` (``docker`` or ``process``). Raises UsageError if it is unavailable."""
     from harness.live.containers.playground import DockerPlay, ProcessPlay  # noqa: PLC0415 (loads the engine's client)
 
     if env not in PLACES:

@@ -32,7 +32,7 @@ STYLES: dict[Verdict, str] = {"valid": "bold green", "invalid": "bold red", "unk
 
 
 def console() -> Console:
-    """Make the console of standard output. It has colours only on a terminal, and breaks no lines."""
+    """Return a Rich console for standard output, with no line wrapping, and with colour only on a terminal."""
     from rich.console import Console  # noqa: PLC0415 (slow to import)
 
     return Console(soft_wrap=True, highlight=False, markup=False, emoji=False)

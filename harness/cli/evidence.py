@@ -1,4 +1,4 @@
-"""``splitbrain evidence verify``: checks whether a file alone proves that members lied."""
+"""``splitbrain evidence verify``: verifies a self-contained, signed proof of Byzantine behaviour."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ BYTES_MAX = 10_000_000
 
 def register(app: typer.Typer) -> None:
     group = typer.Typer(help="Verify signed proof that members of a cluster lied.", rich_markup_mode=None)
-    # if a group has a single command and no callback, typer does not expect the command's name
+    # Without a callback, typer would run a lone subcommand directly and reject its name as an argument.
     group.callback()(lambda: None)
     group.command(
         "verify",
@@ -28,7 +28,7 @@ def register(app: typer.Typer) -> None:
 def verify(
     file: Annotated[Path, typer.Argument(help="The evidence.json of a run.", metavar="FILE")],
 ) -> int:
-    """Print a line for each guilty member, or one that says why nothing is proved."""
+    """Print each cluster member that the file proves to be Byzantine, or the reason why the proof fails."""
     from checkers.byzantine import evidence  # noqa: PLC0415
     from checkers.byzantine.signatures import NoCryptographyError  # noqa: PLC0415
 

@@ -47,7 +47,8 @@ def down(
         local = Local(Path(find_project_dir()))
         workers = local.workers
         if everything:
-            end(workers)  # before the members, so that the workers can still release their tasks
+            # Stop the workers first: they need the cluster in order to release their tasks.
+            end(workers)
         stopped = local.stop()
     say(
         f"ended: {', '.join(stopped)}; splitbrain fleet up starts them again"
@@ -173,7 +174,7 @@ def _fleet_environment() -> dict[str, str]:
 
 
 def _stop(*_: object) -> NoReturn:
-    """Interrupt the worker at the first signal, and ignore all later ones, so that it has time to end its command."""
+    """Handle a signal by interrupting the worker. Ignore further signals so that it can stop its subprocess."""
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.SIG_IGN)
     raise KeyboardInterrupt
@@ -198,7 +199,8 @@ def replace(
             if node not in present:
                 raise UsageError(f"fleet replace: {node} is no member{nearest(node, present)}")
             if by in present:
-                local.save_members(present)  # the file may lack members that joined from other machines
+                # Refresh the saved member list, which may lack members that joined from other machines.
+                local.save_members(present)
                 fleet.request("remove_member", member=node)
                 local.save_members(members(fleet))
         if by not in present:

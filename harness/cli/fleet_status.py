@@ -49,7 +49,8 @@ def status(
             say(msgspec.json.encode(overview).decode()) if json else show(overview)
         elif json:
             revision = fleet.request("tasks", limit=1)["revision"]
-            with Fleet(patience_s=min(PATIENCE_S, seconds + TIMEOUT_S)) as retrying:  # outlasts a failover
+            # Use a client that retries long enough to survive a leader failover.
+            with Fleet(patience_s=min(PATIENCE_S, seconds + TIMEOUT_S)) as retrying:
                 for change in follow(retrying, revision, seconds):
                     say(msgspec.json.encode(change).decode())
                     sys.stdout.flush()

@@ -175,9 +175,9 @@ def _read_key(key_file: Path | None) -> str:
 
 @contextmanager
 def _creating(local: Local) -> Iterator[None]:
-    """Guard the creation of a fleet: reject an existing one, and remove ``.fleet`` if creation fails.
+    """Wrap the creation of a fleet: fail if one exists, and delete the ``.fleet`` directory on error.
 
-    Nothing is removed if the outcome is unknown: the member may have joined, and the others would need its vote.
+    The directory is kept if a join request may have succeeded, because the cluster would need this member for quorum.
     """
     if local.exists:
         raise UsageError(f"fleet up: {local.root} belongs to a fleet already; without --join it starts again")
@@ -197,5 +197,5 @@ def _creating(local: Local) -> Iterator[None]:
 def own_address(member: str) -> str:
     """Return the address from which this machine reaches a member."""
     with socket.socket(socket.AF_INET6 if "[" in member else socket.AF_INET, socket.SOCK_DGRAM) as probe:
-        probe.connect(address(member))  # sends nothing
+        probe.connect(address(member))  # connecting a UDP socket picks a route but sends no packet
         return str(probe.getsockname()[0])

@@ -1,4 +1,4 @@
-"""Reads a history from a file, in any known format, or from a run's folder, of Splitbrain or Jepsen."""
+"""Reads a history from a file in any supported format, or from a Splitbrain or Jepsen run folder."""
 
 from __future__ import annotations
 
@@ -24,9 +24,9 @@ ETCD_REPORT_GLOB = "client-*/*.json"
 def load(
     history: Path, form: str = formats.AUTO, meant: formats.Meant = formats.OURS
 ) -> tuple[Path, History]:
-    """Read a history, or the one in a run's folder; ``-`` is standard input. Returns its path as well.
+    """Read a history from a file, a run folder or standard input (``-``), and return (path, history).
 
-    Raises UsageError, one line.
+    Raises UsageError if it cannot be read.
     """
     if history == Path("-"):
         history = Path("/dev/stdin")

@@ -1,4 +1,4 @@
-"""``splitbrain hunt``: tries all workloads, faults and settings that a system supports, while there is time."""
+"""``splitbrain hunt``: searches for failures with random workloads, faults and settings until time runs out."""
 
 from __future__ import annotations
 

@@ -17,7 +17,7 @@ from harness.errors import UsageError
 REGISTER = frozenset({"read", "write", "cas"})
 WATCH = "watch"
 
-# name of an operation -> the workload that has it; the first match counts
+# (operation name, workload that it implies); the first match wins
 WORKLOAD_BY_FUNCTION = (
     ("send", "kafka"),
     ("transfer", "bank"),
@@ -38,15 +38,17 @@ WORKLOAD_BY_FUNCTION = (
     ("read", "register"),
 )
 
-# name of the step by which transactions write -> workload
+# Maps a transaction's write micro-operation to the workload that it implies.
 WORKLOAD_BY_WRITE = {"append": "txn-list-append", "w": "txn-rw-register"}
 
-# name of an operation that no workload has -> sequential model
+# (operation name, model that it implies), for operations that belong to no built-in workload
 MODEL_BY_FUNCTION = (("acquire", "mutex"), ("append", "kv"), ("put", "kv"))
 
 
 def functions(ops: History) -> set[str]:
-    """Return the names of the operations that clients invoke or, in a history without invocations, complete."""
+    """Return the clients' operation names, taken from invocations, or from completions if there are
+    no invocations.
+    """
     client = ops.process != NEMESIS
     invoked = client & (ops.type == INVOKE)
     invoked = invoked if invoked.any() else client
@@ -54,9 +56,7 @@ def functions(ops: History) -> set[str]:
 
 
 def model_of(ops: History) -> str | None:
-    """Infer from the names of the operations by which model (such as ``cas-register``) their answers are judged; None
-    if it is unclear.
-    """
+    """Infer the history's model, such as ``cas-register``, from its operation names. Return None if ambiguous."""
     from checkers.models import MODELS  # noqa: PLC0415
 
     seen = functions(ops)
@@ -71,10 +71,10 @@ def model_of(ops: History) -> str | None:
 
 
 def with_transactions(ops: History) -> History:
-    """Rename to ``txn`` every function whose values are lists of micro-operations.
+    """Return the history with operations renamed to ``txn`` if their values are lists of micro-operations.
 
-    ``read`` and ``write`` are renamed only if they contain appends. Otherwise their names are needed to recognize
-    the long-fork and multi-register workloads.
+    ``read`` and ``write`` keep their names unless they contain appends, because those names identify the long-fork
+    and multi-register workloads.
     """
     plain = ("read", "write")
     return as_transactions(ops, () if _first_micro_op(ops, plain, besides="r") == "append" else plain)
@@ -86,7 +86,7 @@ def without_watches(ops: History) -> History:
 
 
 def is_unwritten(ops: History) -> bool:
-    """Return whether clients only read, and found values that nobody in the history wrote."""
+    """Return whether the history contains only reads, at least one of which returned a non-nil value."""
     return functions(ops) == {"read"} and bool(_kinds(ops, "read", OK))
 
 
@@ -143,7 +143,10 @@ def workload_of(path: Path, ops: History) -> str:
 
 
 def final_from(path: Path) -> int | None:
-    """Return the index of the first op that is marked as final. Maelstrom judges its counters by such reads."""
+    """Return the index of the first operation marked ``:final? true`` in an EDN history file, or None.
+
+    Maelstrom uses this mark for the final reads of its counter workloads.
+    """
     if not path.is_file() or not path.stat().st_size:
         return None
     with path.open("rb") as file, mmap(file.fileno(), 0, access=ACCESS_READ) as text:
@@ -156,7 +159,7 @@ def final_from(path: Path) -> int | None:
 
 
 def _is_versioned(ops: History) -> bool:
-    """Return whether clients invoke with pairs of a version and a value, where the version is still null."""
+    """Return whether every client invocation carries a ``[version, value]`` pair with a null version."""
     invoked = (ops.type == INVOKE) & (ops.process != NEMESIS)
     if not invoked.any() or not (ops.value.kind[invoked] == LIST).all():
         return False
@@ -178,7 +181,7 @@ def _writes_once(ops: History) -> bool:
 
 
 def _kinds(ops: History, f: str, kind: int) -> set[int]:
-    """Return the kinds of values in ops of this function and type, without nil."""
+    """Return the type tags of the non-nil values in client operations named ``f`` with event type ``kind``."""
     those = (ops.type == kind) & (ops.process != NEMESIS) & (ops.f == ops.code_of(f))
     return set(np.flatnonzero(np.bincount(ops.value.kind[those])).tolist()) - {NIL}
 
@@ -189,8 +192,9 @@ def writes(ops: History) -> str:
 
 
 def _first_micro_op(ops: History, fs: tuple[str, ...], besides: str = "") -> str:
-    """Return the name of the first micro-operation (such as ``r`` or ``append``) in the invocations of ``fs`` that is
-    not ``besides``; empty if there is none.
+    """Return the name of the first micro-operation, such as ``r`` or ``append``, or "" if there is none.
+
+    Only operations named in ``fs`` are searched, and micro-operations named ``besides`` are skipped.
     """
     wanted = np.isin(ops.f, [ops.code_of(f) for f in fs]) & (ops.type == INVOKE) & (ops.value.kind == LIST)
     for at in np.flatnonzero(wanted).tolist():
@@ -203,7 +207,7 @@ def _first_micro_op(ops: History, fs: tuple[str, ...], besides: str = "") -> str
 
 
 def absent_is_text(ops: History) -> bool:
-    """Return whether a get of an absent key returns an empty text, as in Porcupine's histories, and never nil."""
+    """Return whether the history represents a missing key as "" rather than nil, as Porcupine's histories do."""
     if "" not in ops.strings:
         return False
     empty = (ops.value.kind == STR) & (ops.value.word == ops.strings.index(""))
@@ -215,7 +219,7 @@ def absent_is_text(ops: History) -> bool:
 
 
 def operations(ops: History) -> int:
-    """Count the invocations of clients."""
+    """Return the number of operations that clients invoked."""
     return int(((ops.type == INVOKE) & (ops.process != NEMESIS)).sum())
 
 

@@ -25,7 +25,7 @@ def init(
         bool, typer.Option("--workload", help="Create only an example workload with its checker.")
     ] = False,
 ) -> int:
-    """Write all files, or none if one of them exists already."""
+    """Write the files of an example project into ``folder``. Write nothing if any of them already exists."""
     files = OWN_WORKLOAD if workload else FILES
     there = [path for path in files if (folder / path).exists()]
     if there:

@@ -14,11 +14,10 @@ FOLDER = "splitbrain"
 
 
 class Origin(NamedTuple):
-    """What another machine's pip needs to install the same Splitbrain.
+    """The source from which pip can install this Splitbrain version on another machine.
 
-    ``requirement``: the argument of ``pip install``. ``path``: the folder or wheel on this machine from which
-    Splitbrain was installed, if other machines cannot reach it. In that case ``requirement`` names a wheel in the
-    user's project, and the caller has to put the wheel there.
+    ``requirement`` is the argument for ``pip install``. ``path`` is set if Splitbrain was installed from a local
+    folder or wheel; the caller must then provide a wheel at ``requirement``, inside the user's project.
     """
 
     requirement: str
@@ -30,7 +29,8 @@ def origin() -> Origin:
     found = json.loads(distribution("splitbrain").read_text("direct_url.json") or "{}")
     url = found.get("url", "")
     wheel = f"splitbrain-{version('splitbrain')}-py3-none-any.whl"
-    if not url:  # installed by name, as with --find-links; on a public index, anybody could own that name
+    # If pip recorded no source URL, require a local wheel: anyone could publish "splitbrain" on a public index.
+    if not url:
         return Origin(f"./{FOLDER}/{wheel}", "PATH_OF_SPLITBRAINS_FOLDER")
     if url.startswith("file:"):
         path = url2pathname(url.removeprefix("file://"))

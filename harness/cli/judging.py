@@ -1,4 +1,4 @@
-"""Judges a file with a history by the checkers that fit its operations."""
+"""Selects suitable checkers for a history file and runs them."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ UNWRITTEN = (
 
 
 def judge(request: Request) -> Found:
-    """Judge a history. Raises UsageError if it cannot be read, or not be judged as requested."""
+    """Check a history. Raises UsageError if it is unreadable or the requested check does not apply to it."""
     started = time.perf_counter()
     given = given_options(request.option or ())
     meant = Meant(*(given.pop(name, None) for name in Meant._fields))
@@ -57,8 +57,7 @@ def judge(request: Request) -> Found:
         options.setdefault("final_from", marked)
     try:
         judges = [registry.create(name) for name in names]
-        # The checkers of a run expect the names that its clients give to operations. A foreign history may use other
-        # names.
+        # A history from another tool may name its operations differently. Map them to the names the checkers expect.
         if not of_run:
             ops = functions.fitted(ops, judges, model, options, keys=meant.keys)
         testimony = Testimony(_Trace(trace)) if trace is not None else ()
@@ -88,9 +87,7 @@ def judge(request: Request) -> Found:
 
 
 def _record_for(judge: Checker, record: Record, names: Sequence[str]) -> Record:
-    """Return the part of the record that is for this checker. Clients' subscriptions to keys (watches) are left out
-    if another checker judges those.
-    """
+    """Return the input for the checker ``judge``, omitting ``watch`` operations if another checker handles them."""
     if judge.name == inference.WATCH or inference.WATCH not in names:
         return record
     return msgspec.structs.replace(record, history=inference.without_watches(columnar(record.history)))
@@ -178,16 +175,14 @@ def command_of(request: Request) -> str:
 
 
 def workload_of(history: Path, path: Path, ops: History) -> str:
-    """Return the workload: that of the run if the history has one, else the one inferred from the names of its
-    operations.
-    """
+    """Return the workload name recorded in the run folder, if any. Otherwise infer it from the operations."""
     if run_folder.is_run(history) and (workload := run_folder.workload_of(history)) is not None:
         return workload.name
     return inference.workload_of(path, ops)
 
 
 def run_options(history: Path) -> dict[str, Any]:
-    """Return the options that the run of this history gave to its checkers; none if there is no run."""
+    """Return the checker options recorded in the run folder ``history``, or {} if it is not a run folder."""
     folder = history if history.is_dir() else history.parent
     return run_folder.options_of(folder) if run_folder.is_run(folder) else {}
 
@@ -207,10 +202,10 @@ def given_options(given: Sequence[str]) -> dict[str, Any]:
 
 
 def checkers_of(workload: str, ops: History, *, traced: bool = False) -> tuple[str, ...]:
-    """Return the checkers of a workload that need only a history. ``workload`` may also be the name of a checker,
-    which is then the only one.
+    """Return the names of the workload's checkers that apply to this history.
 
-    The checker ``convergence`` is left out if the history does not mark its final reads.
+    ``traced`` says whether a trace is available. The ``convergence`` checker applies only if the history marks its
+    final reads. If ``workload`` is itself a checker name, return just that name.
     """
     from workloads import own  # noqa: PLC0415
     from workloads import registry as workloads  # noqa: PLC0415

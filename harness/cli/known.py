@@ -1,4 +1,4 @@
-"""``splitbrain known``: lists the failures that the store remembers, and drops one."""
+"""``splitbrain known``: lists or deletes the failures saved by earlier campaigns."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def known(
     drop: Annotated[str | None, typer.Option(help="Forget the failure of this name.", metavar="NAME")] = None,
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
-    """Print a line for each known failure: its name, workload, when it was found, and since when it is gone."""
+    """List the failures saved by earlier campaigns, with the dates when each appeared and stopped reproducing."""
     from harness.campaigns.known import drop as forget  # noqa: PLC0415 (imported lazily)
     from harness.campaigns.known import failures  # noqa: PLC0415
 

@@ -1,8 +1,7 @@
-"""Parses the simple cases of a command's arguments by the command's signature, without typer's parser.
+"""A fast parser for simple command lines, driven by the command function's signature.
 
-Importing typer takes longer than judging a small history. So this module parses *plain* arguments: known options with
-values of the right type. Typer still gets all others: ``--help``, arguments that it would refuse, constraints that
-this module does not know. Plain arguments have the same result in both.
+Importing typer takes longer than checking a small history. This parser handles known options with well-typed values,
+with the same result as typer. Everything else, including ``--help`` and errors, falls back to typer.
 """
 
 from __future__ import annotations
@@ -44,7 +43,7 @@ def arguments(command: Callable[..., Any], argv: Sequence[str]) -> dict[str, Any
         if isinstance(info, ArgumentInfo):
             positionals.append(name)
         else:
-            # within Annotated, typer keeps the first name of an option as its default
+            # In ``Annotated[..., Option("--flag")]``, typer stores "--flag" in ``default``, not ``param_decls``.
             given = [word for word in (info.default, *(info.param_decls or ())) if isinstance(word, str)]
             options |= dict.fromkeys(given or [f"--{name.replace('_', '-')}"], name)
         if parameter.default is Parameter.empty:
@@ -77,9 +76,7 @@ def _is_plain(info: ParameterInfo) -> bool:
 
 
 def _kind(hint: Any) -> Any:
-    """Return the type of a parameter without ``None``: ``float`` for ``float | None``. A list's type is in a list:
-    ``[str]`` for ``list[str] | None``.
-    """
+    """Simplify a type hint: ``float | None`` becomes ``float``, and ``list[str] | None`` becomes ``[str]``."""
     parts = [part for part in get_args(hint) if part is not NoneType]
     if NoneType in get_args(hint):
         return _kind(parts[0])
@@ -87,8 +84,9 @@ def _kind(hint: Any) -> Any:
 
 
 def _store_argument(found: dict[str, Any], name: str, kinds: dict[str, Any], text: str) -> bool:
-    """Convert an argument's text and put the value into ``found``. Returns False if only typer can read the text. Of
-    an option given twice the last value counts, except that lists keep all values.
+    """Parse ``text`` as the type ``kinds[name]`` and store it in ``found[name]``, appending for list options.
+
+    Return False if it cannot be parsed, so that the caller can fall back to the full parser (typer).
     """
     kind = kinds[name]
     many = isinstance(kind, list)

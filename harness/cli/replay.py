@@ -1,4 +1,4 @@
-"""``splitbrain replay``: makes a run again and compares it with its record."""
+"""``splitbrain replay``: repeats a recorded run and compares the result with the original."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ def replay(
 
 
 def _in_original_directory(made_by: dict[str, Any]) -> AbstractContextManager[None]:
-    """Return a context manager that changes to the original run's working directory, for its relative paths."""
+    """Temporarily change to the original run's working directory, so that its relative paths resolve."""
     folder = made_by.get("folder")
     return chdir(folder) if isinstance(folder, str) and Path(folder).is_dir() else nullcontext()
 
@@ -134,7 +134,7 @@ def _report_divergence(result: Replayed) -> int:
 
 
 def describe(difference: Difference) -> list[str]:
-    """Describe the first difference in lines for a person."""
+    """Format the first difference between a replay and the original run as lines of text."""
     at = "" if difference.time_ns is None else f", at {difference.time_ns / SECOND:.9f} s"
     lines = [
         f"first difference: {difference.file}, line {difference.line}{at}",
@@ -151,7 +151,10 @@ def describe(difference: Difference) -> list[str]:
 
 
 def run_folder(folder: Path, store: Store) -> Path:
-    """Return the run in ``folder``; for a campaign its first run that was not valid, or else its first."""
+    """Return the folder of the run to replay.
+
+    If ``folder`` holds a campaign, pick its first invalid or inconclusive run, falling back to its first run.
+    """
     if (folder / RUN_FILE).is_file():
         return folder
     state = read_state(folder)

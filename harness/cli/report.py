@@ -22,7 +22,7 @@ def report(
     ],
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
-    """Write the page and print its path."""
+    """Regenerate the HTML report of a run or campaign, and print its path."""
     from harness.report import campaign_report, run_report  # noqa: PLC0415
 
     found = open_store(store).find(folder)

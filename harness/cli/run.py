@@ -73,7 +73,7 @@ def run(
     ] = False,
     no_shrink: Annotated[bool, typer.Option("--no-shrink", help="Do not shrink failed runs.")] = False,
 ) -> int:
-    """Read, check, execute and judge a campaign. Returns the exit code of its gate."""
+    """Load and execute a campaign. Return 0 if it meets its pass criteria, or else a nonzero exit code."""
     if seeds is not None and seed is not None:
         raise UsageError("run: --seeds and --seed exclude each other")
     overrides = Overrides(
@@ -117,7 +117,8 @@ def run(
 def slow_python() -> str:
     """Return a warning if this Python was built without optimisation; empty if not, or if unknown."""
     built = sysconfig.get_config_var("CONFIG_ARGS")
-    is_debians = "deb_system" in sysconfig.get_scheme_names()  # Debian and Ubuntu optimise without the flag
+    # Debian and Ubuntu ship an optimised Python although its build flags lack --enable-optimizations.
+    is_debians = "deb_system" in sysconfig.get_scheme_names()
     if built is None or is_debians or "--enable-optimizations" in built:
         return ""
     return (
@@ -127,7 +128,7 @@ def slow_python() -> str:
 
 
 def check_output(path: Path, flag: str) -> None:
-    """Refuse a file that cannot be written, before anything runs."""
+    """Raise UsageError if the output file ``path`` is not writable. Called before the campaign starts."""
     if not path.parent.is_dir():
         raise UsageError(f"{flag}: {path.parent} is not a folder")
     if path.is_dir():
@@ -195,7 +196,7 @@ def check_plan(planned: list[Planned], source: str) -> None:
 
 
 def rerun_command(campaign: Path, overrides: Overrides, store: Path) -> str:
-    """Return the command that makes the same runs again."""
+    """Return the shell command that repeats this campaign."""
     words = ["splitbrain", "run", str(campaign)]
     given = {
         "--env": overrides.env,
@@ -224,7 +225,7 @@ def _limit(seconds: float | None) -> float | None:
 
 
 def _size(planned: int, baseline: int, retries: int) -> str:
-    """Describe all the runs that the progress display will count."""
+    """Format a campaign's run counts, e.g. ``20 runs + 2 without faults as a baseline``."""
     parts = [count(planned, "run")]
     if baseline:
         parts.append(f"{baseline} without faults as a baseline")

@@ -1,6 +1,4 @@
-"""Reads from a run's folder what a checker needs to judge the run's history. The system and its plug-ins need not be
-installed.
-"""
+"""Reads the workload and checker options from a run folder, even if the tested system is not installed."""
 
 from __future__ import annotations
 
@@ -43,9 +41,7 @@ def options_of(folder: Path) -> dict[str, Any]:
 
 
 def _roles(system: str) -> dict[str, str]:
-    """Return the options that tell checkers what a system's traces call a leader and its term. Traces of systems that
-    are not this project's use Raft's words.
-    """
+    """Return checker options giving the system's names for "leader" and "term". The default is Raft's terminology."""
     try:
         from harness.subject import role_options  # noqa: PLC0415
         from nodes.systems import SYSTEMS  # noqa: PLC0415

@@ -1,4 +1,4 @@
-"""``splitbrain serve``: shows the store in a browser."""
+"""``splitbrain serve``: serves the stored test results to a web browser."""
 
 from __future__ import annotations
 

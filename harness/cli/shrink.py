@@ -37,7 +37,7 @@ def shrink(
     ] = None,
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
-    """Write the smallest run into ``shrunk/`` of the run's folder, with a test that shows the defect."""
+    """Minimize a failed run. Save the result and a regression test in the run's ``shrunk/`` subfolder."""
     where = open_store(store)
     folder = run_folder(where.find(run), where)
     whole, _ = load_spec(folder)
@@ -67,7 +67,7 @@ PROGRESS_INTERVAL_S = 30.0
 
 
 def shrink_failures(folder: Path, runs: Sequence[Entry], jobs: int, time_s: float = CAMPAIGN_S) -> None:
-    """Shrink the first failure of each kind in a campaign. Each gets its share of the time."""
+    """Minimize the first failing run of each kind in a campaign, dividing the budget ``time_s`` among them."""
     kinds = first_of_each_kind(runs)
     if kinds:
         say(f"shrinking the failures, for at most {time_s:g} s")

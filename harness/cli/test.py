@@ -1,4 +1,4 @@
-"""``splitbrain test``: makes one run."""
+"""``splitbrain test``: executes a single test run."""
 
 from __future__ import annotations
 
@@ -122,7 +122,7 @@ def one_run(
     ] = None,
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
-    """Check, execute and judge one run. Returns the verdict's exit code."""
+    """Execute one test run, check its history, and return the exit code for the verdict."""
     env = one_of_envs(env, "test: --env")
     for flag, idle, partner in (
         ("--hosts", hosts is not None and env != "ssh", "--env ssh"),
@@ -163,7 +163,7 @@ def one_run(
 
 
 def make_run(spec: RunSpec, store: Path) -> int:
-    """Make the run in a new folder of the store, and print its outcome. Returns the verdict's exit code."""
+    """Execute a run in a new folder under ``store``, print the outcome, and return the exit code."""
     from harness.options import check_read  # noqa: PLC0415 (imports every system)
     from harness.plan import make_plan  # noqa: PLC0415 (imports every environment)
     from harness.report import run_headline  # noqa: PLC0415 (imported lazily)
@@ -187,15 +187,15 @@ def make_run(spec: RunSpec, store: Path) -> int:
 
 
 def load_schedule(path: Path, spec: RunSpec) -> Schedule:
-    """Read the faults of a file. Raises UsageError if the file is wrong, or this run cannot have its faults."""
+    """Load a fault schedule from a YAML file. Raises UsageError if it is invalid or ``spec`` also sets a nemesis."""
     try:
         schedule = parse_yaml(read_text(path, "a schedule, as schedule.yaml of a run"), str(path))
     except UsageError as e:
         raise UsageError(f"test: --schedule: {e}") from e
     except ValueError as e:
         line, _, what = str(e).removeprefix(str(path)).partition(": ")
-        # If the file has a value that is not allowed, ``in_words`` names those that are. ``format`` is the only field
-        # with a fixed set of values, and that set is just 1.
+        # Reword the parse error for the user. The callback lists the allowed values of an enum field; a schedule's
+        # only such field is ``format``, which must be 1.
         what = in_words(what, lambda _: ("1",))
         raise UsageError(one_line(f"test: --schedule: {path}{line}: {what}")) from e
     if spec.nemesis:
@@ -224,7 +224,7 @@ def progress_reporter(spec: RunSpec) -> Iterator[Callable[[int, int], None] | No
 
 
 def _operations(lines: int) -> str:
-    """Estimate the operations from the history's length: each has an invocation and a completion."""
+    """Format the approximate number of operations in a history, assuming two lines per operation."""
     return f"about {lines // 2:,} operations"
 
 

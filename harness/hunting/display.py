@@ -1,4 +1,4 @@
-"""Shows the progress of a hunt: what was tried, what no run has tested, what failed."""
+"""Shows the progress of ``splitbrain hunt``: the coverage and failures so far."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def lines(entries: Sequence[Entry], reached: Tried) -> list[str]:
 
 
 class HuntProgress:
-    """A ``Progress`` for a hunt that takes ``seconds``. It prints each failure at once, and the counts regularly."""
+    """The progress display of ``splitbrain hunt``. It prints failures immediately and totals periodically."""
 
     def __init__(self, ground: Ground, console: Console, seconds: float) -> None:
         self._ground = ground

@@ -2,40 +2,40 @@
 
 | module | what |
 |---|---|
-| `run`, `campaign`, `history` | the report of a run, of a campaign, and of a history alone |
+| `run`, `campaign`, `history` | the report of a run, of a campaign, and of a standalone history |
 | `comparison` | the page of two campaigns side by side |
-| `store` | the pages of the store in a browser |
+| `store` | the pages for browsing stored results |
 | `folder` | reads a run's folder, even if the harness was killed |
-| `case` | the data of a page: a judged history, and what is known about its run |
-| `page` | draws a case as a page |
-| `headline` | the first lines of a failure: what was promised, what broke, and by which fault |
+| `case` | a report's input: history, checker results and run metadata |
+| `page` | renders that input as HTML |
+| `headline` | the summary of a failure: guarantee, violation and responsible fault |
 | `verdict` | the one-sentence summary of a valid or unknown run |
-| `findings` | the analysis of a case: faults, roles, anomalies and diagnosis |
+| `findings` | the analysis of a run: faults, roles, anomalies and diagnosis |
 | `suspicion` | the diagnosis of a failure, and the evidence it is drawn from |
 | `wrong_steps` | diagnoses a failure from the first protocol violation in the trace |
 | `wrong_answers` | diagnoses a failure from a wrong response to a client |
-| `leadership` | diagnoses conflicting answers by which members led |
+| `leadership` | diagnoses conflicting responses caused by stale or simultaneous leaders |
 | `effects` | what the faults did before the failure |
 | `logs` | which members held an entry of the log, and had synced it |
-| `anomalies` | each anomaly with everything that the page shows of it |
-| `rows` | the witnesses of an anomaly, row by row, in words |
+| `anomalies` | prepares anomalies for display |
+| `rows` | formats an anomaly's evidence as table rows |
 | `timeline` | the small timeline of an anomaly |
 | `cycle` | a cycle of transactions as a picture |
-| `scene` | the nodes around a failure as a picture |
+| `scene` | a diagram of node activity at the time of a failure |
 | `suspected_node` | the node that gave the wrong answer, and its role at that time |
-| `suspected_faults` | the faults that are named beside an anomaly |
+| `suspected_faults` | the faults that may have caused an anomaly |
 | `faults` | the faults of a run: time, targets, evidence, and whether they had an effect |
 | `roles` | roles, terms and outages of each node over time, from the trace |
-| `lies` | members that lied: who said what to whom, and what proves it |
-| `silence` | the time since which nothing succeeded |
+| `lies` | Byzantine members and their conflicting messages |
+| `silence` | finds the start of an outage |
 | `operations` | the operations of a history, even a malformed one |
 | `columns` | operations as compact columns for the browser |
 | `usage` | what each node stored and sent |
 | `words` | values, times, numbers and anomaly types in words |
 | `assets` | puts templates, style and script into one file |
 
-Everything that comes from a system under test is escaped: by the templates, or by the script, which only ever sets
-text. The page's content security policy names the script's hash, so nothing else can run.
+Data from the system under test is untrusted: templates escape it, and JavaScript inserts it only as text.
+The Content Security Policy allows only the bundled script, identified by its hash.
 """
 
 from __future__ import annotations

@@ -48,20 +48,20 @@ UNDATED = ("lost-transfer",)
 
 
 class View(msgspec.Struct):
-    """An anomaly as the page shows it.
+    """An anomaly, prepared for display in the report. Times are in ns.
 
     | field | meaning |
     |---|---|
-    | ``start``, ``stop`` | ns from the first witness to the last |
-    | ``seen`` | when the anomaly first showed |
-    | ``damaged`` | when the damage was done, or ``seen`` if that is unknown |
-    | ``ops`` | indexes of the clients' ops that prove it |
-    | ``marks`` | time and node of its trace events |
-    | ``events`` | indexes of these trace events |
-    | ``wrong`` | index of the invocation whose answer cannot be right, if known |
-    | ``answered`` | nodes that gave the wrong answers; for lost data, the node that acknowledged it |
-    | ``lacking`` | nodes that lack the lost data |
-    | ``written`` | nodes that accepted the write that was misread |
+    | ``start``, ``stop`` | time span of the evidence |
+    | ``seen`` | when the anomaly was first observed |
+    | ``damaged`` | when it was caused; equal to ``seen`` if unknown |
+    | ``ops`` | history indexes of the client operations that prove it |
+    | ``events`` | indexes of the trace events that prove it |
+    | ``marks`` | (time, node) of each of those events |
+    | ``wrong`` | history index of the invocation that got an incorrect response, if known |
+    | ``answered`` | nodes that responded incorrectly, or that acknowledged a lost write |
+    | ``lacking`` | nodes that are missing the lost write |
+    | ``written`` | nodes that accepted a write that was later read incorrectly |
     """
 
     number: int
@@ -106,7 +106,7 @@ class View(msgspec.Struct):
 
 
 def witnesses(results: Sequence[Result]) -> tuple[frozenset[int], frozenset[int]]:
-    """Return the indexes of all ops, and of all trace events, that some anomaly names."""
+    """Return the history indexes and the trace indexes that the anomalies cite as evidence."""
     anomalies = [anomaly for result in results for anomaly in result.anomalies]
     return (
         frozenset(index for anomaly in anomalies for index in anomaly.op_indexes),
@@ -129,14 +129,14 @@ def by_relevance(faults: Sequence[Fault]) -> list[Fault]:
 
 
 def blamed(case: Case) -> list[Result]:
-    """Return the results that decided the verdict. Anomalies of other checkers did not make the run fail."""
+    """Return the results of the checkers that determined the run's overall verdict."""
     return [result for result in case.results if result.verdict == case.verdict != "valid"]
 
 
 def views(
     case: Case, operations: Mapping[int, Operation], events: Mapping[int, TraceEvent], faults: Sequence[Fault]
 ) -> list[View]:
-    """Return the anomalies on which the verdict rests, the worst first, at most ANOMALIES_MAX."""
+    """Prepare up to ``ANOMALIES_MAX`` of the anomalies that determined the verdict for display, worst first."""
     found = worst_first(case.results, case.verdict)
     return [
         _view(number, result.checker, anomaly, operations, events, faults, case)
@@ -169,8 +169,8 @@ def count_similar(case: Case, group: Sequence[View], views: Sequence[View]) -> i
     first = group[0]
     same = [view for view in views if (view.checker, view.type) == (first.checker, first.type)]
     result = next(result for result in case.results if result.checker == first.checker)
-    # The checker counts all anomalies of a type together. Its count can be used only if all anomalies of that type on
-    # the page are alike. The first one itself is subtracted.
+    # The checker's total is per anomaly type, so use it only if this group is the only one of its type. Subtract 1
+    # for the anomaly that is displayed.
     return (count_of_type(result, first.type) if len(same) == len(group) else len(group)) - 1
 
 
@@ -252,7 +252,11 @@ def _view(
 
 
 def _could_lose(faults: Sequence[Fault], nodes: Sequence[str], written: int, missed: int) -> Sequence[Fault]:
-    """Drop the faults that ended before a lost write, if a later one hit the ``nodes`` that acknowledged it."""
+    """Return the faults that could explain a lost write, or all ``faults`` if none qualifies.
+
+    A fault qualifies if it was active at the time ``written``, or if it hit one of the acknowledging ``nodes``
+    between then and ``missed``, when the loss was observed.
+    """
     later = [fault for fault in faults if fault.active(written, missed)]
     hit = [fault for fault in later if not fault.gap(written) or set(nodes) & set(fault.targets)]
     return hit or faults
@@ -266,7 +270,7 @@ def _times(
 ) -> list[int]:
     """Return the start and end times of the operations, trace events and faults that the anomaly cites."""
     times = [time for o in ordered for time in (o.invoke.time, end_time(o))]
-    # harness/leaders.py adds events that only show who led before and after: they are no witnesses of the anomaly
+    # Skip leader-change events that harness/leaders.py attached as context: they are not evidence.
     times += [event.time for event in traced if not (ordered and "leaders" in anomaly.data)]
     return times + [time for f in cited_faults for time in (f.start, f.stop) if time is not None]
 
@@ -285,7 +289,7 @@ def _rows(
 
 
 def _first_distinct(faults: Sequence[Fault]) -> list[Fault]:
-    """Return the first FAULTS_MAX different faults, in the order of time."""
+    """Return the first ``FAULTS_MAX`` distinct faults, sorted by start time."""
     found = {fault.number: fault for fault in faults}
     return sorted(list(found.values())[:FAULTS_MAX], key=lambda fault: fault.start or 0)
 
@@ -321,9 +325,9 @@ def _from_first_success(ordered: Sequence[Operation]) -> Sequence[Operation]:
 
 
 def _wrong_operation(anomaly: Anomaly, ordered: Sequence[Operation]) -> Operation | None:
-    """Return the operation whose answer cannot be right, or None if that is unclear.
+    """Return the operation that got an incorrect response, or None if it cannot be identified.
 
-    In a cycle, it is the transaction that missed a write, if only one did.
+    For a dependency cycle, return the transaction that failed to observe a write, provided there is exactly one.
     """
     named = [anomaly.data.get("op"), *_writer_and_reader(anomaly)[-1:]]
     cycle = anomaly.data.get("cycle")
@@ -334,9 +338,10 @@ def _wrong_operation(anomaly: Anomaly, ordered: Sequence[Operation]) -> Operatio
 
 
 def _answers(anomaly: Anomaly, ordered: Sequence[Operation]) -> tuple[int | None, list[str], list[str]]:
-    """Return the operation with the wrong answer, the nodes that answered, and those that lack the lost data."""
+    """Return (index of the incorrectly answered operation, responding nodes, nodes missing a lost write)."""
     if anomaly.type in SILENCES or not ordered or (anomaly.trace_indexes and ENTRIES in anomaly.data):
-        return None, [], []  # the replicas' logs differ: the node that the client contacted is not to blame
+        # For outages and diverging replica logs, the node that a client contacted is not to blame.
+        return None, [], []
     if anomaly.type in LOSSES and len(ordered) > 1:
         known, *later = _from_first_success(ordered)
         return None, _responding_nodes([known]), _responding_nodes(later)
@@ -361,7 +366,7 @@ def _responding_nodes(operations: Sequence[Operation]) -> list[str]:
 
 
 def _keys(anomaly: Anomaly) -> frozenset[str]:
-    """Return the keys of a cycle of transactions, or the key that the checker names; empty if unknown."""
+    """Return the data keys involved in the anomaly, including those in its dependency cycle, if any."""
     cycle = anomaly.data.get("cycle")
     steps = cycle if isinstance(cycle, list) else []
     found = {str(step["key"]) for step in steps if isinstance(step, dict) and step.get("key") is not None}
@@ -380,12 +385,12 @@ def _sentences(text: str) -> list[str]:
 
 
 def sentences(text: str) -> list[str]:
-    """Split text into sentences, and leave them as they are."""
+    """Split text into sentences without changing capitalization or punctuation."""
     return [part for line in text.splitlines() for part in _SENTENCE.split(line.strip()) if part]
 
 
 def sentence(text: str) -> str:
-    """Add a capital letter, unless the sentence begins with a name such as n2, and a full stop."""
+    """Capitalize ``text`` and ensure that it ends in punctuation. A leading identifier such as n2 stays lowercase."""
     first = text.split(" ", 1)[0]
     begun = text[0].upper() + text[1:] if first.isalpha() else text
     return begun if begun.endswith((".", "!", "?", ":", ";")) else f"{begun}."
@@ -406,7 +411,7 @@ def _meaning(anomaly: Anomaly) -> str:
 
 
 def _key(anomaly: Anomaly, ordered: Sequence[Operation]) -> str:
-    """Return the key that the checker names, or else the only key of the operations."""
+    """Return the data key that the anomaly reports, falling back to the key shared by all its operations."""
     if (named := anomaly.data.get("key")) is not None:
         return words.shorten(named if isinstance(named, str) else words.compact(named), 80)
     keys = {words.compact(o.invoke.key) for o in ordered if o.invoke.key is not None}

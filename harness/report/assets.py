@@ -22,15 +22,15 @@ def _text(name: str) -> str:
 
 
 def render(template: str, scripts: tuple[str, ...], **values: Any) -> str:
-    """Return a page from ``template``, with the style and the scripts of this package inlined.
+    """Render ``template`` as HTML with the CSS and ``scripts`` inlined.
 
-    The policy in the page's head allows this script only, by its hash, and no connections.
+    The page's Content Security Policy forbids all other scripts and all network connections.
     """
     from markupsafe import Markup  # noqa: PLC0415 (imported late for a fast start)
 
     script = "\n".join(["(() => {", '"use strict";', *(_text(name) for name in scripts), "})();"])
     digest = base64.b64encode(sha256(script.encode()).digest()).decode()
-    # everything is escaped except this package's own files
+    # Only the bundled CSS and JavaScript are exempt from HTML escaping.
     return (
         _environment()
         .get_template(template)
@@ -45,7 +45,7 @@ def render(template: str, scripts: tuple[str, ...], **values: Any) -> str:
 
 @cache
 def _environment() -> Environment:
-    # imported here, because the first lines of a report are printed without templates
+    # Imported lazily: printing a summary to the terminal does not need Jinja.
     from jinja2 import Environment, PackageLoader, StrictUndefined  # noqa: PLC0415
 
     return Environment(

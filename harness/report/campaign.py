@@ -1,7 +1,6 @@
 """The HTML report of a campaign: whether it passed, and a table of its runs.
 
-It is made from ``campaign.json``. Missing fields are shown as not known. So a campaign that is still running, or that
-an earlier version wrote, has a page too.
+The input is ``campaign.json``. Missing fields are tolerated, to support unfinished campaigns and older files.
 """
 
 from __future__ import annotations
@@ -200,7 +199,10 @@ def _cell(run: dict[str, Any]) -> tuple[str, str, str, str]:
 def _cells(
     runs: Sequence[dict[str, Any]], caught: AbstractSet[Any]
 ) -> list[tuple[str, str, str, str, dict[str, int], bool]]:
-    """Sum up runs by combination: (system, workload, nemesis, environment, runs by verdict, as expected)."""
+    """Return a table row per tested configuration.
+
+    A row is (system, workload, nemesis, environment, run count per verdict, whether the verdicts were as expected).
+    """
     cells: dict[tuple[str, str, str, str], list[dict[str, Any]]] = {}
     for run in runs:
         cells.setdefault(_cell(run), []).append(run)
@@ -305,7 +307,7 @@ def _coverage(found: Any) -> dict[str, Any] | None:
 
 
 def _families(runs: Sequence[dict[str, Any]]) -> list[tuple[str, int, int, int, str]]:
-    """Count faults over all runs: (family, with an effect, without an effect, never begun, share with an effect)."""
+    """Return fault counts per family: (family, effective, ineffective, never triggered, percentage effective)."""
     sums: dict[str, dict[str, int]] = {}
     for run in runs:
         bite = run.get("bite")

@@ -79,7 +79,7 @@ class Case(msgspec.Struct, kw_only=True):
 
     @property
     def begin(self) -> int:
-        """Return the ns at which the timeline begins."""
+        """Return the start time of the report's timeline, in ns."""
         return 0 if self.is_run or not len(self.history) else int(self.history.time.min())
 
     @property

@@ -1,19 +1,22 @@
-"""Ops as compact columns for the browser: varints, deflate, base64.
+"""Encodes a history compactly for the HTML report, as columns of varints that are deflated and Base64-encoded.
 
-A payload is ``u32 length of the header (little-endian) | header (JSON) | columns``. The header holds the dictionaries
-(processes, functions, keys, nodes, errors, texts), ``rows`` (the row of the timeline in which each process is),
-``lanes`` (how many rows the timeline has), ``count``, and ``columns``: name and bytes of each column in order. A
-column is one unsigned LEB128 varint an op:
+The payload is ``header length (little-endian u32) | JSON header | columns``. The header holds:
+
+- the lookup tables for processes, functions, keys, nodes, errors and value texts
+- ``rows``: each process's timeline row; ``lanes``: the number of timeline rows
+- ``count``: the number of history entries
+- ``columns``: the name and byte length of each column, in order
+
+Each column has one unsigned LEB128 varint per history entry:
 
 | column | varint |
 |---|---|
-| index, time | zigzag of the difference from the op before (time in ns) |
-| process, f, key, node, error | number in its dictionary |
-| type | number in ``TYPES`` |
-| value | 0: none; 1: the same as in the process' invocation; 2: a new text; 3 + n: the n-th text again |
+| index, time | zigzag-encoded delta from the previous entry (time in ns) |
+| process, f, key, node, error | index into the column's lookup table |
+| type | index into ``TYPES`` |
+| value | 0: none; 1: same as the invocation; 2: the next unused text; 3 + n: text number n |
 
-Each op takes 5 to 7 bytes and its value. Values longer than ``limit`` characters are cut, and say so. All is made
-from the history's own columns, with one text for each different value and no object for each op.
+An entry takes 5 to 7 bytes, excluding its value. Long values are truncated and marked as such.
 """
 
 from __future__ import annotations
@@ -50,7 +53,7 @@ def _varints(numbers: Int64) -> bytes:
 
 
 def _deltas(numbers: Int64) -> Int64:
-    """Return the zigzag code of the differences: 0, -1, 1, -2 become 0, 1, 2, 3."""
+    """Return the differences between consecutive numbers, zigzag-encoded: 0, -1, 1, -2 become 0, 1, 2, 3."""
     differences = np.diff(numbers, prepend=0)
     return differences << 1 ^ differences >> 63
 
@@ -58,9 +61,9 @@ def _deltas(numbers: Int64) -> Int64:
 def pack(
     chosen: Chosen, rows: Mapping[str, int], extra: dict[str, Any], limit: int, witnesses: frozenset[int]
 ) -> bytes:
-    """Encode operations as a compressed payload. Ops whose index is in ``witnesses`` keep longer values.
+    """Encode operations as a compressed payload, adding ``extra`` to its header.
 
-    ``extra`` is added to the header.
+    Values are truncated to ``limit`` characters. Operations whose index is in ``witnesses`` have a higher limit.
     """
     history, lines = chosen.history, chosen.lines
     process, process_of = np.unique(history.process[lines], return_inverse=True)
@@ -112,8 +115,8 @@ def _values(chosen: Chosen, limit: int, witnesses: frozenset[int]) -> tuple[Int6
     """Encode the ``value`` column as described in the module docstring. Return the codes and their string table."""
     history, lines = chosen.history, chosen.lines
     codes, _ = history.codes(history.value, lines)
-    # a value's text depends on the function, on whether a read found nothing, and on whether it must be shown
-    # completely
+    # Equal values may be formatted differently, depending on the operation name, on whether the value is a successful
+    # nil result, and on whether the operation is evidence of an anomaly.
     found = (history.type[lines] == OK) & (history.value.kind[lines] == NIL)
     whole = np.isin(history.index[lines], np.fromiter(witnesses, np.int64, len(witnesses)))
     ways = ((codes * len(history.fs) + history.f[lines]) * 2 + found) * 2 + whole
@@ -155,11 +158,10 @@ def fit(
     budget: int,
     witnesses: frozenset[int],
 ) -> tuple[str, list[str]]:
-    """Encode the operations for the page's script, in at most ``budget`` Base64 characters. Returns the text, and
-    notes on what was left out.
+    """Encode the operations in at most ``budget`` Base64 characters. Return the payload and notes on any omissions.
 
-    First long values are cut shorter. In histories of millions of operations only every n-th is then kept, besides
-    those that prove an anomaly.
+    To fit, long values are truncated and, if necessary, operations are sampled. Operations whose index is in
+    ``witnesses`` are always kept.
     """
     notes: list[str] = []
     share = -(-len(operations) // OPERATIONS_MAX) or 1
@@ -171,8 +173,8 @@ def fit(
         packed = base64.b64encode(pack(chosen, rows, extra | {"share": share}, limit, witnesses)).decode()
         if len(packed) <= budget:
             break
-        # Try the next limit for the length of values. After the last limit, keep fewer operations: if this attempt
-        # was three times too large, keep a sixth of them.
+        # The payload is too large, so truncate values further. Once at the shortest limit, sample fewer operations
+        # instead, aiming for about half the budget.
         attempt += 1
         if attempt >= len(limits):
             share = share * 2 * (len(packed) // budget)

@@ -27,7 +27,9 @@ KINDS = {
 
 
 class Box(msgspec.Struct):
-    """A transaction. ``x`` and ``y`` are its upper left corner, ``lines`` its visible text, ``title`` all of it."""
+    """A transaction's box in the diagram, with top left corner (``x``, ``y``), label ``lines`` and
+    tooltip ``title``.
+    """
 
     name: str
     x: int
@@ -65,7 +67,10 @@ class Ring(msgspec.Struct):
 
 
 def ring(cycle: Any) -> Ring | None:
-    """Draw an anomaly's ``data["cycle"]`` (checkers/txn/tell.py). Return None if it is no cycle, or too long."""
+    """Lay out a diagram of a transaction dependency cycle. Return None if ``cycle`` is malformed or too long.
+
+    checkers/txn/tell.py defines the format of ``cycle``.
+    """
     if not isinstance(cycle, list) or not 2 <= len(cycle) <= BOXES_MAX:
         return None
     if not all(isinstance(part, Mapping) for part in cycle):
@@ -131,7 +136,7 @@ def _straight(part: Mapping[str, str], source: tuple[float, float], target: tupl
 
 
 def _border_point(source: tuple[float, float], target: tuple[float, float]) -> tuple[float, float]:
-    """Return the point just outside a box where the line to another box leaves it."""
+    """Return the point where a line towards ``target`` exits the box centred at ``source``, plus a small margin."""
     dx, dy = target[0] - source[0], target[1] - source[1]
     share = min(
         BOX_WIDTH / 2 / abs(dx) if dx else 1.0, BOX_HEIGHT / 2 / abs(dy) if dy else 1.0

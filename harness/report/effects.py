@@ -1,4 +1,4 @@
-"""Link faults to a failure: say what the record shows that each fault did before the failure."""
+"""Describe the observed effects of the faults that preceded a failure."""
 
 from __future__ import annotations
 
@@ -44,7 +44,10 @@ def effects(faults: Sequence[Fault], view: View, suspicion: Suspicion, run: Evid
 
 
 def _retry(fault: Fault, name: str, suspicion: Suspicion, run: Evidence) -> str:
-    """Describe a decisive request that a target of the fault left unanswered, and that another node answered."""
+    """Describe how the fault made a client retry a request on another node, or return "".
+
+    Only requests that the diagnosis ``suspicion`` relies on are considered.
+    """
     for index in sorted(suspicion.decisive & run.operations.keys()):
         operation = run.operations[index]
         invoke, other = operation.invoke, answered_by(operation)
@@ -56,7 +59,7 @@ def _retry(fault: Fault, name: str, suspicion: Suspicion, run: Evidence) -> str:
 
 
 def _lost_writes(fault: Fault, name: str) -> str:
-    """Name the targets that lost unsynced data in a power loss."""
+    """Describe which nodes lost unsynced data in a power-loss fault."""
     lost = fault.lost_writes
     return f"in {name} {words.listing(lost)} lost writes that were not synced to disk" if lost else ""
 
@@ -75,7 +78,7 @@ def _takeover(fault: Fault, name: str, until: int, run: Evidence) -> str:
 
 
 def _conflict(fault: Fault, name: str, suspicion: Suspicion) -> str:
-    """Relate the fault to the earlier event with which the wrong step conflicts."""
+    """Describe the fault's timing relative to the two conflicting trace events in ``suspicion``, or return ""."""
     step = suspicion.step
     if step is None or not suspicion.earlier or step.node not in fault.targets:
         return ""

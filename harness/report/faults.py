@@ -1,7 +1,7 @@
-"""The faults of a run: time, targets, evidence, and whether they had an effect.
+"""Collect a run's faults for display: their times, target nodes and observed effects.
 
-They come from the nemesis' ops in the history. The functions that checkers use decide whether they had an
-effect. Faults that were planned and never began are added from the schedule.
+Injected faults are read from the history and assessed with the checkers' own code. Faults that were planned but never
+started are read from the schedule.
 """
 
 from __future__ import annotations
@@ -26,9 +26,11 @@ from nemeses.words import Phrase, mapping
 class Fault(msgspec.Struct):
     """A fault, prepared for display.
 
-    ``start`` and ``stop`` are in ns, or None if it never began or was never healed. ``phrase`` describes the fault.
-    ``bite`` is "bit" if it had an observed effect, and ``seen`` describes that effect. ``after`` describes throughput
-    during the fault and the recovery time. ``indexes`` are its entries in the history.
+    - ``start``, ``stop``: times in ns; None if the fault never began or never ended, respectively.
+    - ``phrase``: a description of the fault.
+    - ``bite``: equals "bit" if the fault had an observable effect. ``seen`` describes the effect.
+    - ``after``: a description of the throughput during the fault and of the time to recover.
+    - ``indexes``: the positions of the fault's entries in the history.
     """
 
     number: int
@@ -61,7 +63,7 @@ class Fault(msgspec.Struct):
         return named if isinstance(named, str) and named in self.targets else None
 
     def gap(self, moment: int) -> int:
-        """Return the ns between the fault and a moment, or 0 if it was in force then."""
+        """Return the distance in ns from ``moment`` to the fault's active interval, or 0 if it lies inside."""
         start = self.start or 0
         if moment < start:
             return start - moment
@@ -73,7 +75,7 @@ class Fault(msgspec.Struct):
 
 
 def faults(case: Case) -> list[Fault]:
-    """Return the faults in the order of their numbers."""
+    """Return the run's faults, prepared for display and sorted by fault number."""
     measured = _availability_by_fault(case.results)
     units = {family: "packet" for family, how in case.means.items() if how in BY_PACKETS}
     recorded = checkers.faults.faults(of_nemesis(case.history))
@@ -173,7 +175,7 @@ def _names(v: Any) -> list[str]:
     return [str(name) for name in v] if isinstance(v, list) else []
 
 
-# --- in words ---------------------------------------------------------------------------------------------
+# --- fault descriptions -----------------------------------------------------------------------------------
 
 
 def family_words(family: str) -> Words:

@@ -54,7 +54,8 @@ def findings(case: Case, notes: list[str]) -> Findings:
     suspicion = _diagnose(views, run)
     step = suspicion.step
     if step is not None and step.time < min(worst.start, worst.damaged) and worst.type not in SILENCES:
-        time = worst.damaged = step.time  # name the faults around the cause, not those around its symptom
+        # A protocol violation preceded the anomaly, so suspect the faults near the time of that violation.
+        time = worst.damaged = step.time
         worst.suspects = suspects(faults, time, time, time, are_needed=case.is_smallest)
     earlier = [fault for fault in faults if fault.active(0, worst.seen)]
     is_left = case.is_shrunk and len(worst.suspects) < len(earlier) <= FAULTS_MAX

@@ -21,7 +21,7 @@ from harness.spec import RunSpec
 
 
 class Run(msgspec.Struct):
-    """The contents of a run's folder. ``notes`` are sentences for the reader about what is missing or cut off."""
+    """The contents of a run's folder. ``notes`` are warnings about missing or truncated files."""
 
     folder: Path
     spec: dict[str, Any]

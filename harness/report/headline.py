@@ -96,7 +96,7 @@ def missed_target_warnings(faults: Sequence[Fault]) -> list[str]:
     ]
 
 
-# --- how much -----------------------------------------------------------------------------------------------
+# --- describing the extent of an anomaly --------------------------------------------------------------------
 
 
 def _describe_anomalies(case: Case, views: Sequence[View]) -> list[str]:
@@ -124,7 +124,8 @@ def _describe_extent(result: Result, view: View) -> str:
         return text
     lead = view.meaning or _first_sentence(result, view.type) or view.type
     n = count_of_type(result, view.type)
-    if n > 1:  # describe the type, not its first case
+    # With several anomalies of this type, use the generic description instead of the first one's details.
+    if n > 1:
         lead = words.meaning(view.kind) or words.meaning(view.type) or lead
     if result.checker == "linearizability":
         keys = result.coverage.get("keys")
@@ -154,7 +155,8 @@ def _describe_loss(result: Result, view: View) -> str:
         return ""
     all_ = lost + stable
     is_ = "is" if lost == 1 else "are"
-    # The checker lists completely lost elements first, so if some node has the first one, none is completely lost.
+    # ``had`` lists the nodes that still hold a lost element. Checking the first anomaly is enough, because elements
+    # that no node holds are reported first.
     partly = next((a.data.get("had") for a in result.anomalies if a.type == "lost"), None)
     fate = f"{is_} missing on some members" if partly else f"{is_} lost"
     if view.was_read:
@@ -176,7 +178,7 @@ _EXTENT_FORMATTERS: dict[tuple[str, str], Callable[[Result, View], str]] = {
 """(checker, anomaly) -> a function that describes the damage with the checker's counts"""
 
 
-# --- by which fault -----------------------------------------------------------------------------------------
+# --- attributing the failure to faults ----------------------------------------------------------------------
 
 
 def _cause(case: Case, found: Findings) -> str:
@@ -213,8 +215,7 @@ def _cause(case: Case, found: Findings) -> str:
     if not last.gap(moment):
         text = f"while {words.listing(descriptions)}"
     else:
-        # The fault may begin after the damage was done: a write that was acknowledged just before the fault may not
-        # have reached the other members.
+        # The responsible fault may start after ``moment``: it can destroy an earlier, unreplicated write.
         order = "before" if (last.start or 0) > moment else "after"
         text = f"at {words.seconds(moment)} s, {order} {descriptions[0]}"
     return f"It began {text}." if is_first(found.views) else f"{text[:1].upper()}{text[1:]}."

@@ -27,16 +27,16 @@ def history_report(
     command: str,
     trace: Path | None = None,
 ) -> Path:
-    """Write the page of a history and its results to ``path``, and return ``path``.
+    """Write the HTML report of a checked history to ``path``, and return ``path``.
 
-    ``name`` is the history's name on the page, and ``command`` judges it again. ``trace`` is the nodes' trace, if
-    there is one. Raises OSError, and leaves no file behind then.
+    ``name`` is the display name, ``command`` is the shell command that repeats the check, and ``trace`` is the nodes'
+    event log. On failure, raises OSError and leaves no partial file.
     """
     return assets.write(path, page.draw(_case(history, results, name, command, trace)))
 
 
 def history_headline(history: History, results: Sequence[Result], trace: Path | None = None) -> list[str]:
-    """Return the first lines of a history's report."""
+    """Return the summary of a history's report as lines for a terminal."""
     return page.first_lines(_case(history, results, "", "", trace))
 
 

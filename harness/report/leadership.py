@@ -1,4 +1,4 @@
-"""Diagnose conflicting answers, such as two grants of one lock, by which members led when they were given."""
+"""Diagnose conflicting responses, such as two grants of one lock, by examining which nodes were leader."""
 
 from __future__ import annotations
 
@@ -12,7 +12,10 @@ POLL_NS = 250_000_000
 
 
 def from_leadership(view: View, run: Evidence) -> Suspicion | None:
-    """Blame a leader that had just come back, or two leaders at once. Return None if there were neither."""
+    """Attribute the anomaly to a stale leader returning from a crash or pause, or to two simultaneous leaders.
+
+    Return None if neither occurred.
+    """
     moment = min(view.seen, run.roles.end - 1)
     for node in _leaders(run, moment, moment + POLL_NS):
         for away in reversed(run.roles.lanes[node]):

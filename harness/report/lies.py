@@ -44,7 +44,7 @@ class _Conversation(msgspec.Struct):
 
 
 class Cell(msgspec.Struct):
-    """A table cell with the value that one member received. ``tone`` is the CSS class for that value's colour."""
+    """A table cell showing the vote or proposal that a member received. ``tone`` is the CSS class for its colour."""
 
     text: str
     tone: str
@@ -65,8 +65,9 @@ class Row(msgspec.Struct):
 
 
 class HeightTable(msgspec.Struct):
-    """The table of proposals and votes at one block height. ``values`` pairs each letter used in it with a block
-    hash.
+    """The table of proposals and votes at one block height.
+
+    Blocks are abbreviated as letters; ``values`` is the legend of (letter, block hash) pairs.
     """
 
     height: int
@@ -85,7 +86,7 @@ class Lies(msgspec.Struct):
 
 
 def lies(results: Sequence[Result]) -> Lies | None:
-    """Return the proved lies, or None if nobody is proved guilty."""
+    """Build the report section on Byzantine members. Return None if the ``accountability`` checker found none."""
     for result in results:
         if result.checker == "accountability" and result.coverage.get("guilty"):
             guilty = msgspec.convert(result.coverage["guilty"], list[Guilty])
@@ -147,9 +148,7 @@ def _cell(heard: Sequence[tuple[str | None, int]], letters: dict[str, str]) -> C
 
 
 def _sentence(talk: _Conversation, rows: Sequence[Row], letters: dict[str, str]) -> str:
-    """Sum up a height, as in ``n3 told different members different things, first in round 1; n0 decided A and n1
-    decided B``.
-    """
+    """Summarize the equivocation at one block height in a sentence: who equivocated, and what each member decided."""
     conflict = next((row for row in rows if row.is_conflicting), None)
     phrases = []
     if conflict is not None:

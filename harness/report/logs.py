@@ -20,9 +20,10 @@ def before(step: TraceEvent, run: Evidence, *kinds: str) -> Iterator[TraceEvent]
 def copies(
     index: int, term: int | None, step: TraceEvent, run: Evidence
 ) -> tuple[list[str], list[TraceEvent]]:
-    """Return the members that had an entry on disk at ``step``, and the appends of it that were not synced yet.
+    """Find the replicas of the log entry (``index``, ``term``) just before the trace event ``step``.
 
-    If the trace reports no syncs, as on real clusters, every copy counts as synced.
+    Return the members that had synced the entry to disk, and the ``append`` events of those that had not. If the
+    trace has no sync events, as on real clusters, every replica counts as synced.
     """
     appends: dict[str, TraceEvent] = {}
     synced: dict[str, int] = {}
@@ -35,7 +36,8 @@ def copies(
                 appends[event.node] = event
         elif data.get("after", data.get("last_index", 0)) < index:
             appends.pop(event.node, None)
-        elif event.kind == "started" and synced:  # what a member recovers was on its disk
+        # An entry that survived a restart must have been on disk.
+        elif event.kind == "started" and synced:
             synced[event.node] = event.index
     unsynced = [e for node, e in sorted(appends.items()) if synced and synced.get(node, 0) <= e.index]
     return sorted(appends.keys() - {event.node for event in unsynced}), unsynced

@@ -17,14 +17,16 @@ GOLDEN = 0x9E3779B9
 
 
 class Operation(msgspec.Struct, gc=False):
-    """An invocation with its completion, or None if none was recorded."""
+    """An invocation paired with its completion. ``complete`` is None if no completion was recorded."""
 
     invoke: Op
     complete: Op | None
 
     @property
     def stop(self) -> int | None:
-        """Return the ns of the completion, or None while the outcome is open: not answered, or ``info``."""
+        """Return the completion time in ns, or None if the operation never completed or is
+        indeterminate (``info``).
+        """
         return self.complete.time if self.complete is not None and self.complete.type != "info" else None
 
 
@@ -42,10 +44,10 @@ class Chosen(NamedTuple):
 
 
 class Operations:
-    """All operations of a history, in the order of invocation.
+    """All operations of a history, in invocation order.
 
-    ``begin`` and ``end`` are the positions of their ops in the history. ``end`` is -1 if an operation has no
-    completion.
+    ``begin[i]`` and ``end[i]`` are the history positions of operation i's invocation and completion. ``end[i]`` is -1
+    if it never completed.
     """
 
     def __init__(self, history: History) -> None:
@@ -72,8 +74,7 @@ class Operations:
 
     def named(self, indexes: Collection[int]) -> np.ndarray[tuple[int], np.dtype[np.bool_]]:
         """Return a mask of the operations whose invocation or completion has a history index in ``indexes``."""
-        # For an operation without a completion ``end`` is -1, which selects the last element of ``lines``. This extra
-        # element belongs to no op, and stays False.
+        # Add a trailing False as a sentinel: operations that never completed have ``end`` == -1 and index it.
         lines = np.zeros(len(self.history) + 1, np.bool_)
         lines[:-1] = np.isin(self.history.index, np.fromiter(indexes, np.int64, len(indexes)))
         return lines[self.begin] | lines[self.end]
@@ -113,10 +114,10 @@ def last_time(history: History) -> int:
 
 
 def rows(operations: Operations) -> dict[str, int]:
-    """Return the row of each process in a timeline.
+    """Map each client process to a timeline row.
 
-    After an unknown outcome a client of Jepsen continues as a new process. So the next new process takes over the
-    row.
+    A Jepsen client gets a new process id after an indeterminate (``info``) result, so new processes reuse the rows of
+    retired ones.
     """
     history = operations.history
     lines = np.flatnonzero(history.process != NEMESIS)

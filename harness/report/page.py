@@ -22,13 +22,13 @@ from nemeses.family import HONESTY
 
 MS = 1_000_000
 
-# the rest of the page's size limit is for text, tables, style and script
+# Bytes of encoded history per report. This leaves room for HTML, CSS and scripts within the file size limit.
 _DATA_BUDGET = 3_600_000
 _SCRIPTS = ("decode.js", "view.js", "draw.js", "charts.js", "table.js", "main.js")
 
 
 def first_lines(case: Case) -> list[str]:
-    """Return the report's summary as lines for a terminal, with warnings about anything not tested as planned."""
+    """Return the report's summary as lines for a terminal, including any warnings about the run."""
     case, found = _smallest(case) or (case, findings(case, []))
     summary = headline(case, found)
     warnings = missed_target_warnings(found.faults) if case.roles.leader is not None else []
@@ -42,7 +42,7 @@ def first_lines(case: Case) -> list[str]:
 
 
 def _smallest(case: Case) -> tuple[Case, Findings] | None:
-    """Return the smallest run that fails in the same way and its analysis, or None if there is none."""
+    """Return the minimized version of a failed run together with its analysis, or None if there is none."""
     if case.smallest is None:
         return None
     found = findings(case.smallest.case, [])

@@ -1,7 +1,7 @@
-"""Roles, epochs and outages of each node over time, from the trace (docs/formats.md).
+"""Reconstruct each node's role, term and downtime from the trace (docs/formats.md).
 
-The page has three styles for roles (``LOOKS``): one for the leader, one for the role in which a node starts, and one
-for all others. ``labels`` returns the system's names for them.
+Every system's roles are mapped to three display styles: "leader", "follower" for a node's initial role, and
+"candidate" for any other role.
 """
 
 from __future__ import annotations
@@ -67,7 +67,8 @@ class _Lane:
         term = self.role_names.number(data) if self.role_names.epoch in data else self.term
         if event.kind == "started":
             if self.role_names.epoch == "incarnation":
-                term = 0  # this event's "incarnation" counts process starts; it is not the protocol's number
+                # In a "started" event, "incarnation" counts process starts. Do not use it as the protocol epoch.
+                term = 0
             self.close(time)
             self.paused = False
             self.change_role(time, "follower", term)
@@ -83,10 +84,10 @@ class _Lane:
 
 
 class Roles(msgspec.Struct):
-    """The roles of all nodes.
+    """The roles of all nodes over time.
 
-    ``lanes`` maps each node to its spans. ``leaders`` has (time, node, term) for each elected leader. ``silent`` maps
-    a node to the time since which it sent nothing, and the number of messages that reached it afterwards.
+    ``lanes`` maps each node to its periods of constant role. ``leaders`` lists elections as (time, node, term).
+    ``silent`` maps a node to (time when it stopped sending, number of messages it received after that).
     """
 
     lanes: dict[str, list[Span]]
@@ -95,7 +96,7 @@ class Roles(msgspec.Struct):
     silent: dict[str, tuple[int, int]] = {}
 
     def leader(self, time: int) -> tuple[str, int] | None:
-        """Return the leader at ``time`` and its term, or None. If there are several, the highest term counts."""
+        """Return (leader, term) at ``time``, or None. If several nodes claim to lead, pick the highest term."""
         held = [
             (span.term, node)
             for node in sorted(self.lanes)
@@ -115,9 +116,7 @@ def _style(role: str, role_names: RoleNames) -> str:
 
 
 def labels(role_names: RoleNames, seen: Roles) -> list[str]:
-    """Return for each role or state in ``LOOKS`` the name that the page shows. The name is empty if the system has no
-    such role.
-    """
+    """Return the system's display name for each node state in ``LOOKS``, or "" where it has no such state."""
     if role_names.leader and not any(span.role < 2 for spans in seen.lanes.values() for span in spans):
         return ["", "", "running", *LOOKS[3:]]
     between = [name for name in role_names.names if _style(name, role_names) == "candidate"]
@@ -131,7 +130,7 @@ def roles(events: Iterable[TraceEvent], nodes: list[str], end: int, role_names: 
     silent: dict[str, tuple[int, int]] = {}
     last_op = end
     for event in events:
-        # After the last op the harness kills the members of a real cluster. That is no part of the test.
+        # Ignore kills after the last operation: they are the harness shutting down the cluster, not faults.
         is_teardown = event.kind == "killed" and "exit_status" in event.data and event.time > last_op
         if event.kind not in KINDS or is_teardown:
             continue

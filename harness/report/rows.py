@@ -18,8 +18,9 @@ VALUE_CHARS = 600
 
 
 class Row(msgspec.Struct):
-    """An operation or event that proves an anomaly. ``left`` and ``width`` are its place in the small timeline, in
-    percent. ``open``: its outcome is unknown, so it may still take effect later.
+    """A table row for an operation or event that proves an anomaly.
+
+    ``left`` and ``width`` position its timeline bar, in percent. ``open`` is True if its outcome is unknown.
     """
 
     index: str
@@ -80,7 +81,7 @@ def operation_row(operation: Operation, impossible: frozenset[int]) -> Row:
 
 
 def answered_by(operation: Operation) -> str:
-    """Return the node that answered, if the client first asked another one, or an empty string."""
+    """Return the responding node if it differs from the node that the client first contacted, else ""."""
     contacted, done = operation.invoke.node, operation.complete
     return done.node if contacted and done is not None and done.node and done.node != contacted else ""
 
@@ -179,7 +180,7 @@ def _abbreviate_to_duplicate(value: Any) -> Any:
 
 
 def _request(identity: str) -> str:
-    """Describe the request behind a log entry: ``c4:12`` gives ``process 4's 12th operation``."""
+    """Describe a client request id: ``c4:12`` gives ``process 4's 12th operation``."""
     if found := parse(str(identity)):
         return f"process {found[0]}'s {ordinal(found[1])} operation"
     return "a setup request" if str(identity).startswith(f"{SETUP_CLIENT}:") else identity

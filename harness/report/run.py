@@ -1,4 +1,4 @@
-"""The report of a run: its facts, and the commands that replay it."""
+"""Build the HTML report of a run, including its settings and the commands that replay it."""
 
 from __future__ import annotations
 
@@ -33,16 +33,15 @@ _DEFAULTS = {
 
 
 def run_report(folder_: Path) -> Path:
-    """Write the ``report.html`` of a run's folder (docs/formats.md), and return its path.
+    """Write ``report.html`` in a run's folder and return its path.
 
-    If the harness was killed, the report shows what there is, and says what is missing. Raises UsageError if the
-    folder is not a run's.
+    Files missing from an aborted run are noted in the report. Raises UsageError if ``folder_`` is not a run folder.
     """
     return assets.write(folder_ / "report.html", page.draw(_case(folder.read(folder_))))
 
 
 def run_headline(folder_: Path) -> list[str]:
-    """Return the first lines of a run's report."""
+    """Return the summary of a run's report as lines for a terminal."""
     return page.first_lines(_case(folder.read(folder_)))
 
 
@@ -86,9 +85,7 @@ def _smallest(folder_: Path) -> Smallest:
 
 
 def _timeline_rows(run: Run) -> dict[str, int]:
-    """Map each process to its timeline row. Numbered processes use their client thread's row; named ones get their
-    own.
-    """
+    """Map each process to a timeline row: one row per client thread, plus one per process with a non-numeric id."""
     threads, history = run.lanes(), run.history
     processes = np.unique(history.process).tolist()
     numbered = {str(process): process % threads for process in processes if process >= 0}
@@ -131,12 +128,12 @@ def _settings(spec: Mapping[str, Any]) -> Iterator[str]:
 
 
 def _system(spec: Mapping[str, Any]) -> System | None:
-    """Return the system's description, or None for foreign nodes and for a system that is not installed."""
+    """Return the definition of the tested system, or None if it is an external program or is not installed."""
     return None if spec.get("bin") else SYSTEMS.get(str(spec.get("system", RunSpec().system)))
 
 
 def _roles(spec: Mapping[str, Any]) -> Roles:
-    """Return the system's roles, or the usual ones if the system is not installed."""
+    """Return the system's node role names, or the defaults if the system is not installed."""
     system = _system(spec)
     return LED if system is None else system.roles
 

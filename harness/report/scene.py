@@ -1,6 +1,6 @@
-"""A picture of the nodes around a failure: their roles, their messages, and the clients' operations on them.
+"""Lay out an SVG diagram of node roles, messages and client operations around the time of a failure.
 
-All positions are in the units of the picture's view box. Time runs to the right.
+Positions are in ``viewBox`` units. Time runs from left to right.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ class Piece(msgspec.Struct):
 
 
 class Arrow(msgspec.Struct):
-    """A message at the time when it was received, from one lane to another."""
+    """An arrow in the diagram from a message's sender to its receiver, drawn at the time of receipt."""
 
     x: int
     y: int
@@ -177,7 +177,8 @@ def scene(
     moment = view.damaged
     start, stop = _time_window(view, faults, roles)
     step = suspicion.step
-    if step is not None and not start <= step.time <= stop:  # show the cause rather than its distant symptom
+    # If the protocol violation that caused the anomaly is outside the time window, move the window there.
+    if step is not None and not start <= step.time <= stop:
         moment = step.time
         start, stop = max(0, moment - BEFORE_NS), min(moment + AFTER_NS, roles.end)
     causes = [event.time for event in suspicion.earlier]
@@ -232,12 +233,13 @@ def scene(
 def _time_window(view: View, faults: Sequence[Fault], roles: Roles) -> tuple[int, int]:
     """Return the (start, stop) times in ns of the diagram: a window around the moment when the anomaly was caused."""
     moment = view.damaged
-    if view.type in UNDATED and moment >= view.start:  # it may have been caused at any time
+    # The time of the cause is unknown for these anomaly types, so show the whole run.
+    if view.type in UNDATED and moment >= view.start:
         return 0, roles.end
     start, stop = max(0, max(min(view.start, moment), moment - BEFORE_NS) - AFTER_NS), moment + AFTER_NS
     if view.seen - moment <= (AFTERMATH_NS if view.type == "dead-key" else BEFORE_NS):
         stop = max(stop, view.seen + AFTER_NS)
-    else:  # go on until the faults that were in force at the damage have ended: they show how it came about
+    else:  # observed much later: extend the window to the end of the faults that may have caused the anomaly
         ends = [fault.stop or view.seen for fault in faults if fault.active(moment, stop)]
         stop = min(max([stop, *ends]) + AFTER_NS, view.seen, moment + AFTERMATH_NS)
     return start, min(stop, roles.end)
@@ -338,7 +340,7 @@ def _nodes(
     faults: Sequence[Fault],
     suspects: frozenset[str],
 ) -> tuple[list[str], int]:
-    """Return the nodes to draw, and how many are left out. Of many nodes only those that matter here are drawn."""
+    """Return up to ``NODES_MAX`` nodes to draw, preferring those involved in the failure, and the number omitted."""
     every = list(roles.lanes)
     if len(every) <= NODES_MAX:
         return every, 0
@@ -361,9 +363,9 @@ def cut_off(fault: Fault) -> list[str]:
 
 
 def _rows_of(fault: Fault, blamed: Sequence[Fault]) -> list[str]:
-    """Return the nodes in whose rows the fault gets a bar."""
+    """Return the nodes on whose diagram rows the fault should be drawn."""
     if MOTION in fault.takes or (LIFE in fault.takes and fault not in blamed):
-        return []  # the bar of roles already says "paused" or "down"
+        return []  # the node's row already shows it as "paused" or "down"
     return cut_off(fault) or fault.targets
 
 
@@ -386,7 +388,9 @@ def _fault_bar(fault: Fault, x_of: Callable[[int], int]) -> Piece:
 
 
 def _steps(node: str, suspicion: Suspicion, x_of: Callable[[int], int], start: int, stop: int) -> list[Piece]:
-    """Return marks for the node's wrong step, and for its events with which a wrong step conflicts."""
+    """Return the diagram markers on ``node`` for the protocol violation and the earlier events that
+    it contradicts.
+    """
     marks = []
     for event in (*suspicion.earlier, suspicion.step):
         if event is not None and event.node == node:
@@ -416,7 +420,7 @@ def _label(text: str) -> str:
 
 
 def _stack(pieces: Sequence[Piece], top: int) -> list[Piece]:
-    """Place operations below one another where their texts would overlap."""
+    """Stack the bars vertically where their labels would otherwise overlap."""
     ends: list[int] = []
     for piece in sorted(pieces, key=lambda piece: piece.extent[0]):
         left, right = piece.extent

@@ -45,7 +45,7 @@ def silent_since(history: History, anomaly: Anomaly, faults: Sequence[Fault]) ->
 
 
 def around(operations: Operations, moment: int) -> list[int]:
-    """Return the indexes of the last operations that ended before a moment, and of the first that ended after it."""
+    """Return the history indexes of the few operations that completed just before and just after ``moment``."""
     history = operations.history
     done = np.flatnonzero(operations.end >= 0)
     ends = history.time[operations.end[done]]

@@ -1,4 +1,4 @@
-"""The pages of the store in a browser: the list of campaigns and runs, and a folder with its files."""
+"""Render the pages of ``splitbrain serve``: the index of stored campaigns and runs, and directory listings."""
 
 from __future__ import annotations
 
@@ -191,7 +191,7 @@ _FACTS = (
 
 
 def _files(path: Path) -> Sequence[tuple[str, str, str]]:
-    """Return (link, name, size) of what a folder holds, folders first. Symbolic links are left out."""
+    """Return (link, name, size) for each directory entry, subdirectories first, skipping symbolic links."""
     rows = []
     with os.scandir(path) as entries:
         # A run in progress may delete a file while the folder is being listed.

@@ -1,4 +1,4 @@
-"""Names the node to suspect if no better explanation is found: the one that gave the wrong answer, or fell silent."""
+"""The fallback diagnosis of a failure: blame the node that responded incorrectly or stopped responding."""
 
 from __future__ import annotations
 
@@ -104,7 +104,7 @@ def _diagnose_loss(view: View, run: Evidence, who: str, rival: str, *, is_first:
 
 
 def _diagnose_outage(view: View, run: Evidence) -> Suspicion:
-    """Diagnose an outage by members that crashed or fell silent, the lack of a leader, or the failed requests."""
+    """Diagnose an outage by looking for crashed or unresponsive members, a missing leader, or rejected requests."""
     roles = run.roles
     if crashed := _diagnose_crashes(view, run):
         return crashed

@@ -50,11 +50,11 @@ class Evidence(msgspec.Struct):
         return self.labels[0]
 
     def term(self, number: int) -> str:
-        """Return an epoch as the system calls it, as in ``term 4``, or an empty string if it is unknown."""
+        """Format a term number in the system's own vocabulary, e.g. ``term 4``. Return "" if the term is unknown."""
         return f"{self.case.roles.epoch} {number}" if number else ""
 
     def with_role(self, node: str, time: int) -> str:
-        """Return a node with its role, as in ``n0 (leader of term 4)``, if the system has different roles."""
+        """Format a node's name with its role at ``time``, if it has one, e.g. ``n0 (leader of term 4)``."""
         span = self._span(node, time)
         if span is None or not self.leader:
             return node

@@ -17,7 +17,7 @@ TICK_SPACING = 22
 
 
 class Band(msgspec.Struct):
-    """A fault on the small timeline, in percent."""
+    """A band that marks a fault on an anomaly's timeline. Positions are percentages of the timeline's width."""
 
     left: float
     width: float
@@ -33,15 +33,14 @@ class Tick(msgspec.Struct):
 def lay_out(
     rows: list[Row], faults: Sequence[Fault], start: int, stop: int
 ) -> tuple[list[Band], list[Tick], bool]:
-    """Set ``left`` and ``width`` of each row. Return the faults, the ticks, and whether the time axis is distorted.
+    """Position ``rows`` on a timeline, in place. Return (fault bands, axis ticks, whether the axis is nonlinear).
 
-    Witnesses often last milliseconds and are seconds apart. So the width between two neighbouring moments grows only
-    with the logarithm of the time between them. The order stays, and long waits shrink.
+    Operations often last milliseconds but are seconds apart, so the gaps between events are scaled logarithmically.
     """
     if not rows:
         return [], [], False
     if start == stop:
-        # all evidence is of one moment, which alone would say little: show the faults around it from beginning to end
+        # The time range is a single instant. Widen it to cover the faults, for context.
         start = min([start, *(fault.start for fault in faults if fault.start is not None)])
         stop = max([stop, *(fault.stop for fault in faults if fault.stop is not None)])
     edges = {

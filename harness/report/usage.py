@@ -22,7 +22,7 @@ class Row(msgspec.Struct):
 
 
 def rows(events: Iterable[TraceEvent]) -> list[Row]:
-    """Return the members' figures, ordered by name."""
+    """Return each member's storage and traffic statistics, sorted by member name."""
     found: dict[str, Row] = {}
     before: dict[str, int] = {}
     for event in events:

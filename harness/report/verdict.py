@@ -1,4 +1,4 @@
-"""The verdict in one sentence, and the promises that checkers test."""
+"""Describe a run's verdict, and the guarantee that each checker tests, in one sentence each."""
 
 from __future__ import annotations
 
@@ -87,12 +87,13 @@ _RUN_QUALITY_CHECKERS = frozenset({"availability", "bite", "progress", "startup"
 
 
 def promise(result: Result) -> str:
-    """Return the promise that this checker tests: for transactions, that of the requested consistency model."""
+    """Describe the guarantee that the result's checker tests, such as the requested transaction isolation level."""
     model = result.coverage.get("model")
     if isinstance(model, str) and model in FORBIDDEN:
         name = model.replace("-", " ").capitalize()
         return f"{name}: {_MODELS[model]}." if model in _MODELS else f"{name} of transactions."
-    return _PROMISES.get(result.checker.partition(" ")[0], "")  # the name of a history file may follow
+    # The checker's name may be followed by a space and a file name; ignore that suffix.
+    return _PROMISES.get(result.checker.partition(" ")[0], "")
 
 
 def sentence(case: Case, faults: Sequence[Fault]) -> str:
@@ -129,7 +130,7 @@ def _unknown(results: Sequence[Result]) -> str:
 def judged(case: Case, faults: Sequence[Fault]) -> str:
     """Summarize a valid run: how many operations were checked, by which checkers, and under which faults."""
     ok = case.operations.outcomes()["ok"]
-    # stats, availability and bite only say whether the run was a useful test
+    # List the correctness checkers that ran. Fall back to those that assess test quality, such as ``stats``.
     names = [result.checker for result in case.results if not result.why.startswith(NOTHING_CHECKED)]
     checkers = words.listing([name for name in names if name not in _RUN_QUALITY_CHECKERS] or names)
     operations_ = words.count(len(case.operations), "operation")

@@ -1,4 +1,4 @@
-"""Values, times, counts and anomaly types in words. The text is plain, and the template escapes it."""
+"""Format values, times, counts and anomaly types as plain text. HTML escaping is left to the templates."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ SECOND = 1_000_000_000
 # Re-exported so that reports and fault descriptions format counts, lists and durations alike.
 count, listing, duration = nemeses.words.count, nemeses.words.listing, nemeses.words.duration
 
-# What a named anomaly means to somebody who was not there. Keys are compared in lower case, without
-# spaces, dashes and underscores. Sources: Adya 1999 (G0..G2), Jepsen, the Raft paper's figure 3.
+# A plain-language description of each anomaly type. Lookups ignore case, spaces, dashes and underscores. Sources:
+# Adya 1999 (G0..G2), Jepsen, and figure 3 of the Raft paper.
 _MEANINGS: dict[str, str] = {
     "nonlinearizable": "no order of the operations that respects real time explains what clients saw",
     "linearizability": "no order of the operations that respects real time explains what clients saw",
@@ -232,7 +232,7 @@ def _step(step: list[Any]) -> str:
 
 
 def brief(f: str, v: Any) -> str:
-    """Return a value in words for a label. A long list is cut to its end, where lists usually differ."""
+    """Format an operation's value as a short label. Long lists show only their tail, where they usually differ."""
     if isinstance(v, list) and v and all(is_step(step) for step in v):
         text = ", ".join(_step([name, key, _tail(item)]) for name, key, item in v)
     else:
@@ -253,9 +253,9 @@ def error(e: Any) -> str:
 
 
 def seconds(ns: int, digits: int = 3) -> str:
-    """Return seconds, as in ``4.103`` for 4,103,900,000 ns.
+    """Format nanoseconds as seconds: 4,103,900,000 gives ``4.103``.
 
-    The digits are cut, not rounded, as in the checkers' explanations, so that the order of times is kept.
+    The value is truncated rather than rounded, to match the times in the checkers' explanations.
     """
     unit = SECOND // 10**digits
     scaled = abs(ns) // unit

@@ -1,4 +1,4 @@
-"""Diagnose a wrong response: find the write that it missed, and the node that should have known of it."""
+"""Diagnose an incorrect response to a client, such as a stale or dirty read, and identify the node at fault."""
 
 from __future__ import annotations
 
@@ -86,7 +86,9 @@ def _diagnose_balances(view: View, run: Evidence) -> Suspicion:
 
 
 def _diagnose_counter(view: View, run: Evidence) -> Suspicion:
-    """Diagnose a wrong counter value. The node that served the read is not blamed: it may only have replicated it."""
+    """Diagnose a wrong counter value. The node that served the read is not blamed, as the error may be another
+    node's.
+    """
     how = first_sentence(view.explanation[0]) if view.explanation else ""
     extra = _unrequested_update(run)
     if extra is None or extra.time > view.seen:
@@ -101,7 +103,7 @@ def _diagnose_counter(view: View, run: Evidence) -> Suspicion:
 
 
 def _unrequested_update(run: Evidence) -> TraceEvent | None:
-    """Return the first ``update`` event by which a node has made more updates than clients requested of it."""
+    """Return the first trace event at which a node's update count exceeds the client requests sent to it, or None."""
     if run.case.trace is None:
         return None
     history = run.case.history
@@ -207,7 +209,7 @@ def _replaces(operation: Operation, value: Any, wrong: Operation) -> bool:
 
 
 def _logged_again(operation: Operation, run: Evidence) -> tuple[str, int] | None:
-    """Return the leader that logged a request for the second time, and when, or None if nobody did."""
+    """Return (node, time) of the first duplicate of ``operation`` appended to a node's log, or None."""
     if run.case.trace is None or not isinstance(operation.invoke.process, int):
         return None
     history, invoke = run.case.history, operation.invoke
@@ -226,11 +228,11 @@ def _entries(data: dict[str, Any]) -> Sequence[Any]:
     return [entry for entry in entries if isinstance(entry, list)] if isinstance(entries, list) else []
 
 
-# --- in words ---------------------------------------------------------------------------------------------------
+# --- describing operations --------------------------------------------------------------------------------------
 
 
 def _describe_retry(operation: Operation) -> str:
-    """Say that a request was repeated and executed twice, and which member had not answered the first time."""
+    """Describe a retried request that was executed twice, naming the member that did not answer the first attempt."""
     what, first, other = deed(operation.invoke), operation.invoke.node, answered_by(operation)
     if other:
         return f"{first} did not answer {what}, so the client sent it to {other} too; it was executed twice"
@@ -238,7 +240,7 @@ def _describe_retry(operation: Operation) -> str:
 
 
 def _describe_write(operation: Operation, view: View) -> str:
-    """Describe an update in a few words. Of a transaction, name only the steps on the keys that matter."""
+    """Describe a write briefly. For a transaction, include only the accesses to keys involved in the anomaly."""
     steps = steps_on(operation, view.keys)
     return words.shorten(", ".join(steps) if steps else deed(operation.invoke), 90)
 

@@ -74,7 +74,7 @@ def first_sentence(text: str) -> str:
     return f"{words.shorten(text, CHARS_MAX)}."
 
 
-# --- diagnosis functions - --------------------------------------------------------------------------------------
+# --- diagnosis functions ----------------------------------------------------------------------------------------
 
 
 def _as_explained(defect: str) -> Callable[[_Step, Evidence], Suspicion]:
@@ -169,7 +169,7 @@ def _executed_twice(step: _Step, run: Evidence) -> Suspicion:
 
 
 def _own_appends(step: _Step, run: Evidence) -> list[TraceEvent]:
-    """Return what the member that took the wrong step had appended to its log before."""
+    """Return the earlier log ``append`` events of the node that committed the protocol violation ``step``."""
     last = step.events[-1]
     return [event for event in logs.before(last, run, "append") if event.node == last.node]
 
@@ -228,7 +228,7 @@ def _resurrected(step: _Step, _: Evidence) -> Suspicion:
 
 
 def _falsely_dead(step: _Step, run: Evidence) -> Suspicion:
-    """Diagnose a running member that others consider dead, by whether and how it refuted their claim."""
+    """Diagnose why a live member is considered dead: its refutation was missing, outdated or ignored."""
     member, accusers = str(step.anomaly.data["member"]), [str(node) for node in step.anomaly.data["by"]]
     incarnation = max(e.data.get("incarnation", 0) if e.kind == "member" else 0 for e in step.events)
     how = f"{words.listing(accusers)} took {member} for dead in incarnation {incarnation}"
@@ -250,9 +250,9 @@ def _falsely_dead(step: _Step, run: Evidence) -> Suspicion:
 
 
 def _refutation(member: str, since: int, run: Evidence) -> TraceEvent | None:
-    """Return the member's claim to be alive with the highest incarnation after the time ``since``, or None.
+    """Return the event in which ``member`` refuted its reported death after the time ``since``, or None.
 
-    The announcement that a member makes when it starts is not a refutation.
+    If there are several, pick the highest incarnation number. Announcements at startup do not count.
     """
     if run.case.trace is None:
         return None
