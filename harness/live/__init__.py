@@ -5,13 +5,13 @@ them.
 |---|---|
 | `drive` | one run: opens the cluster, runs a coroutine on it, cleans up, merges the traces |
 | `cluster` | a live cluster, which implements `FaultPort` and `Runtime` |
-| `runtime` | the harness's coroutines over asyncio |
+| `runtime` | runs the harness's coroutines on asyncio |
 | `trace` | traces of members: followed live, merged at the end |
 | `ports` | free ports for members that are about to listen |
 | `errors` | errors of members that do not start |
 | `settings` | options that all live environments read |
 | `reaper` | kills the processes of a cluster when the harness is gone |
-| `leftovers` | tells which containers, networks and temporary folders belong to a harness that is gone |
+| `leftovers` | identifies containers, networks and temporary folders left by dead harness processes |
 | `members/` | control of a single node, in any environment |
 | `links/` | network links between nodes, and their faults |
 | `processes/`, `containers/`, `hosts/` | the environments for built-in systems |

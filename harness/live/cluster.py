@@ -50,11 +50,11 @@ POLL_S = 0.005
 
 
 class LiveCluster(LiveRuntime):
-    """The nodes of a run, with the harness as the network between them.
+    """The real nodes of a run, on a network that the harness controls.
 
-    ``members`` makes the Member of each node from its name, its folder and two callbacks. ``hear`` gets trace events
-    as they happen. ``proxies``, if given, carry the TCP connections between the nodes; otherwise the harness carries
-    their messages. ``firewall``, if given, cuts links by packet filters, and ``netem`` delays and loses packets.
+    ``members(name, folder, on_line, on_exit)`` creates a node's ``Member``. ``hear`` is called with each trace event.
+    Nodes communicate through ``proxies`` if given; otherwise the harness forwards their messages. The optional
+    ``firewall`` creates partitions, and the optional ``netem`` delays and drops packets.
     """
 
     def __init__(
@@ -122,7 +122,7 @@ class LiveCluster(LiveRuntime):
     # --- lifecycle ----------------------------------------------------------------------------------------
 
     async def start_all(self) -> None:
-        """Start every node. The run's time begins when the last one has answered init. Raises StartError."""
+        """Start every node, and start the run's clock once all have answered ``init``. Raises StartError."""
         awake = [state for name, state in self._states.items() if name not in self._roster.asleep]
         tasks = [asyncio.ensure_future(self._start(state)) for state in awake]
         try:
@@ -146,7 +146,7 @@ class LiveCluster(LiveRuntime):
 
     async def _end(self, state: MemberState) -> None:
         state.killing = True
-        with suppress(Exception):  # the other nodes must be killed all the same
+        with suppress(Exception):  # one failure must not prevent killing the other nodes
             await state.machine.close()
             await state.member.kill()
             await state.member.discard()
@@ -279,8 +279,8 @@ class LiveCluster(LiveRuntime):
         self._follower.ended(node)
         status = state.member.exit_status
         state.machine.exited()
-        # A node ended by itself if the harness did not kill it. Two cases do not count: a host that was lost (there
-        # is no exit status), and a node that is being removed from the cluster, which is expected to end.
+        # An exit is unexpected unless the harness killed the node, the host became unreachable (no exit status), or
+        # the node is being removed from the cluster.
         by_itself = not state.killing and status is not None and node not in self._roster.leaving
         if by_itself:
             state.end = f"exited with status {status}: {state.member.last_words()}".rstrip(": ")
@@ -296,12 +296,12 @@ class LiveCluster(LiveRuntime):
             self._note(node, "killed", {"exit_status": status})
 
     def _ended_by_itself(self, state: MemberState) -> None:
-        # The node died of a disk fault after the heal, which would have restarted it, so restart it here.
+        # If the node crashed on a disk fault that has already been healed, nothing else will restart it.
         if state.machine.outlived:
             self.spawn(self.start(state.member.name))
 
     async def tend(self) -> None:
-        """Do nothing: the project's own systems need no repairs by an operator."""
+        """Do nothing: built-in systems recover from faults without manual repair."""
 
     def last_words(self, node: str) -> str:
         return self._states[node].member.last_words()
@@ -401,12 +401,12 @@ class LiveCluster(LiveRuntime):
             try:
                 await self._start(state)
             except OutOfReachError:
-                return  # the node stays down, and the error of its host has been reported
+                return  # the node stays down; its unreachable host has already been reported
             except StartError as e:
                 self._note(node, "panic", {"why": str(e)})
 
     async def pause(self, node: str) -> None:
-        """Pause the node; a dead one stays as it is. Pauses are counted, and each needs its own ``resume``."""
+        """Pause the node unless it is dead. Pauses nest: each one needs its own ``resume``."""
         state = self._states[node]
         async with state.changing:
             if not state.member.up:

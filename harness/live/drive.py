@@ -1,4 +1,4 @@
-"""Drives a run in real time: opens a cluster, runs a coroutine on it, cleans up in any case, merges the traces."""
+"""Executes a run in real time: opens a cluster, runs a coroutine on it, cleans up, and merges the node traces."""
 
 from __future__ import annotations
 
@@ -26,7 +26,9 @@ _encode = msgspec.json.Encoder().encode
 def run(
     opened: Open, subject: Subject, folder: Path, main: Main, hear: Hear = lambda *_: None
 ) -> LiveCluster:
-    """Run ``main`` on a cluster to its end, and return the closed cluster. Exceptions of ``main`` pass through."""
+    """Open a cluster, run ``main`` on it, and return the cluster after closing it. Exceptions from ``main``
+    propagate.
+    """
 
     async def whole() -> LiveCluster:
         async with opened(subject, folder, hear) as cluster:
@@ -40,8 +42,8 @@ def run(
 
 
 async def _either(task: asyncio.Future[None], failed: asyncio.Future[None]) -> None:
-    """Wait for the task, and raise its error if it has one. If another coroutine sets an error in ``failed``
-    meanwhile, raise that one at once.
+    """Await ``task``. If the future ``failed`` receives an exception first, cancel the task and raise that
+    exception.
     """
     try:
         await asyncio.wait({task, failed}, return_when=asyncio.FIRST_COMPLETED)
@@ -64,9 +66,10 @@ def drive(
     early: Observer,
     main: Main,
 ) -> dict[str, Any]:
-    """Implement ``harness.environment.Drive`` for live environments.
+    """Run ``main`` on a real cluster, write the merged trace to ``trace``, and return the run's statistics.
 
-    The order of events is known only at the end of the run: the trace is merged then, and ``observers`` see it.
+    ``early`` receives events as they arrive. ``observers`` receive them in time order after the run. This function
+    implements ``harness.environment.Drive``.
     """
 
     def hear(node: str, line: Line) -> None:

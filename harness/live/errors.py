@@ -6,7 +6,7 @@ from harness.errors import UsageError
 
 
 class StartError(UsageError):
-    """A node that could not be started, or did not behave like a node. ``str(e)`` is one line."""
+    """A node could not be launched or did not initialise correctly. The message is a single line."""
 
 
 class OutOfReachError(StartError):

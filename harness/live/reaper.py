@@ -1,10 +1,12 @@
-"""The reaper: kills the processes of a cluster when the harness is gone, for whatever reason.
+"""A watchdog process (the reaper) that kills a cluster's processes when the harness exits or crashes.
 
-It is a process in a session of its own, run as a file (it imports nothing of the project). Its standard input is a
-pipe that only the harness holds. Lines on it name the process groups to watch: ``+PID START`` and ``-PID``, where
-START is the start time of the group's leader in /proc. When the pipe ends, every group still on the list gets
-SIGKILL, stopped ones too. A line ``=MARK`` gives a text that all members have in their environment variables. By this
-text the reaper finds processes that left their group (daemons), and kills them as well.
+This standalone script runs in its own session. It reads commands from stdin, a pipe that only the harness holds:
+
+- ``+PID START``: watch a process group. START is the group leader's start time in /proc.
+- ``-PID``: stop watching a group.
+- ``=MARK``: also watch processes whose environment contains MARK, to catch daemons that left their group.
+
+At EOF it sends SIGKILL to all watched processes, including stopped ones.
 """
 
 from __future__ import annotations
@@ -65,7 +67,7 @@ def _is_stray(pid: int, mark: str, network: str) -> bool:
             and str(Path(f"/proc/{pid}/ns/net").readlink()) == network
             and not _is_descendant(pid)
         )
-    except OSError:  # it has just ended, or is another user's
+    except OSError:  # the process has just exited or belongs to another user
         return False
 
 
@@ -120,11 +122,8 @@ def main() -> None:
         else:
             watched.pop(int(pid), None)
     for group, started in watched.items():
-        # The leader of the group has the group's number as its pid. There are three cases:
-        # - The start time is the same: the leader lives, so kill the group.
-        # - There is no such process: the leader is dead, but other processes of its group may live. While they do, no
-        #   new process gets the number, so killing the group is safe.
-        # - The start time is another one: the group has ended, and a new process has the number. Leave it alone.
+        # Kill the group unless its leader's pid was reused, which a different start time reveals. If no process has
+        # that pid (""), killing is safe: a pid is not reused while its process group still has members.
         if start_time(group) in (started, ""):
             try:
                 os.killpg(group, signal.SIGKILL)

@@ -71,7 +71,10 @@ def _wake(waiting: asyncio.Future[None]) -> None:
 
 
 class LiveRuntime:
-    """A runtime whose clock is real and starts at ``begin``. ``post(client, node, line)`` sends a node a request."""
+    """A real-time runtime whose clock starts when ``begin`` is called.
+
+    It sends requests to nodes through the callback ``post(client, node, line)``.
+    """
 
     def __init__(self, post: Callable[[str, str, bytes], None]) -> None:
         self._post = post
@@ -129,7 +132,8 @@ class LiveRuntime:
     def refuse(self, node: str, body: dict[str, Any], *, but: str) -> None:
         """Complete the pending requests addressed only to ``node`` with the error reply ``body``.
 
-        Requests from the client ``but``, and those for which ``in_progress`` is true, keep waiting.
+        Two kinds of request stay pending: those sent by the client named in ``but``, and those for which
+        ``in_progress`` is true.
         """
         for (client, msg_id), asked in self._waiting.items():
             alone = asked.nodes == (node,) and client != but and not asked.reply.done()
@@ -137,7 +141,9 @@ class LiveRuntime:
                 asked.reply.set_result(dict(body))
 
     def in_progress(self, node: str, client: str, msg_id: int) -> bool:
-        """Return whether the request may be answered even if the node is down."""
+        """Return whether a pending request can still get a reply after its node has exited. False unless
+        overridden.
+        """
         del node, client, msg_id
         return False
 

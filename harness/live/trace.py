@@ -109,11 +109,10 @@ class Follower:
 def merged(folders: dict[str, Path], world: list[Event], origin_ns: int) -> Iterator[tuple[int, Event]]:
     """Yield every event of the run in order, numbered from 0, with its time in ns since the start of the run.
 
-    ``folders`` have the events of the nodes, ``world`` has those that the harness itself has noted.
+    ``folders`` maps each node to the folder with its trace files. ``world`` holds the harness's own events.
 
-    The nodes' files are read side by side, a line at a time, so memory does not grow with the run. If a kill cut off
-    the last line of a file, that line is left out. Events from before the start, when nodes start up, have the time
-    0.
+    Files are streamed, so memory use is constant. A final line truncated by a kill is skipped. Events that precede
+    the start of the run get time 0.
     """
     sources = [_node_events(node, folder) for node, folder in folders.items()]
     events = heapq.merge(sorted(world, key=_sort_key), *sources, key=_sort_key)

@@ -1,7 +1,7 @@
 """etcd 3.4 and later, through its JSON gateway (Debian: etcd-server).
 
-Reads are linearizable, or ``serializable``: each member answers from its own data, which may be stale. A transaction
-reads all its keys at one revision, and writes only if none of them was modified since.
+Reads are linearizable unless ``serializable`` is selected, in which case a member answers from its local, possibly
+stale data. A transaction reads all its keys at one revision, and writes only if none has changed since.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ the outcome is unknown (etcd's server/etcdserver/v3_server.go, processInternalRa
 
 
 def code(value: Any) -> str:
-    """Encode a key or a value for the gateway."""
+    """Encode a key or value as base64 of its JSON form, for etcd's HTTP gateway."""
     return b64encode(msgspec.json.encode(value)).decode()
 
 
@@ -58,7 +58,7 @@ PERMANENT_ERRORS = ("member not found", "already exists", "can only promote a le
 
 
 class KeyState(msgspec.Struct):
-    """A key as a range request found it. ``revision`` is 0 if it does not exist."""
+    """The state of an etcd key as returned by a range request. ``revision`` is 0 if the key does not exist."""
 
     revision: int
     value: Any
@@ -118,7 +118,7 @@ class EtcdClient:
             raise UnknownError(text) from e
 
     async def _members(self) -> dict[str, tuple[str, str]]:
-        """List the members of the cluster: name -> its id, and whether it votes."""
+        """Return the cluster's members as name -> (etcd member id, "voter" or "learner")."""
         listed = (await self.call("cluster/member/list", {}))["members"]
         return {
             self._peers[member["peerURLs"][0]]: (
@@ -151,7 +151,7 @@ class EtcdClient:
         return {"key": code(key), "serializable": self._serializable}
 
     async def _put_if(self, compare: list[dict[str, Any]], puts: list[dict[str, Any]]) -> bool:
-        """Put all values if every comparison holds. Returns whether they did."""
+        """Atomically apply ``puts`` if every condition in ``compare`` holds. Return whether the puts were applied."""
         success = [{"requestPut": put} for put in puts]
         reply = await self.call("kv/txn", {"compare": compare, "success": success})
         return bool(reply.get("succeeded", False))
@@ -188,7 +188,10 @@ def url(host: str, port: int) -> str:
 def execute(
     micros: list[list[Any]], lists: dict[Any, list[Any]]
 ) -> tuple[list[list[Any]], dict[Any, list[Any]]]:
-    """Execute a transaction on lists. Returns its micro-operations with their reads, and the changed lists."""
+    """Evaluate a list-append transaction against ``lists`` without modifying them.
+
+    Return the micro-operations with their read results filled in, and the new value of each changed list.
+    """
     done: list[list[Any]] = []
     changed: dict[Any, list[Any]] = {}
     for f, key, value in micros:

@@ -12,7 +12,9 @@ HTTP_OK = 200
 
 
 class HttpError(Exception):
-    """A reply whose status is not 200; ``body`` is its JSON, with a text in ``error`` (``message`` in etcd 3.6)."""
+    """A non-200 HTTP response. ``body`` is the parsed JSON, whose ``error`` field (``message`` in etcd 3.6) gives the
+    reason.
+    """
 
     def __init__(self, status: int, body: dict[str, Any]) -> None:
         super().__init__(f"HTTP {status}: {body.get('error') or body.get('message', '')}")
@@ -43,7 +45,7 @@ class Http:
                 while size := int(await reader.readline(), 16):
                     content += (await reader.readexactly(size + 2))[:-2]
                 while await reader.readline() != b"\r\n":
-                    pass  # trailers
+                    pass  # skip the HTTP trailer fields
             else:
                 content = await reader.readexactly(int(headers["content-length"]))
         try:

@@ -1,8 +1,8 @@
 """A small client of ZooKeeper's protocol (Jute records in frames).
 
-A frame is its content, after the content's length in four bytes. Strings and buffers are written in the same way. A
-request has its number, its type and its record. A reply has the request's number, the zxid (the number of the latest
-transaction), an error code and its record (ZooKeeper's zookeeper.jute).
+Frames, strings and buffers have a four-byte length prefix. A request consists of an id, a type and a record. A reply
+consists of the request id, the latest transaction id (zxid), an error code and a record. The records are defined in
+ZooKeeper's zookeeper.jute.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ VERSION_AT = 32
 
 
 class Code(IntEnum):
-    """Errors that come from the state of the data, and not from the connection."""
+    """ZooKeeper error codes that concern znodes, as opposed to connection failures."""
 
     NO_NODE = -101
     BAD_VERSION = -103
@@ -56,7 +56,7 @@ class Session:
 
     @classmethod
     async def open(cls, host: str, port: int, timeout_ms: int) -> Session:
-        """Open a session. Raises RefusedError, as no request was sent yet."""
+        """Open a ZooKeeper session. A failure raises RefusedError (definitely no effect), as no request was sent."""
         try:
             async with asyncio.timeout(CONNECT_S):
                 made = cls(*await asyncio.open_connection(host, port))

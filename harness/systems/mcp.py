@@ -5,7 +5,7 @@
     def invoke(op, call): ...
 
 This module converts such a file to the form that harness/systems/user_file.py loads. Each node runs mcp_host.py,
-which starts one server per client. These servers share the node's directory, as those of agents on one machine do.
+which starts one server per client. All servers of a node share its data directory.
 """
 
 from __future__ import annotations

@@ -63,12 +63,11 @@ class UnknownError(Exception):
 
 
 class Place(msgspec.Struct, frozen=True):
-    """One member: where it runs, and its settings.
+    """The location and settings of one cluster member.
 
-    ``addresses`` has the IP addresses of all members by name, its own too; the adapter chooses the ports. ``folder``
-    outlives kills. ``config`` is the run's ``options.config``. ``contained``: the member runs in a container. Inside
-    the container, addresses and folder are as given here, but clients reach the member's ports at other addresses
-    (``door``).
+    ``addresses`` maps every member's name to its IP address; the adapter chooses the ports. ``folder`` is the data
+    directory, which survives restarts. ``config`` is the run's ``options.config``. ``contained`` is true if the
+    member runs in a container; clients must then connect to the address that ``door`` returns.
     """
 
     name: str
@@ -93,7 +92,9 @@ class Place(msgspec.Struct, frozen=True):
     """the folder for histories that clients write themselves, if the run has any"""
 
     def door(self, port: int, member: str = "") -> tuple[str, int]:
-        """Return the host and port where clients reach that port of this member, or of another."""
+        """Return the (host, port) that clients connect to in order to reach ``port`` on ``member`` (default: this
+        member).
+        """
         name = member or self.name
         return self.doors.get(name, {}).get(port) or (self.addresses[name], port)
 
@@ -103,7 +104,7 @@ class Place(msgspec.Struct, frozen=True):
 
     @property
     def first(self) -> bool:
-        """Whether this member is the first of all, for systems that need to be given a first leader."""
+        """Whether this member is listed first in ``addresses``. Adapters use this to pick an initial leader."""
         return self.name == next(iter(self.addresses))
 
 
@@ -122,7 +123,7 @@ def role(*, leads: bool, term: int) -> Event:
 
 
 class Client(Protocol):
-    """A client of one member, which sends the requests of all client threads. Requests overlap."""
+    """A client for one member. All workload threads share it, so it must support concurrent requests."""
 
     async def request(self, body: dict[str, Any]) -> dict[str, Any]:
         """Serve the body of a Maelstrom request and return the fields of its reply, without ``type``.
@@ -136,11 +137,11 @@ class Client(Protocol):
 
 
 class Adapter:
-    """A system under test. Methods that an adapter does not override do nothing.
+    """The base class of adapters, which tell the harness how to run and query a system under test.
 
-    ``requests``: the types of Maelstrom's requests that its client serves. ``programs`` must be on the PATH.
-    ``settings``: the keys that ``options.config`` may have, and their meaning. ``image``: the image of its
-    containers; without one an image is built with these ``packages`` of Debian's, and with ``files``.
+    ``requests`` lists the supported Maelstrom request types, and ``programs`` the executables required on the PATH.
+    ``settings`` maps each allowed key of ``options.config`` to its description. ``image`` names the Docker image; if
+    it is empty, one is built from ``files`` and the Debian ``packages``. Optional hooks do nothing by default.
     """
 
     name: str
@@ -162,7 +163,7 @@ class Adapter:
     settings: Mapping[str, str] = {}
 
     def check(self, config: Mapping[str, Any]) -> None:
-        """Raise ValueError, one line, for settings that are not allowed."""
+        """Raise ValueError with a one-line message if ``config`` is invalid."""
         if not isinstance(config, Mapping):
             raise ValueError(f"expected a mapping, got {config!r}")  # noqa: TRY004 (one kind of refusal)
         for key in config:
@@ -193,12 +194,12 @@ class Adapter:
         return self.programs
 
     def environment(self) -> dict[str, str]:
-        """Return environment variables that the system's members need beside those that every member gets."""
+        """Return additional, system-specific environment variables for the members."""
         return {}
 
     def files(self, config: Mapping[str, Any]) -> Mapping[str, Path]:
-        """Return what the image of its containers needs in addition to packages: path in the image -> file or folder
-        on this machine.
+        """Return extra files and folders to copy into the system's Docker image, as path in the image -> local
+        path.
         """
         del config
         return {}
@@ -232,9 +233,9 @@ class Adapter:
         return []
 
     async def setup(self, places: Mapping[str, Place]) -> None:
-        """Set up the cluster, once, when all members listen: connect them, or create what clients need.
+        """Initialise the cluster after all members are listening, e.g. join them together or create tables.
 
-        Repeated while it raises one of FAILURES, so it must accept what an earlier attempt has done.
+        The call is retried if it raises one of ``FAILURES``, so it must be idempotent.
         """
         del places
 
@@ -256,8 +257,9 @@ class Adapter:
 
 
 def led(seen: Mapping[str, Mapping[str, dict[str, Any]]]) -> bool:
-    """Return whether every member has reported its role, and one leads. Adapters of systems with leaders can use this
-    as their ``formed``.
+    """Return whether every member has reported its role and there is a leader.
+
+    Adapters of leader-based systems can use this function to implement ``Adapter.formed``.
     """
     roles = [events.get("role", {}).get("role") for events in seen.values()]
     return roles.count("leader") == 1 and None not in roles

@@ -1,8 +1,7 @@
-"""PySyncObj (package index: pysyncobj), a library. Its members run the program pysyncobj_node.py, which switches the
-library's journal (its log on the disk) on.
+"""The adapter for the PySyncObj library. Each member runs pysyncobj_node.py, with the on-disk journal enabled.
 
-It runs on an interpreter that has the library, which is no dependency of this project: ``config.python``, or the
-variable SPLITBRAIN_PYSYNCOBJ, names one.
+PySyncObj (PyPI: pysyncobj) is not a dependency of this project. Set ``config.python`` or the environment variable
+SPLITBRAIN_PYSYNCOBJ to a Python interpreter that has it installed.
 """
 
 from __future__ import annotations
@@ -55,7 +54,7 @@ class PySyncObj(Adapter):
             "local_reads": place.config.get("local_reads", False),
         }
         argument = msgspec.json.encode(settings).decode()
-        if place.contained:  # the library lies beside the program
+        if place.contained:  # in the image, pysyncobj is importable from the script's directory
             return ["python3", f"{CONTAINER_PATH}/{NODE.name}", argument]
         return [_python(place.config), "-I", str(NODE), argument]
 
@@ -63,7 +62,7 @@ class PySyncObj(Adapter):
         return (_python(config),)
 
     def files(self, config: Mapping[str, Any]) -> Mapping[str, Path]:
-        """Return the program, and the library (pure Python) from the interpreter that has it."""
+        """Return the files to copy into the Docker image: the node script and the installed ``pysyncobj`` package."""
         python = Path(_python(config))
         found = sorted(python.parent.parent.glob("lib/python3*/*-packages/pysyncobj"))
         if not found:

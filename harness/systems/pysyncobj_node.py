@@ -30,7 +30,7 @@ LEADER = 2
 
 
 class Dict(ReplDict):  # type: ignore[misc]  # the library has no types
-    """The library's dict, with operations that read and write in one entry of the log."""
+    """PySyncObj's replicated dict, extended to execute a whole request atomically as one Raft log entry."""
 
     @replicated  # type: ignore[untyped-decorator]
     def execute(self, request: str) -> dict[str, Any]:
@@ -123,7 +123,7 @@ def wait(seconds: Any) -> None:
 def main() -> None:
     settings = json.loads(sys.argv[1])
     if "FAKETIME_TIMESTAMP_FILE" in os.environ:
-        # libfaketime 0.9.10 breaks the system call by which Python 3.11 and later sleep
+        # libfaketime 0.9.10 breaks ``time.sleep`` on Python 3.11 and later.
         time.sleep = wait
     node = Node(settings)
 

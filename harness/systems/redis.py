@@ -1,8 +1,8 @@
 """Redis with Sentinel (Debian: redis-server, redis-sentinel): asynchronous replication, every append fsynced.
 
-Each member is a server and a sentinel. A client asks its member's sentinel for the master and sends requests only
-there; a server that is no master refuses. If a master is cut off and the others elect another one, writes that it
-acknowledged and had not replicated are lost, as Redis's documentation says. The harness must find that.
+Each member runs a Redis server and a sentinel. A client asks its member's sentinel for the master's address and sends
+requests there; requests that reach a replica fail. As Redis documents, a failover loses writes that the old master
+acknowledged but had not replicated. The harness is expected to detect this loss.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ class RedisClient:
         server = self.servers[await self.master()]
         commands, read = make(body)
         try:
-            # ROLE in the same transaction shows whether this is the master: replicas would answer reads
+            # Replicas also answer reads, so include ROLE in the transaction to verify that this is the master.
             replies = await server.atomic([("ROLE",), *commands])
         except RespError as e:
             if str(e).split(" ", 1)[0] in REFUSALS:
@@ -90,7 +90,7 @@ class RedisClient:
         Otherwise a sentinel may begin a failover before it knows the replicas, and has to abort it.
         """
         if not self._discovery_sped_up:
-            with suppress(RespError):  # before version 7
+            with suppress(RespError):  # Redis 6 and earlier lack this command
                 await self.sentinel.command("SENTINEL", "DEBUG", "INFO-PERIOD", INFO_MS)
             self._discovery_sped_up = True
 
@@ -261,8 +261,7 @@ class Redis(Adapter):
         leads, epoch = role_reply[0] == b"master", int(facts["config-epoch"])
         if leads and facts["ip"] == place.address:
             client.master_epoch = epoch
-        # a promoted server counts as leader from the time when its sentinel names it master until its own role
-        # changes
+        # Report a server as leader once its sentinel has named it master, and until the server itself steps down.
         leading = {"role": "leader", "term": client.master_epoch} if client.master_epoch is not None else None
         following = {"role": "candidate" if leads else "follower", "term": epoch}
         if not leads:

@@ -1,7 +1,7 @@
-"""Finds adapters: the built-in ones, those of entry points in the group ``splitbrain.systems``, and files.
+"""Looks up adapters: built in, registered under the entry point group ``splitbrain.systems``, or in a user's file.
 
-A system whose name ends with ``.py`` is a file that has a ``Client`` of three functions
-(harness/systems/user_file.py), or a whole ``ADAPTER``.
+A system name ending in ``.py`` is the path of a file that defines either a ``Client`` class
+(harness/systems/user_file.py) or an ``ADAPTER`` object.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ def adapter(spec: RunSpec) -> Adapter | None:
 
 
 def described(spec: RunSpec) -> System | None:
-    """Return the description of the protocol that the project's own nodes run; None for other systems."""
+    """Return the run's ``System`` definition, or None if the run tests an external binary or uses an adapter."""
     return SYSTEMS.get(spec.system) if spec.bin is None and adapter(spec) is None else None
 
 
@@ -58,7 +58,7 @@ def _from_file(name: str) -> Adapter:
 @cache
 def _loaded(name: str, path: Path, version: int) -> Adapter:
     del version  # only part of the cache's key, so that a changed file is loaded again
-    # Let the file import modules beside it. Its folder goes last, so that a queue.py cannot shadow the standard one.
+    # Let the user's file import sibling modules. Append, so that they cannot shadow the standard library.
     if str(path.parent) not in sys.path:
         sys.path.append(str(path.parent))
     try:

@@ -36,7 +36,7 @@ class Resp:
         return _raise_on_error(found)
 
     async def _exchange(self, commands: list[tuple[str | int, ...]]) -> list[Any]:
-        """Send several commands at once. Returns their replies, errors among them."""
+        """Send the commands as a pipeline and return their replies. Error replies are returned, not raised."""
         async with self._connections.one() as (reader, writer):
             writer.write(b"".join(map(encode, commands)))
             return [await _reply(reader) for _ in commands]

@@ -1,4 +1,4 @@
-"""Connections to one address that are kept open for later requests, one request at a time each."""
+"""A pool of reusable connections to one address. Each connection carries one request at a time."""
 
 from __future__ import annotations
 

@@ -1,8 +1,7 @@
-"""Runs the client of a client file. Its requests block, so each runs in a thread, on a connection of its own.
+"""Runs a user's blocking ``Client`` class. Each concurrent request gets its own thread and connection.
 
-``invoke`` gets the body of a Maelstrom request, ``{"type": "read", "key": 3}``. Its result becomes the reply: False
-means that the request had no effect; a mapping is the reply itself; any other value is the answer that the request
-asks for.
+``Client.invoke`` receives a Maelstrom request body, such as ``{"type": "read", "key": 3}``. It returns False if the
+request had no effect, a dict to use as the reply body, or a plain result such as the value read.
 
 If ``open`` fails, the request was not sent, and counts as refused. If ``invoke`` fails, the outcome is unknown,
 unless it raises RefusedError; the client is then closed, and another one opened.
@@ -50,7 +49,7 @@ NULLABLE_REPLIES = ("read", "dequeue", "claim")
 
 
 async def run_in_thread(call: Callable[[], T]) -> T:
-    """Run ``call`` in a thread and return or raise its outcome. The end of the run does not wait for the thread."""
+    """Run ``call`` in a daemon thread, and return its result or raise its exception."""
     loop = asyncio.get_running_loop()
     done: asyncio.Future[T] = loop.create_future()
 
@@ -65,7 +64,7 @@ async def run_in_thread(call: Callable[[], T]) -> T:
             put = partial(done.set_exception, e)
         except SystemExit as e:
             put = partial(done.set_exception, RuntimeError(f"it called exit({e.code!r})"))
-        with suppress(RuntimeError):  # the run is over
+        with suppress(RuntimeError):  # the event loop is already closed
             loop.call_soon_threadsafe(deliver, put)
 
     threading.Thread(target=work, daemon=True).start()
@@ -75,8 +74,8 @@ async def run_in_thread(call: Callable[[], T]) -> T:
 class ThreadedClient:
     """An asynchronous client backed by a pool of the user's blocking ``Client`` objects.
 
-    ``make`` creates such an object, the items of ``attributes`` are set on it, and it connects to ``door``, a
-    (host, port) pair. Exceptions in ``unsure`` mean that the outcome of a request is unknown.
+    Each object is created by ``make``, given the ``attributes``, and connected to the (host, port) pair ``door``. The
+    exception types in ``unsure`` mean that the outcome of a request is unknown.
 
     Requests with the same ``owner`` use the same object, since a lock may be tied to a connection. If ``make.alone``
     is true, each workload client gets its own object.
@@ -106,7 +105,7 @@ class ThreadedClient:
             try:
                 return self._invoke(body, owner)
             finally:
-                with suppress(RuntimeError):  # the run is over
+                with suppress(RuntimeError):  # the event loop is already closed
                     loop.call_soon_threadsafe(self._slots.release)
 
         loop = asyncio.get_running_loop()

@@ -1,4 +1,5 @@
-"""A system in ten lines: a file with an ``image`` (or a ``command``), a ``port``, and a ``Client`` that blocks.
+"""Builds an adapter from a user's file that defines an ``image`` or ``command``, a ``port``, and a blocking
+``Client``.
 
     image, port = "kvd", 9000
 
@@ -7,8 +8,8 @@
         def invoke(self, op): ...
         def close(self): ...
 
-harness/systems/user_client.py sends its requests. The file may have more functions for its cluster, which block as
-well: docs/your-system.md lists them.
+harness/systems/user_client.py runs the ``Client``. The file may also define blocking hook functions, which are listed
+in docs/your-system.md.
 """
 
 from __future__ import annotations
@@ -31,7 +32,9 @@ HOOK_KEYWORDS = ("config", "workload", "histories", "folders")
 
 
 class ClientFileAdapter(Adapter):
-    """An adapter made from a file with a ``Client``. Raises ValueError, one line, if the file lacks something."""
+    """An adapter built from a user's file that defines a ``Client``. Raises ValueError if a required definition is
+    missing.
+    """
 
     def __init__(self, name: str, namespace: Mapping[str, Any]) -> None:
         self.name = name
@@ -112,10 +115,10 @@ class ClientFileAdapter(Adapter):
         return self._files
 
     def clocks(self, config: Mapping[str, Any]) -> tuple[str, ...]:
-        """Return the programs that must obey libfaketime for clock faults to be possible: those that the file names.
+        """Return the programs that must work with libfaketime for clock faults to be enabled.
 
-        If the file names none, clock faults are possible only if the members report their clocks. If they do not, the
-        result is ``("",)``: no program has an empty name, so clock faults are refused.
+        If the user's file neither lists programs nor provides a way to read a member's clock, return ``("",)``. This
+        invalid program name disables clock faults.
         """
         del config
         return self.programs or (() if self.tells_clock() else ("",))
@@ -124,7 +127,9 @@ class ClientFileAdapter(Adapter):
         return "clock" in self._hooks
 
     async def clock(self, client: Client) -> int | None:
-        """Call the function ``clock`` of the user's file, which returns seconds since 1970."""
+        """Return the member's wall clock in ns, using the user's ``clock`` hook, which returns Unix time in
+        seconds.
+        """
         if not self.tells_clock():
             return None
         assert isinstance(client, ThreadedClient)
@@ -136,7 +141,7 @@ class ClientFileAdapter(Adapter):
 
     def client(self, place: Place) -> Client:
         values: dict[str, Any] = {"config": place.config} if self.settings else {}
-        if not callable(getattr(self._make, "workload", None)):  # do not replace a method of that name
+        if not callable(getattr(self._make, "workload", None)):  # keep a user-defined ``workload`` method
             values["workload"] = place.workload
         values["members"] = {name: place.door(self.port(), name) for name in place.addresses}
         if place.histories is not None:
@@ -173,8 +178,9 @@ class ClientFileAdapter(Adapter):
         return {name: place.door(self.port()) for name, place in places.items()}
 
     async def probe(self, place: Place, client: Client) -> list[Event]:
-        """Call the functions ``ready`` and ``leads`` of the user's file, if it has them. ``leads`` may return the
-        term of a leader.
+        """Return the member's readiness and role as events, using the user's optional ``ready`` and ``leads`` hooks.
+
+        For a leader, ``leads`` returns either True or the term number.
         """
         del client
         if place.helper:
@@ -186,7 +192,7 @@ class ClientFileAdapter(Adapter):
             )
         if "leads" in self._hooks:
             leads = await self._call("leads", {place.name: place}, *door)
-            term = 0 if isinstance(leads, bool) else int(leads or 0)  # True: a leader without a term
+            term = 0 if isinstance(leads, bool) else int(leads or 0)  # a boolean result gives no term
             events.append(role(leads=leads is not False and leads is not None, term=term))
         return events
 
@@ -197,7 +203,7 @@ class ClientFileAdapter(Adapter):
 
 
 def _parameters(function: Callable[..., Any]) -> set[str]:
-    """Return the names of a function's parameters; none if Python does not know them."""
+    """Return the names of a function's parameters, or an empty set if its signature cannot be inspected."""
     try:
         return set(inspect.signature(function).parameters)
     except (TypeError, ValueError):

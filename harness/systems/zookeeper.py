@@ -1,16 +1,15 @@
-"""ZooKeeper 3.8 (Debian: zookeeper), by its own protocol.
+"""The adapter for ZooKeeper 3.8 (Debian: zookeeper), using its native wire protocol.
 
-Writes go through the leader. Each server answers reads from its own data, which may be stale; ``reads`` chooses what
-precedes them:
+Writes go through the leader. Each server answers reads from its local data, which may be stale. The ``reads`` setting
+selects what the client does before each read:
 
 | reads | before a read | reads are |
 |---|---|---|
-| ``ordered`` | a write to a znode that exists only for this, through a quorum | linearizable |
-| ``sync`` | ``sync`` with the leader, which asks no others | linearizable, unless there is a newer leader |
+| ``ordered`` | a quorum write to a dummy znode | linearizable |
+| ``sync`` | ``sync`` with the leader, without a quorum check | linearizable, unless there is a newer leader |
 | ``local`` | nothing | stale at times |
 
-A server executes the requests of one session in order, so a read that follows a write on it sees all that was written
-before that.
+A server executes a session's requests in order, so a read after the dummy write sees all earlier writes.
 """
 
 from __future__ import annotations
@@ -69,10 +68,9 @@ serves no requests meanwhile, even if the others have elected another leader.
 
 
 def properties(tick_ms: int) -> list[str]:
-    """Make the Java properties for elections and logging.
+    """Return the JVM ``-D`` flags that configure ZooKeeper's logging and scale its election timeouts to ``tick_ms``.
 
-    They give elections time-outs that depend on the tick, like all others. By default an election waits 5 s for a
-    peer that does not answer, and up to 60 s between two notifications.
+    The defaults ignore the tick: 5 s to connect to a peer, and up to 60 s between election notifications.
     """
     logger = "org.slf4j.simpleLogger"
     values = {
@@ -90,10 +88,10 @@ def path(key: Any) -> str:
 
 
 class ZooClient:
-    """The sessions with one member, each for one request at a time. A session is closed when a request on it fails.
+    """A client with a pool of sessions to one ZooKeeper server. Each session carries one request at a time.
 
-    Reads and writes use different sessions. When a member loses its quorum, its writes fail, so their sessions are
-    closed, and no new session can begin without a quorum. The sessions of reads stay open, so reads can go on.
+    A failed request closes its session, and opening a session requires a quorum. Reads and writes therefore use
+    separate sessions, so that reads can continue on a server that has lost its quorum.
     """
 
     def __init__(self, place: Place) -> None:
@@ -142,8 +140,9 @@ class ZooClient:
         return {}
 
     async def cas(self, session: Session, body: dict[str, Any]) -> dict[str, Any]:
-        """Compare and set. The value to compare may be read from a stale server. Its version is then stale too, so
-        the write is refused.
+        """Compare and set: read the znode, compare its value, and write only if its version is unchanged.
+
+        The version check also rejects the write if the read was stale.
         """
         key = path(body["key"])
         data, version = await session.get(key)
@@ -233,15 +232,15 @@ class ZooKeeper(Adapter):
         return ZooClient(place)
 
     async def probe(self, place: Place, client: Client) -> list[Event]:
-        """Ask the server for its status (``srvr``): whether it leads, and its last zxid, whose upper half is the
-        epoch.
+        """Return the server's role and epoch (the upper 32 bits of its last zxid), using the ``srvr`` admin
+        command.
         """
         del place
         assert isinstance(client, ZooClient)
         status = await ask_word(*client.door, "srvr")
         mode, zxid = re.search(r"Mode: (\w+)", status), re.search(r"Zxid: 0x([0-9a-f]+)", status)
         if mode is None or zxid is None:
-            return []  # it serves no requests now
+            return []  # the server is not currently serving requests
         return [role(leads=mode[1] == "leader", term=int(zxid[1], 16) >> 32)]
 
     def formed(self, seen: Mapping[str, Mapping[str, dict[str, Any]]]) -> bool:

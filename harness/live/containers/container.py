@@ -1,6 +1,6 @@
 """A container as a node of a live cluster: it can be killed, paused, limited, and started again.
 
-When it ends, its log is written to the node's folder before the cluster learns of the end.
+When the container exits, its log is copied to the node's folder before the cluster is notified.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ Watch = Callable[[str, Callable[[int], None]], None]
 
 
 class ContainerMember(LocalData):
-    """The common part of members in containers (harness/live/members/member.py). Subclasses start them."""
+    """The base class of cluster members that run in containers. Subclasses implement starting the container."""
 
     def __init__(self, name: str, folder: Path, watch: Watch, on_exit: OnExit) -> None:
         self.name = name
@@ -54,10 +54,10 @@ class ContainerMember(LocalData):
         """the container whose log was last copied to the node's folder, and how many bytes were copied"""
 
     async def _begun(self, begin: Callable[[], Awaitable[None]]) -> bool:
-        """Start the container by calling ``begin``. Return False if it exited meanwhile (``on_exit`` has then been
-        called).
+        """Start the container by calling ``begin``, and return whether it is still running.
 
-        Docker errors, OSError and RemoteError from ``begin`` are otherwise raised as StartError.
+        If the container has already exited, ``on_exit`` has been called. In all other cases a Docker error, OSError
+        or RemoteError from ``begin`` is re-raised as StartError.
         """
         self._ended = asyncio.Event()
         self._ending = None
@@ -73,14 +73,14 @@ class ContainerMember(LocalData):
         return True
 
     def _attend(self) -> None:
-        """Mark the member as up and watch for its end. Call it before the container starts."""
+        """Mark the member as up and subscribe to its container's exit. Must be called before the container starts."""
         loop = asyncio.get_running_loop()
         self._watch(self.container.id, lambda status: self._died(loop, status))
         self.up = True
 
     async def kill(self) -> None:
         if self.up:
-            with suppress(*TROUBLE):  # it may have ended by itself
+            with suppress(*TROUBLE):  # the container may have exited already
                 await asyncio.to_thread(self.container.kill)
             await self._ended.wait()
 
@@ -121,7 +121,7 @@ class ContainerMember(LocalData):
             try:
                 await asyncio.to_thread(limit_memory, self.container, headroom_kb)
             except TROUBLE as e:
-                if self.up:  # the limit may have killed it already
+                if self.up:  # ignore the error if the new limit killed the container
                     raise RemoteError(f"{self.name}: {one_line(e)}") from e
 
     async def _settled(self) -> None:
@@ -151,7 +151,7 @@ class ContainerMember(LocalData):
     def _collect(self) -> None:
         """Append new output from the container's log, which spans all its restarts, to the node's ``stderr.log``."""
         container = self.container
-        if container is None:  # it may have been removed before its end was reported
+        if container is None:  # the container was removed before its exit was reported
             return
         written = container.logs()
         known, length = self._logged
@@ -161,11 +161,11 @@ class ContainerMember(LocalData):
 
 
 def limit_memory(container: Any, headroom_kb: int | None) -> None:
-    """Let a container use this much more memory than now, and no swap; None: no limit. Blocking.
+    """Limit a container's memory to its current usage plus ``headroom_kb``, without swap. None removes the limit.
 
-    Files in the page cache do not count as used, since the kernel can take them back. The kernel counts some memory
-    before it is used, about 64 pages for each processor, so this limit is not exact. If the container's process is on
-    this machine, its address space is limited as well. Raises the engine's errors.
+    Current usage excludes the page cache, which the kernel can reclaim. The limit is approximate, because the kernel
+    charges about 64 pages per CPU in advance. If the container runs on this machine, the address space of its process
+    is limited too. This call blocks, and Docker errors propagate.
     """
     limit = NO_LIMIT
     if headroom_kb is not None:
@@ -178,7 +178,7 @@ def limit_memory(container: Any, headroom_kb: int | None) -> None:
             container.update(mem_limit=limit, memswap_limit=limit)
             break
         except docker.errors.APIError:
-            # the engine refuses a limit below what is in use, which may have grown meanwhile
+            # Docker rejects a limit below the current usage, which may have grown. Retry with a higher limit.
             if headroom_kb is None or attempt == ATTEMPTS - 1:
                 raise
             limit += STEP

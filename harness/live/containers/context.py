@@ -21,9 +21,7 @@ from harness.errors import UsageError, one_line
 
 
 class Certificates(TLSConfig):  # type: ignore[misc]  # the SDK has no types
-    """TLS certificates that are used even if REQUESTS_CA_BUNDLE is set. The library ``requests`` would otherwise use
-    the certificates that this variable names.
-    """
+    """A Docker TLS configuration whose certificates take precedence over the REQUESTS_CA_BUNDLE variable."""
 
     def configure_client(self, client: Any) -> None:
         super().configure_client(client)
@@ -48,7 +46,7 @@ class _Meta(msgspec.Struct, rename="pascal"):
 
 
 def where() -> tuple[str | None, Certificates | None]:
-    """Return the engine's address and its certificates; None: the SDK's default. Raises UsageError, one line."""
+    """Return the Docker engine's URL and TLS certificates, each None to use the SDK's default. Raises UsageError."""
     host = os.environ.get("DOCKER_HOST")
     try:
         if host:
@@ -64,7 +62,7 @@ def is_here(url: str | None) -> bool:
 
 
 def _of_environment() -> Certificates | None:
-    """Read DOCKER_TLS_VERIFY and DOCKER_CERT_PATH."""
+    """Return the TLS configuration given by DOCKER_TLS_VERIFY and DOCKER_CERT_PATH, or None if there is none."""
     tls = docker.utils.kwargs_from_env().get("tls")
     return Certificates(tls.cert, tls.ca_cert, tls.verify) if tls else None
 

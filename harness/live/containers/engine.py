@@ -1,8 +1,7 @@
-"""The container engine: connects to it, labels what this harness creates, and removes what dead harnesses have left.
+"""Connects to Docker, labels the resources that a run creates, and removes those left by dead harness processes.
 
-Containers and networks have the label ``splitbrain.harness`` with the process id and start time of the harness that
-created them (PID:START), and a label with the name of its machine. The names of temporary files of runs and image
-builds contain PID and START as well.
+Containers and networks are labelled with their creator's machine name and with its pid and start time
+(``splitbrain.harness=PID:START``). The names of temporary files also contain PID and START.
 """
 
 from __future__ import annotations
@@ -44,7 +43,7 @@ FIRST_ADDRESS = 10
 TROUBLE = (
     docker.errors.DockerException,
     requests.exceptions.RequestException,
-    docker.credentials.errors.StoreError,  # raised if a helper that config.json names is missing
+    docker.credentials.errors.StoreError,  # a credential helper named in config.json is missing
 )
 REMOVED = (404, 409)
 """status codes of the engine for a thing that somebody else has removed, or is removing"""
@@ -65,11 +64,10 @@ def is_there() -> bool:
 
 
 class Engine:
-    """A connection to the container engine. Raises UsageError, one line, if none answers.
+    """A connection to the Docker engine. The constructor raises UsageError if the engine is unreachable.
 
-    ``here``: the engine runs on this machine, or shares its files and ports as Docker Desktop does. ``address``: the
-    address at which the harness reaches published ports. ``publish``: the address on the engine's machine at which
-    containers publish them.
+    ``here`` is true if the engine shares this machine's files and ports (a local engine or Docker Desktop).
+    Containers bind their published ports to ``publish``, and the harness connects to these ports at ``address``.
     """
 
     def __init__(self) -> None:
@@ -108,7 +106,7 @@ async def held(nodes: int) -> AsyncIterator[Engine]:
     Raises UsageError if Docker is unreachable.
     """
     engine = Engine()
-    # the default executor has a few threads for each processor: too few for a call to each container at once
+    # The default thread pool is too small to make blocking calls to all containers concurrently.
     asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(2 * nodes + 4))
     try:
         try:
@@ -165,7 +163,10 @@ def remove_own(client: Any) -> None:
 
 
 def make_network(client: Any, name: str, marks: dict[str, str]) -> tuple[Any, str]:
-    """Make a network for up to 250 fixed addresses. Returns it and its prefix (``198.18.7``). Raises UsageError."""
+    """Create a Docker network for up to 250 static addresses. Raises UsageError.
+
+    Return the network and its address prefix, such as ``198.18.7``.
+    """
     # Start at a pid-dependent subnet, so that concurrent harness processes rarely collide.
     first = os.getpid() % SUBNETS
     last: BaseException | None = None
@@ -190,7 +191,7 @@ def make_network(client: Any, name: str, marks: dict[str, str]) -> tuple[Any, st
 
 
 def _root(error: BaseException) -> BaseException:
-    """Return the first cause of an error: "Connection refused", without the library's layers around it."""
+    """Return the root cause of a wrapped exception, such as the underlying "Connection refused"."""
     while (inner := error.__cause__ or error.__context__) is not None:
         error = inner
     return error

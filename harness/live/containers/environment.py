@@ -4,8 +4,8 @@ The harness controls the links between nodes in one of two ways (``options.links
 
 | | ``inside`` | ``gateway`` |
 |---|---|---|
-| needs | root, and the engine's processes on this machine | containers that can dial this machine |
-| a node dials | its peers or, if there are proxies, its own loopback, where they listen | proxies on this machine |
+| needs | root and a local Docker engine | containers that can connect to this machine |
+| nodes connect to | their peers, or proxies on the node's loopback interface | proxies on this machine |
 | partitions | packet filters in the nodes' networks | proxies |
 | link faults | netem in the nodes' networks, or proxies with sockets in the nodes' networks | proxies |
 
@@ -13,7 +13,7 @@ The engine runs on this machine, or shares its folders and ports as Docker Deskt
 ``harness/live/containers/hosts.py``.
 
 Containers and networks carry labels (harness/live/containers/engine.py). They are removed when the run ends or, if
-the harness was killed, by the next sweep.
+the harness was killed, by the next cleanup of orphans.
 """
 
 from __future__ import annotations
@@ -84,9 +84,7 @@ def check(subject: Subject) -> None:
 
 
 class Containers:
-    """The containers of one run. The function ``containers`` makes and removes them. Blocking calls run in threads of
-    the loop's executor.
-    """
+    """The Docker containers and network of one run. Use the context manager ``containers`` to create an instance."""
 
     def __init__(self, subject: Subject, folder: Path, host: Engine, image: str) -> None:
         spec, streams = subject.spec, subject.streams
@@ -146,7 +144,7 @@ class Containers:
         Raises UsageError if the run asks for netem and this machine cannot do it.
         """
         asked = self._spec.options.get("link_faults")
-        # only proxies can add the latency that links have without faults (``options.latency``)
+        # The base latency of links (``options.latency``) is implemented only by the proxies.
         if asked == "proxies" or (asked is None and self._spec.options.get("latency")):
             return False
         here = LocalRemote("this machine")
@@ -250,10 +248,10 @@ class Containers:
 
 
 async def reachable(names: tuple[str, ...], streams: Streams, gateway: str) -> LinkProxies:
-    """Open proxies that containers can dial.
+    """Start link proxies on an address that containers can connect to.
 
-    They listen at the gateway of the containers' network if that is an address of this machine. Otherwise (Docker
-    Desktop) they listen on the loopback, which containers reach by a name.
+    The proxies listen on ``gateway``, the gateway of the Docker network, if that address belongs to this machine.
+    Otherwise (Docker Desktop) they listen on loopback, which containers reach through a special host name.
     """
     proxies = LinkProxies(names, streams, gateway, gateway)
     try:
@@ -300,7 +298,7 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
 
 
 class Exits:
-    """A thread that reads the engine's events, and reports the containers of this harness that end."""
+    """A thread that follows Docker's event stream and reports when this process's containers exit."""
 
     def __init__(self, client: Any, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
@@ -312,7 +310,9 @@ class Exits:
         threading.Thread(target=self._read, daemon=True, name="splitbrain-exits").start()
 
     def watch(self, container: str, ended: Callable[[int], None]) -> None:
-        """Have ``ended`` called when the container ends. Call this before it starts."""
+        """Register ``ended`` to be called with the container's exit status. Register before starting the
+        container.
+        """
         self._watched[container] = ended
 
     def close(self) -> None:

@@ -1,8 +1,8 @@
-"""Forwards the socket of an engine behind ``ssh://`` to a socket of this machine, by ssh(1).
+"""Forwards the socket of a remote Docker engine (an ``ssh://`` URL) to a local socket by running ssh(1).
 
-So the user's own ssh settings apply, as they do for the ``docker`` command; but ssh asks no questions here, and
-refuses a host whose key is not known whatever the settings say. One connection carries everything, and is made again
-when it is lost. The remote command reads from the harness, so it ends when the harness ends, even by a kill.
+The user's ssh configuration applies, except that ssh never prompts and always rejects unknown host keys. All traffic
+shares one connection, which is re-established if it drops. The ssh session ends when its stdin closes, so it cannot
+outlive the harness.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
 """Treats containers on a remote Docker engine as the hosts of a run (harness/live/hosts/fleet.py).
 
-Such an engine shares no folder and no clock with this machine, and its published ports may be out of reach. So the
-main process of each container only sleeps, and the engine runs further commands in the container: they start the
-node, watch it and talk to it. Partitions are made by iptables in the container if the image has it. All other link
-faults are made by relays, which are proxies beside the nodes (harness/live/hosts/relay.py).
+A remote engine shares no files or clock with this machine, and its published ports may be unreachable. Each container
+therefore idles, and the harness uses ``docker exec`` to start, monitor and talk to the node inside. Partitions use
+iptables if the image has it. All other link faults use a proxy that runs next to each node
+(harness/live/hosts/relay.py).
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ def check(spec: RunSpec) -> None:
 
 
 class ContainerHosts:
-    """The containers of one run."""
+    """The containers on a remote Docker engine that serve as the hosts of one run."""
 
     def __init__(self, spec: RunSpec, folder: Path, streams: Streams, host: Engine) -> None:
         self._host = host
@@ -57,7 +57,9 @@ class ContainerHosts:
         self._network = f"splitbrain-{os.getpid()}-{streams.stream('network').bits() >> 40:06x}"
 
     def open(self) -> Found:
-        """Make the containers; blocking. Raises UsageError, and the engine's errors (``TROUBLE``)."""
+        """Create the containers and return them as hosts. This call blocks, and raises UsageError or a Docker
+        error.
+        """
         client = self._host.client
         image = ensure(client, self._base)
         _, prefix = engine.make_network(client, self._network, self._marks)
@@ -71,8 +73,8 @@ class ContainerHosts:
         with ThreadPoolExecutor(len(self._names)) as pool:
             machines = list(pool.map(made, range(len(self._names)), self._names))
         facts = everywhere(machines, Machine.probe)
-        # All containers have the same clock. One reading serves all of them, so that the events of all nodes stay in
-        # order.
+        # The containers share a clock, so measure its offset only once. Separate estimates could reorder events from
+        # different nodes.
         ahead = ahead_ns(machines[0].feed("none", 0, 0))
         for machine in machines:
             machine.ahead_ns = ahead

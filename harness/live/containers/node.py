@@ -1,8 +1,8 @@
 """A built-in node in a container. The container is reused across restarts, keeping its address and data.
 
-The container starts first, then the harness sets up the faults in force on its network, and then it creates a file in
-the node's folder, the gate. The node sends nothing before it sees this file. (A named pipe would not do: Docker
-Desktop shares none with its containers.) The harness reaches the node through a port that the engine publishes.
+After starting the container, the harness applies the active network faults and then creates the file ``gate`` in the
+node's folder. The node sends nothing until this file exists. (Docker Desktop cannot share a named pipe with a
+container, hence the plain file.) The harness connects to the node through a published port.
 """
 
 from __future__ import annotations
@@ -91,7 +91,7 @@ class GatedMember(ContainerMember):
         await self._place.connect(self.name, self.container)
 
     def _start(self) -> None:
-        if self._limited:  # the memory limit was computed for the previous process
+        if self._limited:  # remove the memory limit, which was based on the previous process's usage
             limit_memory(self.container, None)
             self._limited = False
         self.container.start()
@@ -104,7 +104,9 @@ class GatedMember(ContainerMember):
         }
 
     async def _listening(self) -> None:
-        """Wait up to ``LISTEN_S`` for the node's health page. If it never answers, ``init`` will fail as well."""
+        """Wait up to ``LISTEN_S`` for the node's /healthz to respond. A timeout raises no error here, because the
+        following ``init`` request will fail.
+        """
         loop = asyncio.get_running_loop()
         deadline = loop.time() + LISTEN_S
         while self.up and loop.time() < deadline:

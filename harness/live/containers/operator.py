@@ -23,11 +23,10 @@ HAND_OVER_S = 2.0
 
 
 def change(play: Play, cluster: str, *, come: str | None = None, go: str | None = None) -> str:
-    """Change the members. ``come``: the member to add (empty: one with the next free name). ``go``: the member to
-    remove. If both are given, ``come`` replaces ``go``.
+    """Add the member ``come`` to the cluster, remove the member ``go``, or replace ``go`` with ``come``.
 
-    A new node is started first, and the data of a removed one are deleted. Returns the new member's name, or raises
-    UsageError.
+    If ``come`` is "", the next unused name is chosen. A new node is started before it is added, and a removed node's
+    data are deleted. Return the new member's name, or "" if none was added. Raises UsageError.
     """
     nodes = look(play, cluster)
     system = play.system(cluster)

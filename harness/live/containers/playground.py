@@ -63,9 +63,7 @@ class Wanted(msgspec.Struct, frozen=True):
         return [f"n{i}" for i in range(self.nodes)]
 
     def book(self) -> list[str]:
-        """List the names that nodes of the cluster may have. If the system's members can change, there are twice as
-        many names as nodes, for members that join later.
-        """
+        """Return all possible node names: the initial ones, plus as many spares if membership can change."""
         changes = SYSTEMS[self.system].membership is not None
         return [f"n{i}" for i in range(2 * self.nodes if changes else self.nodes)]
 
@@ -121,9 +119,7 @@ class Play(Protocol):
         ...
 
     def join(self, name: str, node: str) -> None:
-        """Start a node that is to join the cluster. It may have the name of an original member that has been
-        removed.
-        """
+        """Start ``node`` so that it can join the cluster ``name``. The name of a removed member may be reused."""
         ...
 
     def end(self, name: str, node: str) -> None:
@@ -200,8 +196,9 @@ def fetch_health(node: PlayNode) -> Health | None:
 
 
 def signing_keys(wanted: Wanted, folder: Path) -> dict[str, Path]:
-    """Make keys below ``folder`` if members sign their messages. Returns the folder of each owner of a key. Raises
-    OSError.
+    """Generate signing keys under ``folder`` for the nodes and clients, and return each owner's key folder.
+
+    The result is empty if the system does not sign its messages. Raises OSError.
     """
     make_keys = SYSTEMS[wanted.system].make_keys
     if make_keys is None:
@@ -354,7 +351,7 @@ class DockerPlay:
 
 
 def packed(keys: Path) -> bytes:
-    """Pack a folder of keys into an archive that belongs to the image's user."""
+    """Return a tar archive of the folder ``keys``, with its files owned by the user that nodes run as."""
 
     def owned(member: tarfile.TarInfo) -> tarfile.TarInfo:
         member.uid, member.gid = map(int, USER.split(":"))
@@ -434,7 +431,9 @@ class ProcessPlay:
         (self._root / name / STATE_FILE).write_bytes(msgspec.json.encode(running))
 
     def _plan(self, name: str) -> Plan:
-        """Read the plan of a cluster. Raises UsageError for a cluster that an earlier version made."""
+        """Read the cluster's saved launch parameters. Raises UsageError if there are none (older releases saved
+        none).
+        """
         try:
             return msgspec.json.decode((self._root / name / PLAN_FILE).read_bytes(), type=Plan)
         except (OSError, msgspec.MsgspecError) as e:
@@ -474,7 +473,7 @@ class ProcessPlay:
         return fetch_health(node)
 
     def down(self, name: str) -> int:
-        """End the processes, which may finish their requests first, and delete the cluster's folder."""
+        """Shut the nodes down gracefully, delete the cluster's folder, and return the number of nodes."""
         running = self._running(name)
         end(running)
         shutil.rmtree(self._root / name, ignore_errors=True)

@@ -6,10 +6,10 @@
 | power | discards what a node has not synced |
 | resources | limits processor time and memory |
 | faketime | sets the wall clocks of foreign programs |
-| sleep_fix | keeps their sleeps working under libfaketime 0.9.10 |
-| lazyfs | power losses of foreign systems: mounts members' folders over FUSE, and sweeps old mounts |
+| sleep_fix | works around broken sleep calls in libfaketime 0.9.10 |
+| lazyfs | simulates power loss for third-party systems by mounting their data folders over FUSE |
 | mount | the process that serves a member's folder over FUSE, for `lazyfs` |
-| unsynced | knows what in a folder is durable, and what a power loss leaves |
-| netem | link faults that the kernel does: delay, loss, rate |
+| unsynced | tracks a folder's unsynced changes so that a power loss can revert them |
+| netem | delays, drops and rate-limits packets in the kernel |
 | firewall | cuts links by packet filters on the receiving side |
 """

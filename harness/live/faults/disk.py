@@ -1,10 +1,9 @@
-"""Damages the data of a node that is down, by a shell script on its machine, and undoes it.
+"""Corrupts or wipes a stopped node's data, and restores them, by running shell scripts on the node's machine.
 
-The script copies the largest file of the node's folder aside, changes it, counts the differences, and copies the
-damaged version too. To undo the damage, the original is put back, but only if the file still equals the damaged
-version. If the file differs, the node has gone on with the damaged data, and keeps them.
+Corruption alters the largest file in the data folder and saves copies of the original and the corrupted version. The
+original is restored only if the node has not modified the corrupted file since.
 
-For a lost disk the whole folder is moved aside. It is put back for a node that refused to start without it.
+A wipe moves the whole folder aside. The folder is restored if the node refuses to start without its data.
 """
 
 from __future__ import annotations

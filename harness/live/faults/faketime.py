@@ -1,11 +1,10 @@
 """Skews the wall clock of third-party programs with libfaketime, which reads an offset from a file on each call.
 
-The file is replaced by rename, so every reading is whole. Only the wall clock is wrong: CLOCK_MONOTONIC stays as it
-is. For a clock that runs too fast or too slow, the offset changes in small steps. What the node's clock shows is
-measured by a child process that has the same library and reads the same file.
+The offset file is replaced atomically. CLOCK_MONOTONIC is unaffected. Drift is simulated by changing the offset in
+small steps. A helper process that uses the same offset file measures the resulting clock.
 
-Limits of the library: programs that do not ask the C library for the time (static ones, Go's) keep their clock, and
-are refused. Version 0.9.10 breaks some sleeps, which sleep_fix.py mends if there is a C compiler.
+Statically linked programs and Go programs bypass libfaketime, so clock faults are rejected for them. libfaketime
+0.9.10 breaks some sleep calls; sleep_fix.py works around this if a C compiler is available.
 """
 
 from __future__ import annotations
@@ -56,11 +55,10 @@ def library() -> str | None:
 
 
 def preload(library: str | None) -> str:
-    """Make the value of LD_PRELOAD: libfaketime, and after it the C library, so that the C library's allocator is
-    used.
+    """Return the LD_PRELOAD value that loads libfaketime (``library``) followed by libc.
 
-    With another allocator there may be a deadlock. jemalloc, which Debian's Redis has, asks for the time while it
-    starts, and libfaketime allocates memory while it starts. Each then waits for the other.
+    Preloading libc forces the use of its malloc. jemalloc, used by Debian's Redis, would deadlock at startup: its
+    initialisation reads the clock, while libfaketime's initialisation allocates memory.
     """
     return f"{library} libc.so.6" if library else ""
 
@@ -79,7 +77,7 @@ def refusal(binary: str) -> str:
     with whole:
         if head.startswith(ELF) and not any(loader in head for loader in LOADERS):
             return f"{binary} is statically linked: it loads no libfaketime"
-        # Search the whole file for Go's build-info marker: in etcd it is 21 MB in.
+        # Go's build-info marker can be far into the file (at 21 MB in etcd), so search the whole file.
         if whole.find(GO) >= 0:
             return f"{binary} is written in Go: it asks the kernel for the time, not the C library"
     script = head.partition(b"\n")[0] if head.startswith(b"#!") else b""
@@ -87,7 +85,7 @@ def refusal(binary: str) -> str:
 
 
 def _python_refusal() -> str:
-    """Return why Python programs could not sleep under a fake clock, or "" if they can."""
+    """Return an error message if libfaketime would break Python's ``time.sleep`` on this machine, or else ""."""
     if _breaks_sleep() and not sleep_fix.compiled():
         return "this libfaketime makes Python's time.sleep fail; install a C compiler (cc), or a later libfaketime"
     return ""
@@ -95,7 +93,7 @@ def _python_refusal() -> str:
 
 @cache
 def _breaks_sleep() -> bool:
-    """Try whether the installed libfaketime has the defect that sleep_fix.py mends."""
+    """Return whether the installed libfaketime makes sleep calls fail, as version 0.9.10 does."""
     variables = {**os.environ, "LD_PRELOAD": preload(library()), "FAKETIME": "+0", "DONT_FAKE_MONOTONIC": "1"}
     command = [sys.executable, "-I", "-S", "-c", "import time; time.sleep(0.001)"]
     return subprocess.run(command, env=variables, capture_output=True, check=False).returncode != 0
@@ -126,8 +124,9 @@ class FakeClock:
             self._fix.write_bytes(sleep_fix.compiled())
 
     def environment(self, inside: str = "") -> dict[str, str]:
-        """Make the environment variables that give a process this wall clock. ``inside``: the path of libfaketime in
-        the process's container, if it has one.
+        """Return the environment variables that make a process use this fake clock.
+
+        For a process in a container, ``inside`` is the path of libfaketime within the container.
         """
         inherited = {} if inside else dict(os.environ)
         fix, search = str(self._fix or ""), {}
@@ -146,7 +145,7 @@ class FakeClock:
         }
 
     async def set(self, offset_ns: int, rate_ppm: int) -> None:
-        """Set the wall clock ``offset_ns`` ahead of now, with this rate error from then on."""
+        """Set the fake clock ``offset_ns`` ahead of real time, and make it drift by ``rate_ppm`` from now on."""
         if self._drifting is not None:
             self._drifting.cancel()
             await asyncio.gather(self._drifting, return_exceptions=True)
@@ -158,9 +157,7 @@ class FakeClock:
         self._at_set = await self.read()
 
     async def error(self) -> tuple[int, int]:
-        """Measure the offset in ns, and the rate error in ppm since the clock was set. They are measured in a process
-        that has the same fake clock as the node.
-        """
+        """Measure and return the fake clock's offset in ns and its drift in ppm since it was last set."""
         now = await self.read()
         offset = _ahead(now)
         if self._at_set is None or now[0] <= self._at_set[0]:
@@ -199,7 +196,7 @@ class FakeClock:
         return monotonic, wall
 
     def close(self) -> None:
-        """End the child process by closing its input."""
+        """Stop the helper process that measures the fake clock, by closing its stdin."""
         if self._drifting is not None:
             self._drifting.cancel()
         if self._child is not None:
@@ -224,6 +221,6 @@ class FakeClock:
 
 
 def _ahead(reading: Reading) -> int:
-    """Compute how far the reading's wall clock is ahead of this process's. Both share the monotonic clock."""
+    """Return how many ns the wall clock in ``reading`` is ahead of the real one."""
     monotonic, wall = moment()
     return (reading[1] - reading[0]) - (wall - monotonic)

@@ -27,13 +27,13 @@ _RULE = re.compile(rf"\[(\d+):\d+\] -A {CHAIN} -s ([0-9.]+)(?:/32)?(?: -p tcp -m
 
 
 class Firewall:
-    """The packet filters of all nodes. ``remotes``: a root shell in the network of each node; ``addresses``: the
-    address of each node.
+    """The iptables rules that partition the nodes.
 
-    ``port``: the port on which all nodes accept connections. It may be given only for systems whose nodes send their
-    messages on connections that they have opened themselves. Then only packets to that port are dropped, so a cut in
-    one direction leaves the other direction alone. Without ``port`` all packets from an address are dropped,
-    acknowledgements too, so a one-way cut soon stalls TCP both ways.
+    ``remotes`` maps each node to a root shell in its network namespace, and ``addresses`` to its IP address.
+
+    If ``port`` (the nodes' listening port) is given, only packets to that port are dropped, which allows one-way
+    partitions. This works only if nodes send all messages over connections that they initiated. Without ``port``, TCP
+    acknowledgements are dropped too, so a one-way partition soon stalls both directions.
     """
 
     def __init__(

@@ -1,13 +1,11 @@
 """Simulates power loss for third-party systems with a FUSE file system that tracks which data were synced.
 
-When a process is killed, the kernel still writes its data to the disk, so a kill alone loses nothing. To imitate a
-power loss, a process of the harness (mount.py) serves the member's folder over FUSE, and knows by the model of
-unsynced.py which data are durable. After the kill the folder is unmounted, which empties the kernel's cache, and all
-data that were not durable are discarded. The member starts on a new mount of what is left.
+Killing a process loses no written data, because the kernel still flushes them. A FUSE server (mount.py) therefore
+tracks the unsynced writes in each node's data folder. After the node is killed, the server unmounts the folder to
+drop the kernel's cache, discards those writes, and mounts the folder again.
 
-However the harness ends, the standard input of mount.py then ends, and mount.py unmounts the folder and ends too. If
-mount.py was itself killed, the mount stays, but nobody serves it: the next run, or ``splitbrain cluster sweep``,
-removes it.
+The server unmounts and exits when the harness exits. If the server itself is killed, the next run or
+``splitbrain cluster sweep`` removes the stale mount.
 """
 
 from __future__ import annotations

@@ -2,10 +2,9 @@
 
     python -m harness.live.faults.mount FOLDER LIMBO SOURCE WRITE_BACK_S
 
-The folder is mounted upon itself, which hides its real files from all other processes. This process still reaches
-them by a descriptor that it opened before, and they show again when the folder is unmounted. LIMBO is a folder for
-files that were deleted, but not durably (unsynced.py). Lines on standard input are commands, lines on standard output
-answers:
+The mount covers FOLDER itself; this process accesses the underlying files through a descriptor opened before
+mounting. LIMBO is a directory that holds deleted files until their deletion is durable (unsynced.py). The process
+reads commands from stdin and replies on stdout:
 
 | in | out |
 |---|---|
@@ -13,8 +12,7 @@ answers:
 | `lose SEED` | `lost` and the losses as JSON; then the folder is mounted again |
 | end of input | unmounts the folder and ends |
 
-The process itself opens no files through the mount: it would have to serve its own request, and would wait forever.
-One thread serves all requests.
+A single thread serves all FUSE requests, so this process would deadlock if it opened a file through the mount.
 """
 
 from __future__ import annotations
@@ -90,7 +88,7 @@ class Operations(mfusepy.Operations):  # type: ignore[misc]
         return {name: getattr(found, name) for name in FILE_SYSTEM}
 
     def _give_to_caller(self, path: str) -> None:
-        """Make a new file belong to the user who asked for it."""
+        """Change the owner of a newly created file to the user who made the FUSE request."""
         uid, gid, _ = mfusepy.fuse_get_context()
         if uid != os.geteuid():
             self.chown(path, uid, gid)
@@ -205,7 +203,7 @@ class Mount:
 
     def serve(self) -> None:
         threading.Thread(target=self._listen, daemon=True).start()
-        # Members that root starts may become other users. The kernel then checks their permissions.
+        # A node started as root may switch users, so open the mount to all users, subject to file permissions.
         users = {"allow_other": True, "default_permissions": True} if os.geteuid() == 0 else {}
         while True:
             self._seed = None

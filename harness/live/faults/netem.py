@@ -1,26 +1,23 @@
 """Link faults with tc and netem: packet delay, loss, duplication, reordering, corruption and rate limits.
 
-On each sender's machine, the device by which a peer is reached has a tree of queues. Its root passes packets on to a
-class for each receiver, and the class has a queue (the leaf) that delays or drops them:
+Each sender's network interface gets a qdisc tree with one class and one netem leaf per receiver:
 
     root    htb 5b17:                 packets that no filter matches pass unchanged
-    class   5b17:N                    for the N-th node; ``rate`` where the rule has one
-    leaf    netem (1000 + N):         the rest of the rule
-    filter  u32                       the peer's address, and the port where it accepts links
+    class   5b17:N                    for the N-th node; applies the rate limit, if any
+    leaf    netem (1000 + N):         applies all other faults
+    filter  u32                       matches the receiver's address and listening port
 
-A change rewrites the tree with one ``tc -batch``. Packets that were queued in it are lost, and TCP sends them again.
-Unlike the proxies (harness/live/links/tcp_proxies.py) this acts on packets, not on messages: TCP makes up for what is
-lost, doubled or damaged, and a node sees late messages and stalled or broken connections.
+Each change rebuilds the tree with one ``tc -batch``, which drops queued packets. TCP recovers from lost, duplicated
+and corrupted packets, so nodes observe only delays and stalled or broken connections.
 
-Evidence that a rule had an effect comes from the counters of its leaf:
+The leaf's counters show whether a fault had an effect. These packets count as affected:
 
 - a rule that only loses packets: the packets dropped
 - a rule that delays packets: all packets, as each of them was late
 - a rule that duplicates or damages packets: all packets, as the kernel does not count the changed ones
 
-Needs root, ``tc``, and a kernel with sch_htb, cls_u32 and sch_netem. The kernel must allow several netem queues in
-one tree to duplicate packets, which kernels from 6.16 on may refuse. ``trouble`` tries all of it in a network
-namespace of its own.
+This requires root, ``tc``, and a kernel with sch_htb, cls_u32 and sch_netem. Linux 6.16 and later may reject packet
+duplication in a tree with several netem qdiscs. The function ``trouble`` tests these requirements.
 """
 
 from __future__ import annotations
@@ -46,18 +43,17 @@ _LEAF = re.compile(
     rf"qdisc \S+ [0-9a-f]+: (?:dev \S+ )?parent {HANDLE}([0-9a-f]+)[^\n]*\n"
     r"\s*Sent \d+ bytes (\d+) pkts? \(dropped (\d+)"
 )
-# what `ip -o route get` says; a machine's own address is reached by its loopback
+# Parses the output of ``ip -o route get``, which starts with "local" for the machine's own address.
 _ROUTE = re.compile(r"^(?:local )?([0-9.]+) .*?\bdev (\S+)", re.MULTILINE)
 
 
 def netem(rule: LinkRule) -> str:
-    """Make netem's arguments for a rule.
+    """Return the ``tc`` arguments of a netem qdisc that implements ``rule``.
 
-    A rule states the smallest delay and the largest random delay that is added to it. netem expects the middle of
-    that range, and by how much a delay may differ from it.
+    The rule gives a minimum delay plus jitter, which is converted to netem's mean delay and deviation.
 
-    netem's ``reorder`` is the share of packets that are not delayed at all. That does not fit a rule that delays all
-    packets. For such a rule a wider range of delays reorders them.
+    netem's ``reorder`` option sends some packets without any delay. If the rule must delay every packet, reordering
+    is produced by extra jitter instead.
     """
     delay_us, jitter_us, at_once_ppm = rule.delay_us, rule.jitter_us, 0
     if rule.reorder_ppm:
@@ -122,9 +118,7 @@ def tree(device: str, leaves: Mapping[int, tuple[str, int, str]]) -> str:
 
 
 def batch(lines: str) -> str:
-    """Make the shell command that passes these lines to ``tc``. With ``printf %b`` percent signs in them stay as they
-    are.
-    """
+    """Return a shell command that pipes ``lines`` to ``tc -batch``, preserving any percent signs."""
     return "printf %b '" + lines.replace("\n", "\\n") + "' | tc -batch -"
 
 

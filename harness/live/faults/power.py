@@ -10,7 +10,7 @@ from harness.live.remote.port import Remote, RemoteError, checked
 def lose_power(remote: Remote, folder: str, packages: str, seed: int) -> int:
     """Discard unsynced data in ``folder`` of a node that is down. Returns the number of lost bytes.
 
-    ``packages``: where ``nodes`` is on that machine. Raises RemoteError.
+    ``packages`` is the remote directory that contains the Python package ``nodes``. Raises RemoteError.
     """
     done = checked(remote, f"PYTHONPATH={quote(packages)} python3 -P -m nodes.power {quote(folder)} {seed}")
     try:

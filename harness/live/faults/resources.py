@@ -1,12 +1,12 @@
 """Limits the processor time and the memory of processes on a real machine.
 
-| mechanism | required user: implementation |
-|---|---|
-| cgroup (version 1 or 2) of a process | root on the node's machine: ``limit_cpu`` |
-| SIGSTOP for a part of each short period | every user: ``harness/live/members/throttle.py`` |
-| ``prlimit`` on the address space | the process's own user: ``limit_memory`` |
+| mechanism | who may use it | implementation |
+|---|---|---|
+| cgroup (version 1 or 2) of a process | root on the node's machine | ``limit_cpu`` |
+| SIGSTOP for a part of each short period | any user | ``harness/live/members/throttle.py`` |
+| ``prlimit`` on the address space | the process's owner | ``limit_memory`` |
 
-The engine of containers has limits of its own (``docker update``); the counters of a cgroup are read the same way.
+Containers are limited through ``docker update``, but their cgroup counters are read like those of a process.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ else echo 'no cgroup of the processor is mounted'; exit 3; fi
 def limit_cpu(remote: Remote, pid: int, percent: int) -> None:
     """Limit the process and its future children to ``percent`` of one CPU; 100 removes the limit.
 
-    It gets a cgroup of its own, which is removed with the limit. Raises RemoteError.
+    The process is moved to a new cgroup, which is deleted when the limit is removed. Raises RemoteError.
     """
     join = _JOIN.format(pid=pid, group=GROUP)
     if percent >= NO_LIMIT:
@@ -66,7 +66,10 @@ def throttled_ns(remote: Remote, pid: int) -> int:
 
 
 def limit_memory(remote: Remote, pid: int, headroom_kb: int | None) -> None:
-    """Let the process's address space grow by this much, and no more; None: no limit. Raises RemoteError."""
+    """Limit the process's address space to its current size plus ``headroom_kb``.
+
+    None removes the limit. Raises RemoteError.
+    """
     if headroom_kb is None:
         script = f"prlimit --pid {pid} --as=unlimited:"
     else:
@@ -78,7 +81,10 @@ def limit_memory(remote: Remote, pid: int, headroom_kb: int | None) -> None:
 
 
 def limit_own_memory(pid: int, headroom_kb: int | None) -> None:
-    """Limit the address space of a process of this machine and user, without a shell. Ignores a dead process."""
+    """Limit a local process's address space to its current size plus ``headroom_kb``; None removes the limit.
+
+    The process must belong to the current user. Nothing happens if it has exited.
+    """
     import resource  # noqa: PLC0415  not on every system that can read a store
 
     limit = resource.RLIM_INFINITY

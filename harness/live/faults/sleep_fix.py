@@ -1,8 +1,8 @@
 """A small library that keeps sleeps working under libfaketime 0.9.10.
 
-That version takes a deadline on the monotonic clock for a time of day, and no setting prevents it. So
-``clock_nanosleep`` fails with EINVAL, and ``time.sleep`` of Python 3.11 and later raises OSError. This library is
-loaded before libfaketime, and turns such a deadline into a duration.
+libfaketime 0.9.10 always misinterprets monotonic deadlines as wall-clock times. As a result ``clock_nanosleep`` fails
+with EINVAL, and ``time.sleep`` raises OSError on Python 3.11 and later. This library is preloaded ahead of
+libfaketime and converts such deadlines to durations.
 """
 
 from __future__ import annotations
@@ -34,7 +34,10 @@ int clock_nanosleep(clockid_t id, int flags, const struct timespec *until, struc
 
 @cache
 def compiled() -> bytes:
-    """Compile the library; empty without a C compiler. It names no C library, so it loads in containers too."""
+    """Compile the shared library that fixes sleeping under libfaketime. Return its bytes, or b"" if ``cc`` fails.
+
+    The library is not linked against a particular libc, so it also loads in containers.
+    """
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder, NAME)
         command = ["cc", "-shared", "-fPIC", "-nostdlib", "-s", "-o", str(path), "-x", "c", "-"]

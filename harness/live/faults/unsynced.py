@@ -1,22 +1,19 @@
 """Models a disk that can lose power: writes go to a real folder, with enough undo data to revert unsynced ones.
 
-The model, after LazyFS (github.com/dsrhaslab/lazyfs) for contents and ext4 with ``data=ordered`` for names:
+File contents behave as in LazyFS (github.com/dsrhaslab/lazyfs), and directories as in ext4 with ``data=ordered``:
 
-- The data and the size of a file are durable after an fsync or an fdatasync, and at once if the file was opened with
-  O_SYNC or O_DSYNC. Until then the disk keeps the durable contents of each page that was written.
-- Names (create, mkdir, link, symlink, rename, unlink, rmdir) are in one journal for the whole folder. An fsync of a
-  folder or file with changes in the journal writes all of it (fdatasync only if the file is new or has another size).
-  Modes, owners and times are durable at once.
-- A power loss undoes all changes of names that are not in the journal. With a probability of one third the kernel has
-  just written the journal by itself, and no name is lost.
-- A power loss also takes from each file all data that are not durable, or only a part (a torn write). In the second
-  case some blocks of 512 bytes in overwritten pages get their old contents back, and appended data are cut off at
-  some block. An append never leaves holes, as a file grows on the disk only after its data were written.
-- Kernels write a changed file back when its oldest change is half a minute old. ``write_back_s`` sets that time; by
-  default nothing becomes durable by time alone.
+- A file's data and size become durable on fsync or fdatasync, or immediately with O_SYNC or O_DSYNC. Modes, owners
+  and timestamps are durable immediately.
+- All directory changes (create, rename, unlink and so on) share one journal. An fsync of any changed file or
+  directory commits the whole journal; fdatasync does so only for a new or resized file.
+- A power loss reverts all uncommitted directory changes with probability 2/3, and otherwise keeps them all.
+- A power loss discards each file's unsynced data, either completely or partially (a torn write). A torn write reverts
+  some overwritten 512-byte blocks and truncates appended data at a block boundary, leaving no holes.
+- If ``write_back_s`` is set, a file also becomes durable when its oldest unsynced change reaches that age. Real
+  kernels do this after about 30 seconds.
 
-An inode is known by its number in the folder. A file that lost its last name stays in limbo, a folder beside this
-one, until no durable name refers to it.
+Files are tracked by inode number. A deleted file is kept in a sibling directory (``limbo``) until its deletion is
+durable.
 """
 
 from __future__ import annotations
@@ -120,14 +117,16 @@ class Disk:
     # --- file contents ------------------------------------------------------------------------------------
 
     def open(self, path: str, flags: int, mode: int = 0o644) -> int:
-        """Open a file. Returns a descriptor for the methods below."""
+        """Open a file and return a descriptor to pass to this object's ``write``, ``truncate``, ``sync`` and
+        ``close``.
+        """
         created = False
         if flags & os.O_CREAT:
             created = not os.path.lexists(self.at(path))
             if created:
                 self._change(path)
         if flags & os.O_ACCMODE == os.O_WRONLY:
-            flags += os.O_RDWR - os.O_WRONLY  # pages are read before they are overwritten
+            flags += os.O_RDWR - os.O_WRONLY  # read access is needed to back up overwritten pages
         fd = os.open(
             self.at(path),
             flags & ~(os.O_APPEND | os.O_TRUNC | SYNCHRONOUS | os.O_DIRECT) | os.O_CLOEXEC,
@@ -295,9 +294,7 @@ class Disk:
                 yield entry.path, entry.stat(follow_symlinks=False).st_ino
 
     def _restore_names(self, lost: Lost) -> None:
-        """Roll directories back to their durable entries. Files without a durable entry end up in the holding
-        directory.
-        """
+        """Roll directories back to their last synced state, moving files that were created since to ``limbo``."""
         seen: set[int] = set()
         for folder, fd in self._folders.items():
             names = self._names[folder]
@@ -327,8 +324,8 @@ class Disk:
 
 
 def _data(fd: int, start: int, end: int) -> int:
-    """Count the bytes that are not 0 in a part of a file. Holes in the file, such as reserved space, are skipped, as
-    they may be large.
+    """Count the non-zero bytes between the offsets ``start`` and ``end`` of a file, skipping sparse holes for
+    speed.
     """
     found = 0
     while start < end:

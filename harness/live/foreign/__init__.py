@@ -1,4 +1,4 @@
-"""Members of foreign systems (those that are not this project's), each in a network of its own.
+"""Runs the nodes (members) of third-party systems, each in its own network namespace.
 
 | module | what |
 |---|---|
@@ -8,6 +8,6 @@
 | `conversation` | requests to one member through its adapter's client |
 | `namespaces` | members as processes, each in a network namespace |
 | `shared_memory` | their private System V IPC and /dev/shm |
-| `pods` | members in containers, each with a network that outlives them |
+| `pods` | members in containers, whose addresses persist across restarts |
 | `systemimage` | the images of their containers |
 """

@@ -80,7 +80,9 @@ def member_environment(place: Place) -> dict[str, str]:
 
 
 class ForeignCluster(LiveCluster):
-    """A cluster whose members talk over real networks: packet filters cut their links."""
+    """A cluster of a third-party system. Its nodes connect to each other directly and are partitioned with
+    iptables.
+    """
 
     def __init__(
         self,
@@ -155,9 +157,9 @@ class ForeignCluster(LiveCluster):
             await self._packets.settle()
 
     async def start(self, node: str) -> None:
-        """Start a dead member, and wait up to ``RESTART_WAIT_S`` until it serves.
+        """Restart a dead member, and wait up to ``RESTART_WAIT_S`` for it to serve clients.
 
-        A member that needs longer goes on starting after the return, as it may wait for others that are down as well.
+        After that timeout the startup continues in the background: the member may be waiting for peers that are down.
         """
         state = self._states[node]
         async with state.changing:
@@ -173,7 +175,7 @@ class ForeignCluster(LiveCluster):
 
     async def _await_startup(self, state: MemberState, incarnation: int) -> None:
         while state.member.up and state.incarnation == incarnation and not state.initialised:
-            # A StartError means that the member needs longer, or that it has ended, which the trace shows.
+            # On StartError the member is either still starting (retry) or has exited (already in the trace).
             with suppress(StartError):
                 await self._await_init(state)
 
@@ -306,9 +308,9 @@ class ForeignCluster(LiveCluster):
 
 
 def give_back(folder: Path) -> None:
-    """Free the disk space that files of a dead node reserve after their data: etcd reserves 64 MB for each log.
+    """Release the preallocated disk space at the end of large files in ``folder``, without changing their contents.
 
-    The contents of the files do not change.
+    For example, etcd preallocates 64 MB per log file. The node that owns the files must not be running.
     """
     for path in folder.rglob("*"):
         if not path.is_file() or path.stat().st_size <= LARGE_FILE_BYTES:

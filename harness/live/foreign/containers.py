@@ -1,4 +1,4 @@
-"""The environment ``docker`` for foreign systems: each member is a container in a pod of its own."""
+"""The ``docker`` environment for third-party systems, which runs each member in its own container."""
 
 from __future__ import annotations
 
@@ -33,8 +33,9 @@ def lacking(subject: Subject) -> dict[str, str]:
 
 
 def _clock_refusal(subject: Subject) -> str:
-    """Say why the members' clocks cannot be set; empty if they can. The harness cannot read a clock inside a
-    container, so the adapter must report it.
+    """Return why clock faults are unavailable in containers, or "" if they are available.
+
+    The harness cannot read a clock inside a container, so the adapter must be able to query a member's time.
     """
     assert subject.adapter is not None
     if subject.adapter.tells_clock():
@@ -59,7 +60,7 @@ def check(subject: Subject) -> None:
 
 @asynccontextmanager
 async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[LiveCluster]:
-    """Open a cluster of containers, which are removed with this context."""
+    """Yield a cluster of containers, and remove the containers on exit."""
     able = faults(subject)
     clock = "clock" in able and subject.may_have("clock")
     async with pods_of(subject, folder, clock=clock) as pods:

@@ -1,8 +1,8 @@
-"""The conversation with one member of a foreign system: clients' requests, and probes of its state.
+"""Sends client requests and status probes to one member of a third-party system.
 
-Requests go through the adapter's client, in a task each. Those in progress when the member ends go on, because what
-the client returns is an answer all the same. A probe asks the member for its state, such as who leads, and changes go
-to the member's trace.
+Each request runs in its own task through the adapter's client. Requests are not cancelled when the member exits,
+because they may still return a result. Probes poll the member's state, such as its role, and record changes in the
+trace.
 """
 
 from __future__ import annotations
@@ -195,7 +195,7 @@ class Conversation:
                     self._trace_if_changed(event)
                 answered = time.monotonic()
             except (RefusedError, UnknownError, *FAILURES):
-                # The member is still starting, paused, or out of order. One that is paused keeps its role.
+                # The member is starting, paused or broken. Do not let a paused member's last known role expire.
                 if await self._paused():
                     answered = time.monotonic()
                 elif time.monotonic() - answered > ROLE_LOST_S and "role" in self.seen:
@@ -242,10 +242,10 @@ async def _cancel(tasks: Iterable[asyncio.Task[None]]) -> None:
 
 
 def code_of(status: int) -> int:
-    """Return Maelstrom's code for an HTTP status.
+    """Convert an HTTP error status to a Maelstrom error code.
 
-    With 4xx, 307 and 308 the request had no effect. After any other status the outcome is unknown, and the system
-    gets a code of its own.
+    307, 308 and all 4xx statuses except 408 map to ``UNAVAILABLE``: the request had no effect. Any other status maps
+    to a custom code, which means that the outcome is unknown.
     """
     refused = status // 100 == CLIENT_ERROR and status != HTTPStatus.REQUEST_TIMEOUT
     elsewhere = status in (HTTPStatus.TEMPORARY_REDIRECT, HTTPStatus.PERMANENT_REDIRECT)

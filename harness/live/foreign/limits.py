@@ -1,4 +1,4 @@
-"""The limits of members of foreign systems: how many there may be, and which faults they can have."""
+"""Checks the node count and determines the available faults for runs of third-party systems."""
 
 from __future__ import annotations
 

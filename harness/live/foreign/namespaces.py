@@ -1,12 +1,12 @@
 """Network namespaces for members that run as processes of this machine: one for each, joined by a switch.
 
-In foreign systems all members dial a node at the same address. A proxy at that address could not tell which member is
-dialling, so it could not cut the link of one member alone. Instead each node lives in a network namespace with an
-address of its own, and a partition is a rule of its packet filter (harness/live/faults/firewall.py). The harness is
-connected to the switch too and reaches all nodes, so partitions do not affect clients.
+In third-party systems all peers connect to a node at the same address, so a proxy could not tell them apart to block
+just one. Each node therefore gets its own namespace and address, and partitions are iptables rules
+(harness/live/faults/firewall.py). The harness is attached to the same virtual switch, and its clients are never
+partitioned.
 
-The namespaces have no names: descriptors of the harness and the nodes' processes keep them alive. However the harness
-ends, the reaper kills the nodes, and the kernel removes namespaces, links, addresses and rules with them.
+The namespaces are anonymous, so the kernel removes them, with their interfaces and rules, once the harness and the
+nodes have exited.
 
 Without root there are no namespaces: nodes then have loopback addresses of their own, and cannot be partitioned.
 """
@@ -85,7 +85,7 @@ class Machines:
         for remote in self._remotes.values():
             remote.close()
         if self._host_interface:
-            # the kernel deletes the device with the namespaces, but only later
+            # Delete the interface now; the kernel's own cleanup of namespaces is asynchronous.
             subprocess.run(["ip", "link", "delete", self._host_interface], check=False, capture_output=True)
         for descriptor in self._namespaces.values():
             os.close(descriptor)
@@ -98,7 +98,9 @@ class Machines:
         return ["nsenter", f"--net={self.path(node)}", "--"] if self._isolated else []
 
     def path(self, name: str) -> str:
-        """Return the path of a node's network namespace; the empty name is the switch."""
+        """Return the /proc path of the network namespace of the node ``name``, or of the virtual switch if ``name``
+        is "".
+        """
         return f"/proc/{os.getpid()}/fd/{self._namespaces[name]}"
 
     def network(self, node: str) -> str:
@@ -106,8 +108,9 @@ class Machines:
         return str(Path(self.path(node)).readlink()) if self._isolated else ""
 
     def _reserve(self) -> int:
-        """Claim a subnet that no other harness on this machine uses. The claim is an abstract socket, which vanishes
-        with its owner.
+        """Reserve a subnet that no other local harness process uses, and return its number.
+
+        The lock is an abstract Unix socket, so it is released automatically when this process exits.
         """
         others = taken()
         for step in range(SUBNETS):
@@ -129,7 +132,7 @@ class Machines:
         for name in ("", *self._nodes):
             self._namespaces[name] = namespace()
         here = self._host_interface = f"sb{subnet}"
-        # the subnet is claimed, so a link of this name is left from a dead harness
+        # This process has reserved the subnet, so any existing interface of this name is stale.
         subprocess.run(["ip", "link", "delete", here], check=False, capture_output=True)
         _run(["ip", "link", "add", here, "type", "veth", "peer", "name", "here", "netns", self.path("")])
         _run(["ip", "address", "add", f"{base}.254/24", "dev", here])

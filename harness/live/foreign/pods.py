@@ -1,11 +1,11 @@
-"""Members of foreign systems as containers: each lives in a pod, which is its network and outlives it.
+"""Runs the members of third-party systems in containers whose network state survives restarts.
 
-A pod is a container that sleeps. It has the member's address on a private network, and its ports, published on
-127.0.0.1 for clients. An incarnation of the member is a container of any image that joins the pod's network. So
-address, ports and packet filters stay when it is killed, and the image need not contain any part of Splitbrain. The
-data folder is mounted at the path that it has on this machine, so an adapter's command is the same as for a process.
+Each member has a *pod*: an idle container that holds the member's IP address, its packet filters and its ports, which
+are published on 127.0.0.1. Each start of the member creates a container in the pod's network namespace. Its image
+needs no Splitbrain code. The data folder is mounted at its host path, so an adapter can use the same command for
+containers and processes.
 
-Cuts and link faults are made in the pods' networks from this machine, which takes root.
+Network faults are injected by entering the pods' namespaces from the host, which requires root.
 """
 
 from __future__ import annotations
@@ -47,12 +47,14 @@ LIBRARY = "/usr/lib/libsplitbrainfaketime.so.1"
 
 
 def image_of(spec: RunSpec, adapter: Adapter) -> str:
-    """Return the image that the run, or else the adapter, names; empty if one is to be built."""
+    """Return the Docker image set in the run's options, or else the adapter's default; "" if an image must be
+    built.
+    """
     return str(spec.options.get("image", "") or adapter.image)
 
 
 class PodMember(ContainerMember):
-    """A member in a container (``ContainerMember``), whose network is the pod's."""
+    """A member whose container uses the network namespace of an idle container (its pod) to keep its address."""
 
     def __init__(
         self,
@@ -95,10 +97,10 @@ class PodMember(ContainerMember):
         return last_error(self.folder / "stderr.log", self._log_from)
 
     async def settle(self) -> None:
-        """Do nothing: members in containers cannot lose power."""
+        """Do nothing: power loss is not simulated in containers, so files need not be flushed."""
 
     async def unmount(self) -> None:
-        """Do nothing: only members that can lose power have a mounted folder."""
+        """Do nothing: containers do not use the FUSE mount that simulates power loss."""
 
     async def discard(self) -> None:
         await self.talk.close()
@@ -153,8 +155,9 @@ class Pods:
             )
 
     def _pod_image(self, base: str) -> str:
-        """Choose an image for pods that has the program ``sleep``. The system's own image may have no program but the
-        system.
+        """Return the image for the idle pod containers: ``base`` if available, or else the tested system's image.
+
+        ``base`` is preferred because pods run ``sleep``, which the system's image may lack.
         """
         try:
             return str(self._host.client.images.get(base).id)
@@ -202,7 +205,7 @@ class Pods:
     # --- what a cluster of members needs (MemberBackend) ----------------------------------------------------
 
     def place(self, name: str, folder: Path, config: Mapping[str, Any]) -> Place:
-        folder.chmod(0o777)  # the image may have a user of its own
+        folder.chmod(0o777)  # the container may run as a different user
         return Place(name, self.addresses, folder, config, contained=True, doors=self.doors)
 
     def member(
@@ -210,7 +213,7 @@ class Pods:
     ) -> AdapterMember:
         return PodMember(adapter, place, self, on_line, on_exit, failed, clock=self._clock)
 
-    # --- what its members need ------------------------------------------------------------------------------
+    # --- called by PodMember --------------------------------------------------------------------------------
 
     def create_container(self, place: Place, incarnation: int, clock: FakeClock | None) -> Any:
         """Create, but do not start, the container for a member's start number ``incarnation``. This call blocks."""
@@ -220,8 +223,7 @@ class Pods:
             mounts.append(engine.mount(clock.folder, str(clock.folder), read_only=True))
             mounts.append(engine.mount(Path(str(faketime.library())), LIBRARY, read_only=True))
             variables |= clock.environment(LIBRARY)
-        # An image that the user named keeps its entry point and its user. The image that Splitbrain built has
-        # neither.
+        # A user-supplied image runs with its own ENTRYPOINT and USER. Images built by Splitbrain define neither.
         own: dict[str, Any] = {}
         if not self._user_image:
             own = {"entrypoint": [], "user": f"{os.getuid()}:{os.getgid()}", "cap_drop": ["ALL"]}

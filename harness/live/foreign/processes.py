@@ -73,7 +73,7 @@ def check(subject: Subject) -> None:
 
 @asynccontextmanager
 async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[LiveCluster]:
-    """Open a cluster of processes, which end with this context."""
+    """Yield a cluster of local processes, and kill the processes on exit."""
     spec = subject.spec
     reaper = Reaper()
     try:
@@ -138,7 +138,7 @@ class ForeignMember(ProcessMember):
         end_strays(f"SPLITBRAIN_DATA={self.place.folder}", self._network)
 
     async def lose_power(self, draws: Stream) -> int:
-        assert self.disk is not None  # without it the environment does not offer power losses
+        assert self.disk is not None  # power loss is offered only with a FUSE-backed disk
         self._memory.close()
         lost = await self.disk.lose(draws.between(0, SEED_MAX))
         self.talk.note(Event("unsynced", lost))
@@ -198,10 +198,10 @@ class ForeignMember(ProcessMember):
 
 
 class ProcessBackend:
-    """The processes of one run on ``machines``. ``clock``: whether the harness sets their wall clocks.
+    """The backend that runs members as local processes. ``clock`` enables clock faults.
 
-    ``write_back_s`` is None unless members may lose power. Their folders are then mounted over FUSE, and changes
-    become durable after this many seconds even if nobody syncs them.
+    Setting ``write_back_s`` enables power-loss faults: data folders are mounted over FUSE, and unsynced writes become
+    durable after that many seconds.
     """
 
     def __init__(

@@ -1,7 +1,7 @@
 """Private System V IPC and a private /dev/shm for a member that runs as a process.
 
-A killed database leaves its shared memory behind. In namespaces of the member's own that memory outlives kills, as on
-a real machine, and the kernel frees it when the namespaces end. So the harness never has to delete anything.
+A killed database leaves its shared memory behind. Per-member namespaces preserve that memory across restarts, as a
+real machine would. The kernel frees it together with the namespaces, so the harness needs no cleanup.
 """
 
 from __future__ import annotations
@@ -30,7 +30,10 @@ class SharedMemory:
         self._namespaces: list[int] = []
 
     def open(self, command: Iterable[str]) -> None:
-        """Create the namespaces unless they exist. A member with files in the machine's /dev/shm keeps that one."""
+        """Create the member's IPC and mount namespaces unless they exist.
+
+        /dev/shm stays shared with the host if the data folder, working directory or ``command`` refers to it.
+        """
         if self._namespaces:
             return
         needed = any(str(SHM) in str(word) for word in (self._folder.resolve(), Path.cwd(), *command))
@@ -47,7 +50,10 @@ class SharedMemory:
         os.chdir(here)
 
     def close(self) -> None:
-        """Let the namespaces end with their last process. Until then they keep the member's folder mounted."""
+        """Close the namespace descriptors, so that the kernel frees the namespaces when their last process exits.
+
+        The member's data folder stays mounted for as long as the mount namespace exists.
+        """
         while self._namespaces:
             os.close(self._namespaces.pop())
 
@@ -55,12 +61,12 @@ class SharedMemory:
         if _libc.unshare(CLONE_NEWIPC):
             return
         self._hold("ipc")
-        # as a slave, the namespace passes none of the following changes on to the machine
+        # MS_SLAVE keeps the following mounts and unmounts from propagating to the host.
         if not shm or _libc.unshare(CLONE_NEWNS) or _libc.mount(None, b"/", None, MS_REC | MS_SLAVE, None):
             return
         own = self._folder.resolve()
         for folder, _ in mounts():
-            if folder != own:  # a copy of another member's mount would keep that member from losing power
+            if folder != own:  # holding another member's mount would block its simulated power loss
                 _libc.umount2(bytes(folder), MNT_DETACH)
         if not _libc.mount(b"tmpfs", bytes(SHM), b"tmpfs", MS_NOSUID | MS_NODEV, None):
             self._hold("mnt")

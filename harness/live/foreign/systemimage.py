@@ -1,8 +1,7 @@
-"""The image of a foreign system's containers: a base with Debian packages and the adapter's files.
+"""Builds the Docker image of a third-party system from a base image, Debian packages and the adapter's files.
 
-No registry of images is used. If this machine has the same release of Debian as the base, apt on this machine fetches
-the packages that the base lacks, from its usual sources. Otherwise apt fetches them in a container of the base. The
-image's tag is a digest of its contents.
+No image registry is used. Packages are downloaded by the host's apt if the host runs the same Debian release as the
+base image, and otherwise inside a container. The image's tag is a digest of its contents.
 """
 
 from __future__ import annotations
@@ -42,7 +41,9 @@ INSTALL_WITH_APT = (
 
 
 def ensure(client: Any, adapter: Adapter, config: Mapping[str, Any], image: str, base: str) -> str:
-    """Return the tag of the image for the system's containers: ``image`` if one is named. Raises UsageError."""
+    """Return ``image`` if given, or else the tag of an image built from ``base`` for the adapter. Raises
+    UsageError.
+    """
     if image:
         return require_image(client, image, "docker pull or docker build brings it")
     found = require_image(
@@ -99,7 +100,7 @@ def _build(client: Any, base: str, tag: str, adapter: Adapter, files: Mapping[st
                 if source.is_dir():
                     shutil.copytree(source, copy, ignore=shutil.ignore_patterns("__pycache__"))
                 else:
-                    shutil.copy(source, copy)  # with its mode
+                    shutil.copy(source, copy)  # preserves the permission bits
                 lines.append(f"COPY {copy.name} {target}")
             (context / "Dockerfile").write_text("\n".join(lines) + "\n")
             client.images.build(path=name, tag=tag, rm=True, forcerm=True)

@@ -76,9 +76,7 @@ def check(subject: Subject) -> None:
 
 
 def _same_places(hosts: Sequence[Host]) -> str:
-    """Say why packet filters cannot tell these hosts apart by their IPv4 addresses, for example because two hosts
-    have the same one; empty if they can.
-    """
+    """Return why packet filters cannot distinguish these hosts (e.g. a shared IP address), or "" if they can."""
     addresses: dict[str, str] = {}
     for host in hosts:
         try:
@@ -127,7 +125,7 @@ def probed(found: Hosts) -> tuple[Facts, ...]:
 
 
 def one_clock(spec: RunSpec) -> bool:
-    """Return whether the hosts share this machine's kernel, as containers and namespaces do, and so its clock."""
+    """Return whether all hosts run on this machine's kernel (e.g. as containers) and therefore share its clock."""
     boot = BOOT.read_text().strip()
     return all(facts.boot == boot for facts in probed(hosts_of(spec)))
 

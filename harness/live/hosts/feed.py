@@ -94,7 +94,7 @@ def ahead_ns(channel: Channel) -> int:
 
 
 def _reading(channel: Channel) -> tuple[int, int]:
-    """Read the host's clock once. Returns the round trip, and how far this machine is ahead, in ns."""
+    """Sample the host's clock once. Return the round-trip time and the offset (local minus remote), in ns."""
     received = b""
     asked_ns = time.monotonic_ns()
     channel.sendall(b"c")

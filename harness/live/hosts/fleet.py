@@ -43,8 +43,8 @@ class Found(msgspec.Struct, frozen=True):
     """The hosts of a run and their probed properties, by node name.
 
     ``no_filters`` is the reason why packet filters are unavailable, or empty. ``sweep`` is the cleanup command to
-    suggest to the user. ``gone`` is set when all hosts fail together (containers on one engine): a blocking
-    function that returns why they are unreachable, or "" if they are fine.
+    suggest to the user. ``gone`` is a blocking health check that returns an error message or "". It is provided only
+    for containers on one Docker engine, which can all become unreachable at once.
     """
 
     machines: Mapping[str, Machine]
@@ -192,8 +192,8 @@ class Fleet:
     def _warn(self, line: str) -> None:
         """Print an error about one host.
 
-        If all hosts fail together (one container engine), the message is deferred until ``monitor`` confirms that
-        the engine is alive. If it is not, a single error replaces the per-host ones.
+        If the hosts are containers on one Docker engine, printing is deferred until ``monitor`` has checked the
+        engine, so that an engine failure produces one error instead of one per host.
         """
         if self._found.gone is None:
             warn(line)
@@ -225,7 +225,7 @@ def _pack(facts: Facts, folder: Path, libraries: tuple[str, ...]) -> tuple[Path,
 @asynccontextmanager
 async def reserved(subject: Subject, folder: Path, found: Found) -> AsyncIterator[Fleet]:
     """Reserve and prepare the hosts for the duration of the block, then clean them up. Raises UsageError."""
-    # the default executor has a few threads for each processor: too few for a call to each host at once
+    # The default thread pool is too small to make blocking calls to all hosts concurrently.
     asyncio.get_running_loop().set_default_executor(
         ThreadPoolExecutor(4 * len(subject.spec.node_names()) + 4)
     )
@@ -265,6 +265,8 @@ def warn(line: str) -> None:
 
 
 def everywhere(machines: Sequence[Machine], act: Callable[[Machine], T]) -> list[T]:
-    """Run ``act`` for all hosts at once. After all are done, raises the error of the first host that has one."""
+    """Run ``act`` on all hosts in parallel and return the results. If any call fails, wait for the rest, then
+    raise.
+    """
     with ThreadPoolExecutor(max(len(machines), 1)) as pool:
         return [f.result() for f in [pool.submit(act, machine) for machine in machines]]

@@ -86,8 +86,8 @@ class Lease(msgspec.Struct, frozen=True):
 
     @property
     def dead(self) -> bool:
-        """Whether the harness that leased the host has ended. False if it runs on another machine, because only that
-        machine could tell.
+        """Whether the harness process that holds this lease has exited. Always False for a process on another
+        machine.
         """
         return self.machine == socket.gethostname() and start_time(self.pid) != self.start
 
@@ -363,14 +363,17 @@ class Machine:
         checked(self.station, f"{LIVING}\nrun={quote(run)}\n{CLEAN}", repeatable=True)
 
     def _clear_filters(self) -> None:
-        """Remove the harness's packet filters. Failure is ignored: without the privilege, none can have been
-        installed.
+        """Remove the harness's packet filters, ignoring errors: a user who cannot remove rules cannot have added
+        any.
         """
         self._as_root.run(f"{PATH}; {CLEAR}", repeatable=True)
 
 
 def _unpack(tar: tarfile.TarFile, folder: Path) -> None:
-    """Extract only plain files and folders below ``folder``. Python 3.11.4 and later can check this themselves."""
+    """Extract ``tar`` safely into ``folder``.
+
+    If tarfile has no ``data`` filter (before Python 3.11.4), skip links, special files and paths outside ``folder``.
+    """
     if hasattr(tarfile, "data_filter"):
         tar.extractall(folder, filter="data")
         return

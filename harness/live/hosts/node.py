@@ -1,4 +1,4 @@
-"""A node on a host: its process runs on if the connection to the host is lost."""
+"""Controls a node on a remote host. The node keeps running if the connection to the host drops."""
 
 from __future__ import annotations
 
@@ -90,7 +90,7 @@ class HostMember:
             )
             await self._manager.reached(self.name)
         except RemoteError as e:
-            # An error at the first start ends the run, which then reports the error itself.
+            # Warn only on restarts: a failed first start aborts the run with its own error message.
             if incarnation > 1:
                 self._manager.troubled(self.name, str(e))
             raise OutOfReachError(f"node {self.name}: {e}") from e
@@ -113,7 +113,9 @@ class HostMember:
             self._connect()
 
     async def _try_tunnel(self) -> None:
-        """Try to connect to the node's port. Raises StartError, one line, if the host forwards no connections."""
+        """Check that the host forwards connections to the node's client port. If not, kill the node and raise
+        StartError.
+        """
         try:
             address = self.machine.host.dialled_there, self.ports["client"]
             channel = await asyncio.to_thread(self.machine.station.dial, address)
@@ -190,7 +192,7 @@ class HostMember:
         return f"{self.machine.run}/{self.name}/data"
 
     async def _on_host(self, act: Callable[..., T], *arguments: Any) -> T | None:
-        """Run ``act`` on the host. Returns None if that fails, which is reported."""
+        """Call ``act(remote, *arguments)`` in a thread. On RemoteError, report the error and return None."""
         try:
             return await asyncio.to_thread(act, self.machine.remote, *arguments)
         except RemoteError as e:
@@ -208,7 +210,7 @@ class HostMember:
 
     def _ends(self, end: NodeExit) -> None:
         self._connection.drain()
-        # only the log's last part: the whole log is fetched after the run
+        # Save the tail of the log for now; the full log is fetched after the run.
         (self.folder / "stderr.log").write_text(end.words)
         self._over(end.status)
 

@@ -79,8 +79,9 @@ class Relay:
             self._ask()
 
     def counts(self) -> dict[str, LinkCount]:
-        """Return how many messages to each peer the host's relays have passed on, refused and altered. If the host
-        does not answer, the numbers are the last known ones.
+        """Return per-peer counts of delivered, blocked and altered messages, summed across relay restarts.
+
+        If the host does not respond, return the last known counts.
         """
         with self._lock, suppress(RemoteError):
             self._ask(patience_s=0.0)

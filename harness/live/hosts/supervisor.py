@@ -1,23 +1,23 @@
 """The supervisor of a node on its host: it lets the node outlive the connection that started it.
 
-It is a file of its own (it imports nothing of the project), run by the host's Python:
+The host's Python runs this script, which imports nothing from the project:
 
     supervisor.py start FOLDER INCARNATION COMMAND...   prints the node's pid and start time, or why it did not start
     supervisor.py follow FOLDER INCARNATION OFFSET      streams events until the node exits or stdin closes
 
-``start`` is idempotent per INCARNATION (the node's start count). A detached process waits for the node to exit.
-Files in FOLDER, by incarnation: ``claim``, ``pid`` ("PID START", START being the start time in /proc), ``exit`` (its
-status).
+``start`` is idempotent per INCARNATION (the node's start count). A detached process waits for the node to exit. Each
+incarnation has three files in FOLDER: ``claim`` (prevents a second start), ``pid`` (pid and start time) and ``exit``
+(exit status).
 
 ``follow`` prints these lines:
 
 | line | what follows the letter |
 |---|---|
-| ``b`` | the id of this machine's boot |
+| ``b`` | the host's boot id |
 | ``p`` | the node's ports file |
-| ``t`` | a line of the node's trace. The lines begin at byte OFFSET, after the client has sent ``g`` |
+| ``t`` | a line of the node's trace; streaming starts at byte OFFSET once the client sends ``g`` |
 | ``c`` | this machine's monotonic clock; the client asks for it by sending ``c`` |
-| ``x`` | at the end, JSON: ``status`` (null: unknown) and ``words``, the last part of its log |
+| ``x`` | JSON with the node's exit ``status`` (null if unknown) and the tail of its log (``words``) |
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ CHUNK = 1 << 18
 
 
 def start_time(pid: int) -> str:
-    """Return when a process began, in clock ticks since boot; empty if there is none, or a zombie."""
+    """Return a process's start time in clock ticks since boot, or "" if it does not exist or is a zombie."""
     try:
         with open(f"/proc/{pid}/stat") as file:  # noqa: PTH123
             fields = file.read().rpartition(")")[2].split()
@@ -170,7 +170,7 @@ class Follower:
         return True
 
     def status(self) -> str | None:
-        """Return the exit status of the node: None while it runs, empty if nobody knows it."""
+        """Return the node's exit status, None if it is still running, or "" if it exited with an unknown status."""
         content = read(f"{self.folder}/exit-{self.incarnation}")
         if content is not None:
             return content.decode()

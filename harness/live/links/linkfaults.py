@@ -48,7 +48,7 @@ class LinkFaults:
         await self._releases.pop(handle)()
 
     async def refresh(self) -> None:
-        """Fetch the counters from the machines."""
+        """Fetch the latest per-link traffic counters from the nodes' machines."""
         await self._network.refresh()
         firewall, netem = self._firewall, self._netem
         if firewall is not None and netem is not None:

@@ -33,9 +33,9 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 @contextmanager
 def inside(space: int) -> Iterator[None]:
-    """Create sockets in another network namespace (a descriptor of /proc/PID/ns/net).
+    """Move the calling thread into the network namespace with the descriptor ``space`` for the ``with`` block.
 
-    A socket stays in the namespace in which it was created. Only this thread enters it, and must not block there.
+    Sockets created in the block stay in that namespace afterwards. The code inside must not make blocking calls.
     """
     home = os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
     try:
@@ -57,7 +57,7 @@ def _enter(space: int) -> None:
 class InsideProxies(LinkProxies):
     """Link proxies with sockets in the nodes' network namespaces. Call ``enter`` each time a node starts.
 
-    ``target(node)``, the address that proxies dial to reach a node, is in the nodes' own network.
+    ``target(node)`` returns the node's address on the containers' private network; proxies forward to it.
     """
 
     def __init__(self, nodes: tuple[str, ...], streams: Streams) -> None:

@@ -18,8 +18,7 @@ from harness.streams import Stream, Streams
 
 
 class Latency(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The ordinary one-way delay of every link between nodes, in microseconds, in addition to the time that pipes
-    take.
+    """The base one-way latency that the harness adds to every link between nodes, in microseconds.
 
     ``dist``: ``constant`` (always the mean), ``uniform`` (between min and 2 * mean - min), or ``exponential`` (min
     plus an exponentially distributed part, whose mean is mean - min).

@@ -4,9 +4,9 @@ Nodes connect to the proxies instead of to each other. A proxy splits the stream
 and treats each like a packet. During a partition it drops frames but keeps the connection open; link faults delay,
 drop, duplicate, reorder, corrupt or throttle them. Nodes must detect corruption themselves.
 
-The first two frames of a connection are its handshake. Cuts and delays apply to them, but they are never lost,
-duplicated or overtaken, because TCP delivers all data of a connection once and in order. In the other direction a
-connection carries only the answer to the handshake, which always passes.
+The first two frames of a connection are its handshake. They are subject to partitions and delays, but exempt from
+random loss, duplication and reordering. The handshake reply, the only traffic in the reverse direction, is always
+delivered.
 """
 
 from __future__ import annotations

@@ -98,7 +98,7 @@ class Wires:
                 wire.rules = tuple(rules)
 
     def mended(self, wire: Wire) -> None:
-        """Handle the healing of a link's last partition. A hook for subclasses."""
+        """React when ``wire`` is no longer blocked by any partition. Subclasses may override this hook."""
 
     async def settled(self) -> None:
         """Return immediately: in-process faults take effect synchronously."""
@@ -120,8 +120,9 @@ class Wires:
 
 
 def apply_rules(wire: Wire, delay_us: int, size: int, now_us: int) -> Delivery:
-    """Apply the link's rules to a frame of ``size`` bytes, and count it if they alter it. If the result has 0 copies,
-    the frame is lost.
+    """Decide how the link's faults affect a frame of ``size`` bytes, and update the link's count of altered frames.
+
+    A result with zero copies means that the frame is dropped.
     """
     draw = wire.stream
     copies, corrupt, altered = 1, False, False

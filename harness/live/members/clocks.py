@@ -6,8 +6,8 @@ import msgspec
 
 
 class Reading(msgspec.Struct):
-    """A node's answer ``splitbrain_clock_ok``: the node's clocks and, read at the same time, the real clocks of its
-    machine.
+    """The body of a ``splitbrain_clock_ok`` reply: simultaneous readings of a node's skewed clocks and the real
+    clocks.
     """
 
     monotonic_ns: int
@@ -17,7 +17,7 @@ class Reading(msgspec.Struct):
 
 
 def error_of_clock(before: Reading | None, now: Reading) -> tuple[int, int]:
-    """Compute the offset in ns and the rate error in ppm from two readings since the clock was set."""
+    """Return a clock's current offset in ns, and its drift in ppm between the two readings (0 without ``before``)."""
     offset = now.wall_ns - now.real_wall_ns
     if before is None or now.real_monotonic_ns <= before.real_monotonic_ns:
         return offset, 0

@@ -1,4 +1,4 @@
-"""The harness's connection to a member's port for clients. It reconnects while the member lives."""
+"""The harness's connection to a member's client port, re-established as long as the member is running."""
 
 from __future__ import annotations
 

@@ -96,7 +96,7 @@ class NativeLiar:
         try:
             reply = await self._ask({"type": "splitbrain_lie", **change})
         except CallTimeoutError:
-            return  # it is dead, paused, or too busy
+            return  # the node is dead, paused or too busy
         if reply.get("code") == MALFORMED_REQUEST:
             raise UsageError(str(reply.get("text")))
         if reply.get("type") == "splitbrain_lie_ok":

@@ -76,9 +76,7 @@ class Machine:
 
     @property
     def short(self) -> int:
-        """1 if the CPU throttle has currently stopped the node, else 0. This stop is included in
-        ``MemberState.holds``.
-        """
+        """The number of the node's active pauses (``MemberState.holds``) that are due to CPU throttling: 0 or 1."""
         return int(self._state.holds > 0 and self._held == self._state.incarnation)
 
     @property
@@ -146,11 +144,10 @@ class Machine:
             return self._damaged
 
     async def mend(self) -> None:
-        """Restore the node's damaged data, unless it has already continued with them.
+        """Restore the node's damaged data from the backup, unless the node has already run on the damaged data.
 
-        A running node keeps the damaged data. So does one that was killed after a disk wipe, since it had been
-        running on the empty disk. One that exited by itself after a wipe had refused to start, and gets its data
-        back.
+        The damage becomes permanent if the node is running, or was killed after a disk wipe. A node that exited by
+        itself after a wipe is assumed to have refused to start, so its data are restored.
         """
         member = self._breakable()
         async with self._state.changing:
@@ -170,7 +167,7 @@ class Machine:
         await self._throttle.set(percent)
 
     async def _hold(self) -> bool:
-        """Pause the node without a trace event."""
+        """Pause the node for CPU throttling, without a trace event. Return False if it is down or still starting."""
         state = self._state
         async with state.changing:
             if not state.member.up or not state.initialised:

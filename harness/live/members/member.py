@@ -33,7 +33,7 @@ class Member(Protocol):
         ...
 
     def write(self, line: bytes) -> None:
-        """Hand a line to the node. Never blocks. If the node does not read for too long, lines are lost."""
+        """Send a line to the node without blocking. Lines are dropped if the node falls too far behind in reading."""
         ...
 
     async def kill(self) -> None:
@@ -79,7 +79,7 @@ class Breakable(Protocol):
         ...
 
     async def limit_memory(self, headroom_kb: int | None) -> None:
-        """Allow a running node this much more memory than it has; None: no limit."""
+        """Limit a running node's memory to its current usage plus ``headroom_kb``. None removes the limit."""
         ...
 
 

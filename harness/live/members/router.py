@@ -42,9 +42,10 @@ def parse_error(data: bytes) -> str:
 
 
 class Router:
-    """A router for the lines that members write.
+    """A router for the messages that nodes emit.
 
-    ``send(src, dest, line)`` carries a message between nodes; ``replied(node, client, body)`` gets those for clients.
+    It calls ``send(src, dest, line)`` for messages to other nodes, and ``replied(node, client, body)`` for replies to
+    clients.
     """
 
     def __init__(

@@ -1,13 +1,13 @@
 """The services that Maelstrom offers to nodes, addressed like nodes: lin-kv, seq-kv, lww-kv, lin-tso.
 
-Each keeps the consistency that its name promises, and no more: how stale an answer is, within these limits, is drawn
-at random. Keys and values are any JSON; they are compared by their canonical encoding.
+Each service provides only the consistency level in its name, and returns randomly stale results where that level
+allows. Keys and values are arbitrary JSON, compared by their canonical encoding.
 
 | type | fields | answer |
 |---|---|---|
 | `read` | key | `read_ok` value, or error 20 |
 | `write` | key, value | `write_ok` |
-| `cas` | key, from, to, create_if_not_exists | `cas_ok`, or error 20 (no key) or 22 (another value) |
+| `cas` | key, from, to, create_if_not_exists | `cas_ok`, or error 20 (no key) or 22 (value differs from `from`) |
 | `ts` | | `ts_ok` ts (lin-tso only) |
 
 `lww-kv` ignores ``create_if_not_exists``, as Maelstrom's does.
@@ -45,7 +45,7 @@ class Store(Protocol):
 
 
 class Linear:
-    """A linearizable store: one copy."""
+    """A linearizable store, implemented as a single copy of the data."""
 
     creates = True
 
@@ -62,10 +62,10 @@ class Linear:
 
 
 class Sequential:
-    """A sequentially consistent store: updates have one order; a client may read old states, but never goes back.
+    """A sequentially consistent store: updates are totally ordered, but reads may be stale.
 
-    A read, or a ``cas`` that is refused, may see a state that is up to ``LAG`` updates old, but never an older one
-    than the client has seen or made before. Updates act on the newest state.
+    A read or a failed ``cas`` may lag by up to ``LAG`` updates, but always reflects everything that the same client
+    has already read or written. Updates apply to the latest state.
     """
 
     creates = True
@@ -93,17 +93,16 @@ class Sequential:
         self._end = self._at
         versions = self._versions.setdefault(key, deque())
         versions.append((self._at, value))
-        # Drop versions that no reader can see any more. The oldest state that a reader can see is ``LAG`` updates
-        # old, so the newest version up to that state is still needed, and all versions before it are not.
+        # Reads lag by at most ``LAG`` updates, so drop versions that were overwritten at least that long ago.
         while len(versions) > 1 and versions[1][0] <= self._end - self.LAG:
             versions.popleft()
 
 
 class LastWriteWins:
-    """Replicas that answer independently and merge now and then: the higher timestamp wins.
+    """An eventually consistent replicated store in which the write with the highest timestamp wins.
 
-    Timestamps are roughly synchronized: they lag by up to ``SKEW`` writes. A request goes to a random replica; before
-    it, one random pair of replicas exchanges what is new.
+    Timestamps lag by up to ``SKEW`` writes to simulate clock skew. Before each request, two random replicas exchange
+    updates; a random replica then serves the request.
     """
 
     creates = False

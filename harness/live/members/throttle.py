@@ -37,7 +37,7 @@ class Throttle:
 
     @property
     def holding(self) -> bool:
-        """Whether the process is stopped now, by this limit."""
+        """Whether the throttle is currently keeping the process stopped."""
         return self._since_ns > 0
 
     @property
@@ -46,7 +46,9 @@ class Throttle:
         return self._stopped_ns + (time.monotonic_ns() - self._since_ns if self._since_ns else 0)
 
     async def set(self, percent: int) -> None:
-        """Set the limit. When it is lifted, returns after the process has been continued."""
+        """Limit the process to ``percent`` of CPU time. When removing the limit, wait until the process has
+        resumed.
+        """
         async with self._setting:
             self._percent = percent
             if self._task is None and self.limited:

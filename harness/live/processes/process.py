@@ -60,7 +60,7 @@ def find_binary(name: str) -> str:
 
 
 def check_interpreter(program: str, whose: str) -> None:
-    """Raise StartError if a script's interpreter is missing, for which the kernel would blame the script."""
+    """Raise StartError if a script's #! interpreter is missing; exec would misreport the script itself as missing."""
     try:
         with Path(shutil.which(program) or program).open("rb") as file:
             named = re.match(rb"#![ \t]*([^ \t\n\0]+)", file.readline(256))
@@ -191,18 +191,20 @@ class ProcessMember(LocalData):
 
     def _signal(self, number: int) -> None:
         assert self._process is not None
-        with suppress(ProcessLookupError):  # it has just ended by itself, and _exited will be called
+        with suppress(ProcessLookupError):  # the process just exited; ``_exited`` will handle that
             os.killpg(self._process.pid, number)
 
     def _exited(self) -> None:
-        """Handle the end of the process. Its last output is still in the pipe, and is read first."""
+        """Clean up after the process exits: read its remaining output, kill its process group, and call
+        ``on_exit``.
+        """
         assert self._process is not None
         pid = self._process.pid
         asyncio.get_running_loop().remove_reader(self._pidfd)
         os.close(self._pidfd)
         if self._channel is not None:
             self._channel.drain()
-        # kill the rest of its group before ``wait``, after which another process may get the pid
+        # Kill the process group before ``wait`` reaps the leader and frees its pid for reuse.
         self._signal(signal.SIGKILL)
         self.exit_status = self._process.wait()
         self._reaper.forget(pid)
@@ -267,8 +269,9 @@ class StdioMember(ProcessMember):
 
 
 def own_command(spec: RunSpec, folder: Path, seed: int, incarnation: int) -> list[str]:
-    """Return the command that starts a built-in node. ``-P`` keeps a ``nodes`` folder in the working directory off
-    sys.path.
+    """Return the command that starts a built-in node.
+
+    It uses ``python -P`` so that a ``nodes`` folder in the working directory cannot shadow the real package.
     """
     return [
         *(sys.executable, "-P", "-m", "nodes", *own_arguments(spec)),

@@ -84,7 +84,7 @@ class TcpMember(ProcessMember):
         deadline = asyncio.get_running_loop().time() + LISTEN_S
         while self.up and not self._ports_file.exists():
             if asyncio.get_running_loop().time() > deadline:
-                return  # ``init`` will fail, and report it
+                return  # the following ``init`` request will report the failure
             await asyncio.sleep(POLL_S)
         if self.up:
             self.ports = msgspec.json.decode(self._ports_file.read_bytes(), type=dict[str, int])

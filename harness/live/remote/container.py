@@ -1,7 +1,7 @@
 """Runs scripts in a container: through the engine's API, or through its namespaces if the engine is on this machine.
 
-Entering the namespaces of the container's first process takes milliseconds where the API's ``exec`` takes fifty. It
-also makes this machine's programs (``iptables``) act on the container's network, so the image needs none.
+Entering the container's namespaces takes a few milliseconds, compared with about 50 ms for ``docker exec``. It also
+lets host tools such as ``iptables`` act on the container's network, so the image need not include them.
 """
 
 from __future__ import annotations

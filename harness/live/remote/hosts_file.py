@@ -58,8 +58,8 @@ class Host(Access, frozen=True, forbid_unknown_fields=True, kw_only=True):
 
     @property
     def listens_on(self) -> str:
-        """The address to listen on. By default these are all addresses of the host, as peers are on other machines.
-        That is safe because a node accepts only peers that prove who they are.
+        """The address that the node binds to. The default, all interfaces, is safe because nodes authenticate
+        peers.
         """
         return self.bind or ("::" if ":" in self.at else "0.0.0.0")  # noqa: S104
 

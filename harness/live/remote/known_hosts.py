@@ -1,6 +1,7 @@
 """Looks up a machine's keys in a ``known_hosts`` file, in all the forms that sshd(8) describes.
 
-paramiko does not understand patterns and markers. If the port is not 22, it also ignores entries that state no port.
+paramiko's own lookup supports neither wildcards nor markers such as ``@revoked``, and matches entries without a port
+only when connecting to port 22.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ def keys_of(path: Path, host: str, port: int) -> list[paramiko.PKey]:
 
 
 def _entries(path: Path) -> Iterator[tuple[str, str, paramiko.PKey]]:
-    """Yield marker, names and key of each entry."""
+    """Yield (marker such as ``@revoked``, host patterns, key) for each entry of a ``known_hosts`` file."""
     for line in path.read_text(errors="replace").splitlines():
         words = line.split()
         marker = words.pop(0) if words and words[0] in (REVOKED, AUTHORITY) else ""
@@ -49,7 +50,9 @@ def _entries(path: Path) -> Iterator[tuple[str, str, paramiko.PKey]]:
 
 
 def _is_for(names: str, host: str) -> bool:
-    """Return whether one of the names matches the host, and none excludes it (``!``)."""
+    """Return whether ``host`` matches a pattern in the ``known_hosts`` field ``names``, and no negated (``!``)
+    pattern.
+    """
     if names.startswith(HASHED):
         return HostKeys.hash_host(host, names) == names
     patterns = names.split(",")

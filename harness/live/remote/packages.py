@@ -1,8 +1,8 @@
-"""Collects what a machine needs to run nodes, beside Python: the packages ``nodes`` and ``fleet``, the libraries that
-they import, and the few modules of the harness that work beside a node there.
+"""Collects the Python code that a remote machine needs to run nodes.
 
-Libraries are copied from the harness's own environment if the machine's Python can load them; for another Python pip
-fetches the same versions. A digest names the content, so each version is sent only once.
+This comprises the packages ``nodes`` and ``fleet``, their dependencies, and a few harness modules. Dependencies are
+copied from the local environment if they are compatible with the target's Python; otherwise pip downloads the same
+versions. A bundle is identified by its digest, so it is uploaded only once.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""``Remote``: the interface of a machine that runs scripts and takes files. Faults use only this interface, so they
-are written once for all environments.
+"""Defines ``Remote``, the interface for running scripts on a machine and copying files to and from it.
 
-A ``Station`` also keeps connections open, through which the harness talks to nodes on other machines.
+Faults use only this interface, so one implementation works in all environments. ``Station`` extends it with
+long-lived connections, which the harness uses to talk to remote nodes.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ class RemoteError(UsageError):
 
 
 class UnknownOutcomeError(RemoteError):
-    """A command whose connection was lost, or whose time ran out: it may have run or not."""
+    """A command timed out or lost its connection, so it may or may not have run."""
 
 
 class Done(NamedTuple):

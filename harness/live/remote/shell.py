@@ -1,7 +1,7 @@
 """A POSIX shell that stays open on another machine: it runs scripts and returns their output and exit status.
 
-A command costs one round trip and its own time; a process, channel or ``exec`` for each would cost tens of
-milliseconds more. Scripts share no state: each runs in a subshell, with an empty standard input.
+Reusing one shell avoids the tens of milliseconds needed to start a process or channel per command. Scripts share no
+state: each runs in a subshell with empty standard input.
 """
 
 from __future__ import annotations

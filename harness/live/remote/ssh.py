@@ -33,7 +33,7 @@ KEEPALIVE_S = 2
 SILENCE_MS = 10_000
 """how long the other machine's kernel may be silent before the connection counts as lost"""
 
-# errors are raised and reported here; paramiko would print them as well
+# Silence paramiko's logging, which would duplicate the errors that this module raises.
 logging.getLogger("paramiko").setLevel(logging.CRITICAL)
 
 TRANSIENT = (socket.timeout, TimeoutError, ConnectionError, EOFError)
