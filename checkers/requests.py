@@ -117,9 +117,9 @@ def _text(value: Any) -> str:
 
 
 _DEEDS: dict[str, Callable[[Op], str]] = {
-    "write": lambda op: f"the write of {_text(op.value)} to key {_text(op.key)}",
+    "write": lambda op: f"the write of {_text(op.value)}{_key('to', op)}",
     "cas": lambda op: (
-        f"the compare-and-set of key {_text(op.key)} from {_text(op.value[0])} to {_text(op.value[1])}"
+        f"the compare-and-set{_key('of', op)} from {_text(op.value[0])} to {_text(op.value[1])}"
     ),
     "txn": lambda op: f"the transaction {_text(op.value)}",
 }
@@ -130,4 +130,8 @@ def deed(op: Op) -> str:
     say = _DEEDS.get(op.f)
     if say is not None:
         return say(op)
-    return f"the {op.f} of {_text(op.value)}" + ("" if op.key is None else f" at key {_text(op.key)}")
+    return f"the {op.f} of {_text(op.value)}{_key('at', op)}"
+
+
+def _key(preposition: str, op: Op) -> str:
+    return "" if op.key is None else f" {preposition} key {_text(op.key)}"

@@ -8,7 +8,6 @@ from typing import Any
 import msgspec
 
 import nemeses.words
-from checkers import requests
 from checkers.history import Op
 
 SECOND = 1_000_000_000
@@ -154,6 +153,7 @@ _MEANINGS: dict[str, str] = {
     "reopened": "a finished task was open again",
     "heldbynobody": "a task is held by a worker who does not know of it",
     "losttask": "a task that was added is gone",
+    "lost-task": "a task that had been added is gone",
     "withheld": "a task was ready, and workers were told that none is",
 }
 
@@ -202,12 +202,6 @@ def value(f: str, v: Any) -> str:
     if isinstance(v, list) and v and all(is_step(step) for step in v):
         return ", ".join(_step(step) for step in v)
     return compact(v)
-
-
-def deed(op: Op) -> str:
-    """Describe an invocation as a noun phrase. Name its key only if it has one."""
-    text = requests.deed(op)
-    return text if op.key is not None else text.replace(" to key null", "").replace(" of key null", "")
 
 
 def value_of(op: Op) -> str:

@@ -12,13 +12,13 @@ import numpy as np
 
 from checkers.columns import INVOKE
 from checkers.record import TraceEvent
+from checkers.requests import deed
 from harness.report import folder, words
 from harness.report.anomalies import MISREADS, UNDATED, View
 from harness.report.operations import Operation
 from harness.report.roles import LOOKS
 from harness.report.rows import answered_by, end_time, steps_on
 from harness.report.suspicion import Evidence, Suspicion
-from harness.report.words import deed
 from harness.report.wrong_steps import STALE_LEADER, first_sentence
 
 REPEATED = "A request that arrives twice is executed twice."
