@@ -61,7 +61,7 @@ class Member(Raft):
 
     def _serve_waiting(self) -> None:
         """Serve, in arrival order, the long-polling requests that can now be answered or have timed out."""
-        if self.role is not LEADER or self.heir:
+        if self.role is not LEADER or self.successor:
             return
         ahead = self._uncommitted_claims()
         for (client, msg_id), waiting in list(self.waiting.items()):

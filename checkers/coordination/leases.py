@@ -1,4 +1,4 @@
-"""Is each lease held by one client at a time, and worth nothing once it is over? ("leases")
+"""Is each lease held by one client at a time, and rejected once it has expired? ("leases")
 
 Client operations, timed by the harness's clock (docs/formats.md):
 

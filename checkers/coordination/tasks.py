@@ -1,4 +1,4 @@
-"""Is each task done once, by who holds it, and after the tasks that it depends on? ("tasks")
+"""Is each task finished once, by its current holder, and after its dependencies? ("tasks")
 
 Client operations on a board of tasks (docs/formats.md). A claim gives a task to a worker for a limited time, under a
 token. When that time is over, the task is free for the next worker.

@@ -1,4 +1,4 @@
-"""Is there one leader at a time, and is it left in peace? ("leadership")
+"""Is there one leader at a time, and does a healthy leader keep its role? ("leadership")
 
 A leader that was replaced does not know it at first. Clients must not notice that.
 

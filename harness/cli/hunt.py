@@ -75,8 +75,8 @@ def hunt(
 ) -> int:
     """Run random tests, minimize the first failure of each kind, write a report, and return the exit code."""
     from harness.hunting.display import HuntProgress, lines  # noqa: PLC0415 (after the arguments)
-    from harness.hunting.ground import ground_of, in_fair_weather, measured  # noqa: PLC0415
     from harness.hunting.hunter import Bounds, Hunter  # noqa: PLC0415
+    from harness.hunting.space import measured, search_space, without_unsupported  # noqa: PLC0415
     from harness.report import campaign_report  # noqa: PLC0415
     from harness.systems.registry import described  # noqa: PLC0415
     from nodes.systems import SYSTEMS  # noqa: PLC0415
@@ -92,25 +92,25 @@ def hunt(
         **({} if nodes is None else {"nodes": nodes}),
     }
     name = slug(Path(binary or system).stem + (f"-{bug}" if bug else ""))
-    ground = ground_of(spec_of({**stated, "name": name}, "hunt"))
-    place = place_of(dask, jobs, simulated=ground.base.simulated)
+    space = search_space(spec_of({**stated, "name": name}, "hunt"))
+    place = place_of(dask, jobs, simulated=space.base.simulated)
     # Built-in systems declare their workloads. For other systems, find the usable ones with fault-free trial runs.
-    if described(ground.base) is None:
-        say(f"first without faults: {', '.join(ground.workloads)}")
-        asked = ground.workloads
-        ground = in_fair_weather(ground)
-        if left_out := [name for name in asked if name not in ground.workloads]:
+    if described(space.base) is None:
+        say(f"first without faults: {', '.join(space.workloads)}")
+        asked = space.workloads
+        space = without_unsupported(space)
+        if left_out := [name for name in asked if name not in space.workloads]:
             say(f"left out, as it does not answer them: {', '.join(left_out)}")
-    if not ground.base.simulated:
-        ground = measured(ground)
-        if ground.base.recovery_s is not None:
-            say(f"once its leader or all members are gone it serves again after {ground.base.recovery_s:g} s")
+    if not space.base.simulated:
+        space = measured(space)
+        if space.base.recovery_s is not None:
+            say(f"once its leader or all members are gone it serves again after {space.base.recovery_s:g} s")
     first_seed = secrets.randbelow(1 << 32) if seed is None else seed
     bounds = Bounds(seconds=minutes * 60, runs=runs, first=first)
-    progress = HuntProgress(ground, console(), bounds.seconds)
+    progress = HuntProgress(space, console(), bounds.seconds)
     where = open_store(store)
-    known = of_systems(where, [ground.base])
-    hunter = Hunter(ground, first_seed, stated, bounds, where, progress, known)
+    known = of_systems(where, [space.base])
+    hunter = Hunter(space, first_seed, stated, bounds, where, progress, known)
     hunter.open(resume=False)
     tested = {"system": system} if binary is None else {"bin": binary}
     again = {**tested, "bug": bug, "env": env, "hosts": hosts, "nodes": nodes}

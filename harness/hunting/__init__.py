@@ -2,7 +2,7 @@
 
 | module | what |
 |---|---|
-| `ground` | determines which workloads and faults a system supports |
+| `space` | determines which workloads and faults a system supports |
 | `draw` | generates a random run specification from a seed |
 | `hunter` | executes runs until a limit is reached |
 | `display` | the progress of a hunt on a terminal |

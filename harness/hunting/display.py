@@ -14,7 +14,7 @@ from harness.campaigns.display import COLOURS, run_line, surprising
 from harness.campaigns.journal_entry import Entry, figures, warnings
 from harness.campaigns.odds import odds
 from harness.campaigns.tried import Tried
-from harness.hunting.ground import Ground, tried
+from harness.hunting.space import SearchSpace, tried
 from nemeses.words import count
 
 NEWS_S = 30.0
@@ -49,8 +49,8 @@ def lines(entries: Sequence[Entry], reached: Tried) -> list[str]:
 class HuntProgress:
     """The progress display of ``splitbrain hunt``. It prints failures immediately and totals periodically."""
 
-    def __init__(self, ground: Ground, console: Console, seconds: float) -> None:
-        self._ground = ground
+    def __init__(self, space: SearchSpace, console: Console, seconds: float) -> None:
+        self._space = space
         self._console = console
         self._until = time.monotonic() + seconds
         self._entries: list[Entry] = []
@@ -85,7 +85,7 @@ class HuntProgress:
         every = COUNTED_S if self._live is not None else NEWS_S
         if time.monotonic() - self._refreshed_at > every:
             self._refreshed_at = time.monotonic()
-            self._summary = lines(self._entries, tried(self._ground, self._entries))
+            self._summary = lines(self._entries, tried(self._space, self._entries))
             if self._live is None:
                 self._console.print(Text(f"{self._summary[0]}; {self._left()}"))
 
@@ -100,7 +100,7 @@ class HuntProgress:
     def _draw(self) -> RenderableType:
         runs = ", ".join(PurePath(folder).name for folder in self._under_way)
         return Group(
-            Text(f"hunting {self._ground.base.name}, {self._left()}", style="bold"),
+            Text(f"hunting {self._space.base.name}, {self._left()}", style="bold"),
             Text(f"under way: {runs}", style="dim"),
             *(Text(line) for line in self._summary),
         )

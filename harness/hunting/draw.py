@@ -6,7 +6,7 @@ from collections.abc import Container
 
 import msgspec
 
-from harness.hunting.ground import Ground
+from harness.hunting.space import SearchSpace
 from harness.spec import RunSpec
 from harness.streams import Stream, Streams
 from harness.vary import varied
@@ -20,19 +20,19 @@ ABSENCE = frozenset({LIFE, MOTION, MESSAGES})
 """the fault effects that make a node unavailable: crash, pause and partition"""
 
 
-def drawn(ground: Ground, seed: int, stated: Container[str] = (), number: int = 0) -> RunSpec:
+def drawn(space: SearchSpace, seed: int, stated: Container[str] = (), number: int = 0) -> RunSpec:
     """Generate a run with a random workload, faults and settings. Fields named in ``stated`` keep their values.
 
     ``number`` is the run's index, from 0. On real clusters, where runs are slow, the most severe faults are tried
     first, one per run.
     """
     draws = Streams(seed).stream("hunt")
-    first = [] if ground.base.simulated else ground.gravest[number : number + 1]
+    first = [] if space.base.simulated else space.gravest[number : number + 1]
     spec = msgspec.structs.replace(
-        ground.base,
+        space.base,
         seed=seed,
-        workload=draws.choice(ground.workloads),
-        nemesis=first or _nemesis(draws, ground.faults),
+        workload=draws.choice(space.workloads),
+        nemesis=first or _nemesis(draws, space.faults),
     )
     return varied(spec, stated)
 

@@ -14,7 +14,7 @@ from harness.campaigns.jobs import Place
 from harness.campaigns.known import Failure, families, settings
 from harness.campaigns.tried import Tried
 from harness.hunting.draw import drawn
-from harness.hunting.ground import Ground, tried
+from harness.hunting.space import SearchSpace, tried
 from harness.spec import RunSpec
 from harness.store import Store
 
@@ -37,7 +37,7 @@ class Hunter(Conductor):
 
     def __init__(
         self,
-        ground: Ground,
+        space: SearchSpace,
         seed: int,
         stated: Container[str],
         bounds: Bounds,
@@ -45,19 +45,19 @@ class Hunter(Conductor):
         progress: Progress,
         known: Sequence[Failure] = (),
     ) -> None:
-        self._ground = ground
+        self._space = space
         self._seed = seed
         self._stated = stated
         self._bounds = bounds
         self._made = 1
         self._until = time.monotonic() + bounds.seconds
         self.interrupted = False
-        name = f"hunt-{ground.base.name}"
+        name = f"hunt-{space.base.name}"
         campaign = Campaign(name=name, baseline=False)
         super().__init__(campaign, [self._planned(0)], "hunt", store, progress, known)
 
     def _planned(self, number: int) -> Planned:
-        spec = drawn(self._ground, self._seed + number, self._stated, number)
+        spec = drawn(self._space, self._seed + number, self._stated, number)
         return Planned(number, number + 1, "", "valid", spec)
 
     def run(self, jobs: int | Place) -> Judgement:
@@ -71,7 +71,7 @@ class Hunter(Conductor):
     def simulated(self) -> int:
         """Return the maximum number of simulated runs: 2**30 if unlimited, 0 if the hunt uses a real cluster."""
         runs = self._bounds.runs or 1 << 30
-        return runs if self._ground.base.simulated else 0
+        return runs if self._space.base.simulated else 0
 
     def more(self) -> Planned | None:
         """Generate the next random run, or return None if the hunt has reached a limit."""
@@ -94,17 +94,17 @@ class Hunter(Conductor):
 
     def tried(self) -> Tried:
         """Count how often each workload and fault has been tested so far."""
-        return tried(self._ground, self._runs())
+        return tried(self._space, self._runs())
 
     def asks(self, failure: RunSpec) -> bool:
         """Return whether the search space includes the workload, faults and checker options of the failed run
         ``failure``.
         """
-        ground = self._ground
+        space = self._space
         judged = {setting for setting in settings(failure) if setting.startswith("checker.")}
         return (
-            failure.workload in ground.workloads
-            and families(failure) <= ground.faults.keys()
+            failure.workload in space.workloads
+            and families(failure) <= space.faults.keys()
             # Only checker options must match; other settings are randomized.
-            and judged <= set(settings(ground.base))
+            and judged <= set(settings(space.base))
         )

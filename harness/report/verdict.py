@@ -58,7 +58,7 @@ _PROMISES = {
     "storm": "Nodes come to rest between requests.",
     "takeover": "Another member takes the lead once the leader is gone.",
     "tasks": "A task is done once, by who holds it, after those that it depends on; nobody's death keeps it.",
-    "tombstones": "Members forget in the end what was removed.",
+    "tombstones": "Members eventually drop the tombstones of removed elements.",
     "total-queue": "A queue delivers everything that was enqueued, nothing else, and no more often than allowed.",
     "unique-ids": "No id is handed out twice.",
     "watch": "A watch delivers every change once, in order, and goes on where it was left.",

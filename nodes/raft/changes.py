@@ -71,8 +71,8 @@ class Changes(Elections):
         """Return a temporary error if a membership change cannot start right now, else None."""
         if self.edition < 1:
             why = "members of an earlier release are there still"
-        elif self.heir:
-            why = f"{self.id} hands over to {self.heir}"
+        elif self.successor:
+            why = f"{self.id} hands over to {self.successor}"
         elif members.under_way or at > self.commit:
             why = "another change of members is under way"
         elif not self._may_change_members():
@@ -119,7 +119,7 @@ class Changes(Elections):
         if change is None:
             if self.id not in members.voters:
                 self._leave_as_leader()
-        elif self.heir:
+        elif self.successor:
             return
         elif change.joins not in members.learners:
             self._remove(members, change)
@@ -149,7 +149,7 @@ class Changes(Elections):
 
     def _leave_as_leader(self) -> None:
         """Transfer leadership and step down, now that this leader's own removal is committed (thesis 4.2.2)."""
-        if not self.heir:
+        if not self.successor:
             self._hand_over()
         if self.take_over_sent:
             self._follow(self.term, None)

@@ -95,7 +95,7 @@ class Raft(Changes):
 
     @property
     def retired(self) -> bool:
-        return self.role is not LEADER or not self.heir
+        return self.role is not LEADER or not self.successor
 
     def _handle(self, event: kernel.Event) -> None:
         match event:
@@ -230,8 +230,10 @@ class Raft(Changes):
             self._change_members(client, msg_id, body, origin)
         elif self._is_duplicate(client, msg_id):
             self._answer(client, msg_id, self.sessions.reply(client, msg_id), origin)
-        elif self.heir:
-            refusal = kernel.error(kernel.TEMPORARILY_UNAVAILABLE, f"{self.id} hands over to {self.heir}")
+        elif self.successor:
+            refusal = kernel.error(
+                kernel.TEMPORARILY_UNAVAILABLE, f"{self.id} hands over to {self.successor}"
+            )
             self._answer(client, msg_id, refusal, origin)
         elif (client, msg_id) not in self.pending and not self._has_capacity():
             refusal = kernel.error(

@@ -155,7 +155,7 @@ class Elections(Replication):
         self._forget_writes()
         self.term_start = last + 1
         self.ahead_ns = max(self.log.last_time, self.sessions.now) * MS - self.now_ns
-        self.heir, self.take_over_sent = "", False
+        self.successor, self.take_over_sent = "", False
         self.editions = {}
         self.catch_up = None
         self.rounds.reset(self.quorum - self.own_vote, self.now_ns)
@@ -172,7 +172,7 @@ class Elections(Replication):
         if not self.peers:
             self._upgrade_protocol(EDITION)
         if self.now_ns > self.transfer_until_ns:
-            self.heir = ""  # abort any leadership transfer that has timed out
+            self.successor = ""  # abort any leadership transfer that has timed out
         for peer in self.peers:
             match = self.match[peer]
             if match == self.match_at_tick[peer] and match < self.last_at_tick:
@@ -194,15 +194,15 @@ class Elections(Replication):
         others = [voter for voter in self.members.voters if voter != self.id]
         if self.edition < 1 or not others:
             return kernel.error(kernel.TEMPORARILY_UNAVAILABLE, "no other member can be asked to lead")
-        self.heir = max(others, key=lambda voter: self.match[voter])
+        self.successor = max(others, key=lambda voter: self.match[voter])
         self.transfer_until_ns = self.now_ns + self.config.election_ms_max * MS
         self._send_take_over()
-        return {"type": "transfer_leadership_ok", "to": self.heir}
+        return {"type": "transfer_leadership_ok", "to": self.successor}
 
     def _send_take_over(self) -> None:
-        if self.heir and self.match.get(self.heir) == self.commit == self.log.last_index:
+        if self.successor and self.match.get(self.successor) == self.commit == self.log.last_index:
             self.take_over_sent = True
-            self._out.append(Send(self.heir, TakeOver(self.term)))
+            self._out.append(Send(self.successor, TakeOver(self.term)))
 
     def _on_take_over(self, src: str, m: TakeOver) -> None:
         if m.term == self.term and src == self.leader and not self.lacks_state:

@@ -41,7 +41,7 @@ class Member:
         self.config = config
         self.founders = Configuration(dict.fromkeys(node_ids, "") if node_id in node_ids else {})
         self.configurations = Configurations(0, self.founders)
-        self._go_by(self.founders)
+        self._set_members(self.founders)
         # Persistent state.
         self.term = 0
         self.vote: str | None = None
@@ -98,7 +98,7 @@ class Member:
         self.ahead_ns = 0
         """how far the cluster's time is ahead of this leader's clock (thesis 6.3)"""
         self.pending: dict[tuple[str, int], str | None] = {}
-        self.heir = ""
+        self.successor = ""
         """the target of the leadership transfer in progress; empty if there is none"""
         self.transfer_until_ns = 0
         self.take_over_sent = False
@@ -125,7 +125,7 @@ class Member:
     def counts(self) -> dict[str, int]:
         return self.machine.counts
 
-    def _go_by(self, members: Configuration) -> None:
+    def _set_members(self, members: Configuration) -> None:
         """Switch to this membership configuration, and recompute peers and quorum size."""
         self.members = members
         self.peers = tuple(n for n in (*members.voters, *members.learners) if n != self.id)

@@ -46,7 +46,7 @@ class Membership(Service):
 
     def _adopt(self, index: int, members: Configuration) -> None:
         before = self.peers
-        self._go_by(members)
+        self._set_members(members)
         data = {"index": index, "voters": sorted(members.voters), "learners": sorted(members.learners)}
         self._trace("members", data)
         if self.role is LEADER:

@@ -36,7 +36,7 @@ class Replication(Compaction):
         before it, so that a new leader resumes from a recent timestamp.
         """
         due, last, now = self.machine.due, self.log.last_time, self._cluster_ms()
-        if due is not None and last < due and (now >= due or now - last >= STAMP_MS) and not self.heir:
+        if due is not None and last < due and (now >= due or now - last >= STAMP_MS) and not self.successor:
             self._append_own()
 
     def _save_own(self) -> None:

@@ -76,7 +76,10 @@ def test_reads_that_are_too_old_are_told_where_no_trace_measures_them() -> None:
 def test_the_console_names_all_checkers_that_found_something() -> None:
     found = ["set-full:lost", "set-full:stale", "fresh:too-old"]
     line = run_line(entry(verdict="invalid", anomalies=found, sign="set-full:lost", why="set-full: gone"))
-    assert line.splitlines()[1:3] == ["         set-full: gone", "         also: set-full:stale, fresh:too-old"]
+    assert line.splitlines()[1:3] == [
+        "         set-full: gone",
+        "         also: set-full:stale, fresh:too-old",
+    ]
 
 
 def test_a_missing_run_is_never_green() -> None:

@@ -9,7 +9,7 @@ import pytest
 
 from harness.errors import UsageError
 from harness.hunting.draw import drawn
-from harness.hunting.ground import ground_of
+from harness.hunting.space import search_space
 from harness.plan import checked
 from harness.spec import RunSpec
 from nemeses.registry import FAMILIES
@@ -46,8 +46,8 @@ def test_a_defect_is_found_made_small_and_has_its_test(call: Call) -> None:
 
 
 def test_what_is_hunted_follows_from_what_the_system_says_of_itself() -> None:
-    raft, gossip, bft = (ground_of(RunSpec(system=name)) for name in ("raft", "gossip", "bft"))
-    assert ["disk:lost" in ground.faults["disk"] for ground in (raft, gossip, bft)] == [False, True, False]
+    raft, gossip, bft = (search_space(RunSpec(system=name)) for name in ("raft", "gossip", "bft"))
+    assert ["disk:lost" in space.faults["disk"] for space in (raft, gossip, bft)] == [False, True, False]
     assert "register" in raft.workloads
     assert "register" not in gossip.workloads, "its members answer from what they have"
     assert "membership" in gossip.workloads
@@ -56,38 +56,38 @@ def test_what_is_hunted_follows_from_what_the_system_says_of_itself() -> None:
     assert set(bft.faults) | set(gossip.faults) == set(FAMILIES)
     for fault in ("kill:leave", "partition:expelled", "clock:far"):
         family = fault.partition(":")[0]
-        assert [fault in ground.faults[family] for ground in (raft, gossip, bft)] == [False, True, False]
+        assert [fault in space.faults[family] for space in (raft, gossip, bft)] == [False, True, False]
 
 
 def test_a_seed_draws_one_run_and_what_was_stated_stays() -> None:
-    ground = ground_of(RunSpec(nodes=5, options={"config": {"heartbeat_ms": 7}}))
-    runs = [drawn(ground, seed, {"nodes"}) for seed in range(200)]
-    assert runs == [drawn(ground, seed, {"nodes"}) for seed in range(200)]
+    space = search_space(RunSpec(nodes=5, options={"config": {"heartbeat_ms": 7}}))
+    runs = [drawn(space, seed, {"nodes"}) for seed in range(200)]
+    assert runs == [drawn(space, seed, {"nodes"}) for seed in range(200)]
     assert {run.nodes for run in runs} == {5}
     assert {run.options["config"]["heartbeat_ms"] for run in runs} == {7}
     assert len({run.options["config"]["election_ms_min"] for run in runs}) > 5, (
         "the rest still fits the links"
     )
-    assert {run.workload for run in runs} == set(ground.workloads)
+    assert {run.workload for run in runs} == set(space.workloads)
     assert {run.options["retries"] for run in runs} == {True, False}
     assert max(run.options["latency"]["mean_us"] for run in runs) == 500_000
-    assert {name for run in runs for name in run.nemesis} > set(ground.faults)
+    assert {name for run in runs for name in run.nemesis} > set(space.faults)
 
 
 def test_drawn_settings_give_way_where_they_contradict_stated_ones() -> None:
-    ground = ground_of(RunSpec(options={"config": {"election_ms_min": 250}}))
+    space = search_space(RunSpec(options={"config": {"election_ms_min": 250}}))
     for seed in range(30):
-        run = drawn(ground, seed)
+        run = drawn(space, seed)
         checked(run)
         assert run.options["config"]["election_ms_min"] == 250
 
 
 def test_other_peoples_data_stay_as_they_are(call: Call) -> None:
     call("init")
-    ground = ground_of(RunSpec(system="splitbrain/client.py", env="process"))
-    assert ground.workloads == ["register", "lww-register"]
-    assert "disk" not in ground.faults
-    assert "kill:leave" not in ground.faults["kill"], "it would not understand that"
+    space = search_space(RunSpec(system="splitbrain/client.py", env="process"))
+    assert space.workloads == ["register", "lww-register"]
+    assert "disk" not in space.faults
+    assert "kill:leave" not in space.faults["kill"], "it would not understand that"
 
 
 def test_a_client_that_is_wrong_is_named_before_the_hunt(call: Call) -> None:
@@ -101,18 +101,18 @@ def test_a_client_that_is_wrong_is_named_before_the_hunt(call: Call) -> None:
 
 
 def test_time_outs_on_real_machines_outlast_their_disks() -> None:
-    ground = ground_of(RunSpec(env="process"))
-    elections = {drawn(ground, seed).options["config"]["election_ms_min"] for seed in range(100)}
+    space = search_space(RunSpec(env="process"))
+    elections = {drawn(space, seed).options["config"]["election_ms_min"] for seed in range(100)}
     assert min(elections) > 200
     assert len(elections) > 5
 
 
 @pytest.mark.parametrize("nodes", [1, 3])
 def test_of_a_stated_size_only_what_fits_it_is_drawn(nodes: int) -> None:
-    ground = ground_of(RunSpec(nodes=nodes))
+    space = search_space(RunSpec(nodes=nodes))
     for seed in range(100):
-        checked(drawn(ground, seed, {"nodes"}))
-    assert ("partition" in ground.faults) == (nodes > 1)
+        checked(drawn(space, seed, {"nodes"}))
+    assert ("partition" in space.faults) == (nodes > 1)
 
 
 def test_a_system_that_nothing_can_be_asked_of_is_refused(call: Call) -> None:
@@ -120,7 +120,7 @@ def test_a_system_that_nothing_can_be_asked_of_is_refused(call: Call) -> None:
     refused(call("hunt", "--system", "mcp"), "--system ./FILE.py")
     refused(call("hunt", "--system", "etcd", "--env", "sim"), "system: etcd cannot run in simulation")
     with pytest.raises(UsageError, match="unknown bug"):
-        ground_of(RunSpec(bug="nothing"))
+        search_space(RunSpec(bug="nothing"))
 
 
 def test_an_interrupted_hunt_says_so(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -17,8 +17,8 @@ from nodes.systems import SYSTEMS
 
 
 class Unordered(Raft):
-    def _go_by(self, members):
-        super()._go_by(members)
+    def _set_members(self, members):
+        super()._set_members(members)
         self.peers = set(self.peers)  # the planted defect
 
 

@@ -24,7 +24,7 @@ FAIR_S = 2.0
 LIVE_NODES = 3
 
 
-class Ground(msgspec.Struct, frozen=True):
+class SearchSpace(msgspec.Struct, frozen=True):
     """The search space of ``splitbrain hunt``.
 
     ``base`` holds the settings shared by all runs. ``faults`` maps each fault family to its variants.
@@ -55,7 +55,7 @@ class Ground(msgspec.Struct, frozen=True):
         return gravest
 
 
-def ground_of(base: RunSpec) -> Ground:
+def search_space(base: RunSpec) -> SearchSpace:
     """Find all workloads and faults for a system. Raises UsageError if no workload fits."""
     system = described(base)
     unpromised = frozenset(system.unpromised if system is not None else ())
@@ -67,7 +67,7 @@ def ground_of(base: RunSpec) -> Ground:
     if not served:
         checked(base)
         raise UsageError(f"hunt: no workload fits system {base.system!r}")
-    return Ground(base, served, _faults(msgspec.structs.replace(base, workload=served[0])))
+    return SearchSpace(base, served, _faults(msgspec.structs.replace(base, workload=served[0])))
 
 
 def _faults(one: RunSpec) -> dict[str, list[str]]:
@@ -89,7 +89,7 @@ def _faults(one: RunSpec) -> dict[str, list[str]]:
     return faults
 
 
-def in_fair_weather(ground: Ground) -> Ground:
+def without_unsupported(space: SearchSpace) -> SearchSpace:
     """Try each workload in a short fault-free run, and return the search space without the unsupported ones.
 
     A trial is needed because request names are ambiguous: both counters and sets use ``add``, for example. If no
@@ -98,12 +98,12 @@ def in_fair_weather(ground: Ground) -> Ground:
     from harness.run import execute  # noqa: PLC0415 (imports every environment)
 
     fit, led, reason = [], False, ""
-    for workload in ground.workloads:
+    for workload in space.workloads:
         spec = msgspec.structs.replace(
-            ground.base,
+            space.base,
             workload=workload,
             nemesis=[],
-            nodes=min(ground.base.nodes, LIVE_NODES),
+            nodes=min(space.base.nodes, LIVE_NODES),
             time_limit=FAIR_S,
             quiet=0.5,
             rate=20.0,
@@ -120,10 +120,10 @@ def in_fair_weather(ground: Ground) -> Ground:
             reason = why(outcome.results, outcome.verdict)
         led = led or bool(outcome.summary["leaders"])
     if not fit:
-        tested = ground.base.bin or ground.base.system
+        tested = space.base.bin or space.base.system
         raise UsageError(one_line(f"hunt: {tested} answers nothing, though nothing was done to it: {reason}"))
-    faults = ground.faults if led else {family: _unled(shapes) for family, shapes in ground.faults.items()}
-    return msgspec.structs.replace(ground, workloads=fit, faults=faults)
+    faults = space.faults if led else {family: _unled(shapes) for family, shapes in space.faults.items()}
+    return msgspec.structs.replace(space, workloads=fit, faults=faults)
 
 
 def _unled(shapes: list[str]) -> list[str]:
@@ -132,21 +132,21 @@ def _unled(shapes: list[str]) -> list[str]:
     return [name for name, shape in parsed.items() if shape is None or not shape.succession]
 
 
-def measured(ground: Ground) -> Ground:
-    """Measure the system's recovery time and return ``ground`` with ``recovery_s`` set to it.
+def measured(space: SearchSpace) -> SearchSpace:
+    """Measure the system's recovery time and return ``space`` with ``recovery_s`` set to it.
 
     Built-in systems are measured too, because their declared recovery time covers elections but not process restarts.
     """
     subject = looked_up(
         msgspec.structs.replace(
-            ground.base,
-            workload=ground.workloads[0],
-            nodes=min(ground.base.nodes, LIVE_NODES),
+            space.base,
+            workload=space.workloads[0],
+            nodes=min(space.base.nodes, LIVE_NODES),
             rate=50.0,
         )
     )
     found_s = recovery_s(subject) if subject.system is None else measured_s(subject)
-    return msgspec.structs.replace(ground, base=msgspec.structs.replace(ground.base, recovery_s=found_s))
+    return msgspec.structs.replace(space, base=msgspec.structs.replace(space.base, recovery_s=found_s))
 
 
 def _can(spec: RunSpec, **fields: object) -> bool:
@@ -157,10 +157,10 @@ def _can(spec: RunSpec, **fields: object) -> bool:
     return True
 
 
-def tried(ground: Ground, entries: Iterable[Entry]) -> Tried:
+def tried(space: SearchSpace, entries: Iterable[Entry]) -> Tried:
     """Count how many runs in ``entries`` tested each workload and fault, and list those that remain untested."""
-    judged = dict.fromkeys(ground.workloads, 0)
-    bit = {shape: 0 for shapes in ground.faults.values() for shape in shapes}
+    judged = dict.fromkeys(space.workloads, 0)
+    bit = {shape: 0 for shapes in space.faults.values() for shape in shapes}
     changes: list[int] = []
     for entry in entries:
         judged[entry.workload] = judged.get(entry.workload, 0) + (entry.verdict != "unknown")
@@ -170,7 +170,7 @@ def tried(ground: Ground, entries: Iterable[Entry]) -> Tried:
                 bit[shape] += counts.bit
     unjudged = [name for name, runs in judged.items() if not runs]
     unreached = [f"workloads: {', '.join(unjudged)}"] if unjudged else []
-    for family, shapes in ground.faults.items():
+    for family, shapes in space.faults.items():
         missed = [shape.partition(":")[2] for shape in shapes if not bit[shape]]
         if len(missed) == len(shapes):
             unreached.append(f"{family} of any kind")
