@@ -2,10 +2,10 @@
 
 An unavailable cluster hides the effects of further faults, so these rules apply:
 
-- With probability 3/4, a fault is postponed until the cluster can tolerate it.
+- With probability 3/4, a fault is postponed until it would not leave too many nodes disabled.
 - A cluster that tolerates no failures gets one fault at a time.
-- A requested fault that alone exceeds the cluster's tolerance is still scheduled, but on its own.
-- During membership changes, the tolerance is computed from the smallest cluster size.
+- A requested fault that by itself disables too many nodes is still scheduled, normally while no other is active.
+- During membership changes, the limit is computed from the smallest size that the cluster will have.
 
 Two faults are often aimed at the same node, because many bugs need a combination, such as clock skew during a
 partition.
@@ -51,10 +51,10 @@ def aimed(
 
 
 def with_early_restart(family: Family, fault: Fault, other: Fault) -> Fault:
-    """Halve the duration of a crash that would end together with ``other``, so that nodes restart during ``other``.
+    """Return ``fault``, with its duration halved if it is a crash that would end at the same time as ``other``.
 
-    A node that restarts during a partition can rely only on its disk, which exposes state that it failed to
-    persist.
+    The crashed nodes then restart while ``other`` is still active. If ``other`` is a partition, they must recover
+    from their disks alone, which exposes state that they failed to persist.
     """
     if LIFE not in family.takes or fault.stop_ms != other.stop_ms:
         return fault
@@ -62,7 +62,7 @@ def with_early_restart(family: Family, fault: Fault, other: Fault) -> Fault:
 
 
 def _ways(family: Family, fault: Fault) -> tuple[Target, ...]:
-    """Return the target selectors that the fault's variant allows, or () if the fault names specific nodes."""
+    """Return the targets (such as "leader") that this kind of fault accepts; () if ``fault`` names its nodes."""
     shape = family.shape(fault.shape) if isinstance(fault.target, str) else None
     return tuple(way for way, _ in shape.targets) if shape is not None else ()
 
@@ -94,7 +94,13 @@ def _same_members(
 
 
 def _on_the_same(fault: Fault, other: Fault) -> bool:
-    """Return whether ``fault`` is certain to hit the same nodes as ``other``, and starts with it or after it ends."""
+    """Return whether two faults hit the same nodes, so that the scheduler counts these nodes as disabled only once.
+
+    Faults with equal targets qualify if they start at the same time, unless the target is drawn at random. Faults
+    that list the same nodes by name also qualify if ``fault`` starts after ``other`` has ended, when these nodes may
+    still be recovering. If one fault starts during the other, the result is False: the nodes count twice, which errs
+    towards postponing ``fault``.
+    """
     if fault.target != other.target:
         return False
     if fault.start_ms == other.start_ms:

@@ -16,7 +16,7 @@ its offset; ``poll`` returns messages with their offsets.
 | nonmonotonic-send | a process' later send has a smaller offset |
 | int-send-skip | within one operation, two consecutive sends have another operation's message between them |
 | int-nonmonotonic-send | within one operation, a later send has a smaller offset |
-| lost-commit | ``committed`` returned an offset below every commit that could still be current |
+| lost-commit | ``committed`` returned a lower offset than any commit that may have been the latest |
 | unexpected-commit | a read returned an offset above every one that was ever committed |
 | G1c, G0 | a dependency cycle among operations (see kafka_cycles.py) |
 
@@ -26,8 +26,9 @@ real time.
 Operations: ``send``, ``poll`` and ``txn`` (see kafka_log.py); ``assign`` and ``subscribe``, which take a list of
 keys; ``commit``, which takes a map from key to offset; and ``committed``, which returns such a map.
 
-- Messages must be unique per key. Unused offsets are allowed, because transactions create them.
-- An indeterminate operation's sends with known offsets count as successful once any of them is polled.
+- Messages must be unique per key. Offsets may have gaps, because transactions use up offsets.
+- If an operation has an unknown outcome and one of its messages is polled, all its sends with known offsets count as
+  successful.
 - After ``subscribe``, keys may be rebalanced at any time, so polls are compared only within an operation.
 - Polls in unsuccessful transactions still reveal offsets, but do not advance the consumer's position.
 """
@@ -83,10 +84,10 @@ class Kafka(Running):
 
     Options: ``allow``: anomalies that are counted but are no violation (default ["int-send-skip"], as transactions
     interleave). ``ww_deps`` (default false): whether the order of messages in a log also orders the operations that
-    sent them; only then is there G0.
+    sent them; write cycles (G0) are detected only if it does.
 
-    Memory grows with the messages, as each may still be polled. Skipped and lost messages, and the order of sends
-    whose offset is unknown, are judged only at the end, because later polls can still change the outcome.
+    Every message is kept in memory, because a later poll may return it. Skipped and lost messages, and the order of
+    sends whose offset is unknown, are judged only at the end, because later polls can still change the outcome.
     """
 
     name = "kafka"

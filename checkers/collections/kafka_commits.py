@@ -1,8 +1,8 @@
 """Checks reads of committed offsets in Kafka-style logs.
 
-A commit is definitely superseded once another commit, invoked after it completed, has also completed. A read may
-return the offset of any commit that was not definitely superseded when the read began. This leaves only a few
-candidates per key.
+Commit A is definitely superseded once a commit that began after A completed has succeeded. A read may return the
+offset of any commit that was not definitely superseded when the read began. So only a few commits per key need to be
+remembered.
 """
 
 from __future__ import annotations

@@ -15,7 +15,7 @@ SEND, POLL = "send", "poll"
 
 
 class Message(NamedTuple):
-    """A message that an op sent or polled. ``offset`` is None for a send that did not learn it."""
+    """A message that an op sent or polled. ``offset`` is None if the send returned no offset."""
 
     kind: str
     key: str

@@ -42,7 +42,7 @@ class _Value(msgspec.Struct, eq=False, gc=False):
     """The enqueues and dequeues of one value.
 
     ``put`` and ``put_done`` are the invocation and the acknowledgement of its first enqueue. ``put_end`` is the
-    history position of its last acknowledgement.
+    history position at which an enqueue of the value was last acknowledged.
     """
 
     value: Any

@@ -1,7 +1,7 @@
 """The set operations of a history as NumPy arrays, for the checker "set-full".
 
-An element that is never removed is judged by its last reads. This takes O(n), where n counts the ops and the elements
-in all reads.
+An element that is never removed is judged by the last read that contains it and the last read that lacks it. This
+takes O(n), where n counts the ops and the elements in all reads.
 
 An element that is removed is checked against every read. It must not appear between two reads unless an add could
 have taken effect in between, nor disappear unless a remove could have.
@@ -157,7 +157,9 @@ class Sets:
         return found
 
     def lacking(self) -> Int64:
-        """Count, for each element, the nodes whose final read lacks it even though it had definitely been added."""
+        """Count, for each element, the nodes whose final read lacks it although it was added before that read
+        began.
+        """
         lacking = np.zeros(len(self.key), np.int64)
         by_key = np.argsort(self.key, kind="stable")
         bounds = np.searchsorted(self.key[by_key], np.arange(len(self.names) + 1))
@@ -172,8 +174,9 @@ class Sets:
     def misread(self, elements: Int64, *, linearizable: bool) -> Iterator[tuple[int, int, bool]]:
         """Yield (element, read, whether the read contained it) for elements that are wrongly present or absent.
 
-        ``elements`` are those targeted by a remove. If ``linearizable``, every read is checked, and a read without an
-        element proves that the element was absent. Otherwise only the final reads are checked.
+        ``elements`` holds the ids of the elements that some client tried to remove. If ``linearizable``, every read
+        is checked, and a read without an element proves that the element was absent. Otherwise only the final reads
+        are checked.
         """
         reads, span = self.reads, len(self.history) + 1
         final = sorted(number for nodes in (self.final or {}).values() for number in nodes.values())

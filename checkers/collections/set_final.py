@@ -42,8 +42,8 @@ class _Set(msgspec.Struct):
 class FinalSet(Running):
     """Checks that the last read of a set shows every element that was added.
 
-    No options. Anomalies are reported only after the run, when the last read is known. Memory: the
-    elements, and the last read.
+    No options. Anomalies are reported only after the run, when the last read is known. Every added element and the
+    latest read are kept in memory.
     """
 
     name = "set"

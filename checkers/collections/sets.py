@@ -134,7 +134,8 @@ class _SetAnalysis:
     def _count_and_sample(self, kind: str, numbers: Int64, *, judged: bool = True) -> list[int]:
         """Add the element or read ids in ``numbers`` to the count for ``kind``, and return a few as examples.
 
-        If ``judged`` is false, they are not anomalies: only the statistics are updated, and the result is empty.
+        If ``judged`` is false, ``kind`` does not count as an anomaly: only the statistics are updated, and the result
+        is empty.
         """
         self.counts[kind] = self.counts.get(kind, 0) + len(numbers)
         if not judged or not len(numbers):

@@ -18,8 +18,8 @@ ROUNDING = 1e-9
 class _Read(NamedTuple):
     """A read of all accounts that began after the last transfer ended.
 
-    ``begin`` is the history index of its invocation. ``since`` is the index at which the same node started returning
-    these balances.
+    ``begin`` is the history index of its invocation. ``since`` is the index from which all reads at the same node
+    have returned these balances.
     """
 
     invoke: Op

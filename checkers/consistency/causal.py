@@ -70,8 +70,8 @@ class Causal:
 def _forget_unseen(micro: Micro) -> None:
     """Mark operations of unknown outcome as failed if nobody read what they wrote.
 
-    The checker requires unique written values, ignoring failed writes. This step keeps the retry of a timed-out write
-    from counting as a duplicate.
+    The checker requires all writes that did not fail to have distinct values. Without this step, a timed-out write
+    and its retry would break that rule.
     """
     unknown = micro.outcome == INFO
     if not unknown.any():

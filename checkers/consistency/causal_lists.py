@@ -142,9 +142,10 @@ def _judge_reads(micro: Micro, past: Past, collector: AnomalyCollector) -> None:
 
 
 def _inversion(past: Past, seen: Int32) -> tuple[int, int] | None:
-    """Find two appends that a read returned against causal order.
+    """Find two elements of a list read where the later element's append causally precedes the earlier one's.
 
-    ``seen`` holds the transaction that appended each element. Returns (cause, effect), or None.
+    ``seen`` holds the transaction that appended each element. Returns the two transactions in causal order, or None
+    if there is no such pair.
     """
     clock, slot = past.clock.reshape(-1, past.width), past.slot[seen[1:]]
     known: Int64 = np.maximum.accumulate(clock[seen[:-1]])[np.arange(len(slot)), slot]

@@ -8,7 +8,7 @@ A read that saw a write w must also have seen all writes that were acknowledged 
 are acknowledged, then 3 is written: a read that returns 3 must return 1 and 2, too.
 
 The checker lists each key's writes in acknowledgement order, so the writes that precede any given write form a prefix
-of that list. A read must contain the longest such prefix among the writes that it saw.
+of that list. Each write that a read saw thus requires one prefix, and only the longest of these needs to be checked.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ class _Key:
 class CausalReverse(Running):
     """A checker for reads that see a write B but miss a write A that completed before B began.
 
-    No options. Memory grows with the number of written values, because any read may return them all.
+    No options. Every written value is kept in memory, because a later read may return it.
     """
 
     name = "causal-reverse"

@@ -37,8 +37,8 @@ class LongFork(Running):
 
     Options: ``initial``: the value of a key that nobody wrote (default: nil).
 
-    Memory grows with the number of key groups that are read together, because any group may be read again. For a
-    group of k keys, at most k + 1 reads are stored: one for each possible number of observed writes.
+    Every write is kept in memory. So are up to k + 1 reads for each group of k keys that are read together: one read
+    that found none of the keys written, one that found one written, and so on.
     """
 
     name = "long-fork"

@@ -10,9 +10,9 @@ Weakly Consistent Replicated Data (PDIS 1994).
 | read-your-writes | a read returns no version older than the session's earlier writes |
 | monotonic-reads | a read returns no version older than one that the session has already read |
 
-The history reveals only part of a key's version order: the initial value is oldest, a list read shows the order of
-its elements and that missing elements are newer, and a cas shows which version it replaced. With the option
-``version_order: value``, versions are ordered by value instead.
+The history reveals only part of a key's version order: the initial value is oldest, the elements of a list were
+appended in the order read and before any that the read lacks, and a cas shows which version it replaced. With the
+option ``version_order: value``, versions are ordered by value instead.
 
 Each guarantee adds ordering constraints, and a cycle of constraints is a violation. If a cycle involves several
 guarantees, it is named after the one listed last in the table, so that reads are blamed rather than writes.
@@ -172,7 +172,7 @@ class Sessions(Running):
     Options: ``guarantees`` (a list of the anomalies' names; default all), ``version_order`` (``unknown``, the
     default, or ``value``), ``initial`` (the value of a register that nobody wrote; default: nil).
 
-    Memory grows with the run, as any version may still be read.
+    Every written value is kept in memory, because a later read may return it.
     """
 
     name = "sessions"

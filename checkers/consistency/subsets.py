@@ -1,8 +1,8 @@
 """Decides whether some subset of bank transfers changes the balances by given amounts.
 
 This is at least as hard as subset sum, so the search is bounded. It counts steps rather than time, so that verdicts
-are the same on every machine. It picks a net flow for each pair of accounts in turn, and backtracks when the
-remaining pairs cannot produce an account's required change.
+are the same on every machine. For each pair of accounts in turn, it picks the net amount transferred between them,
+and backtracks when the remaining pairs cannot produce an account's required change.
 """
 
 from __future__ import annotations

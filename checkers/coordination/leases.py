@@ -22,7 +22,7 @@ renewal postpones both deadlines; one with an unknown outcome postpones only the
 | outlived-lease | a read returned a value whose lease had definitely expired before the read began |
 | expired-early | a read missed the key's value while that value's lease was definitely held |
 
-For fencing by tokens, without time, see the checker "lock". Memory: an entry per lease and per bound value.
+The checker "lock" checks fencing tokens instead of times. Every lease and every written value is kept in memory.
 """
 
 from __future__ import annotations
@@ -64,10 +64,10 @@ class _Lease(msgspec.Struct, gc=False):
 
 
 class _Binding(msgspec.Struct, eq=False):
-    """A value bound to a lease.
+    """A written value that expires together with ``lease``.
 
-    ``done`` is the write's completion, or its invocation while the write is open. ``end`` is the completion's
-    position.
+    ``done`` is the write's completion, or its invocation until the write succeeds. ``end`` is the completion's
+    position in the history.
     """
 
     value: Hashable
@@ -79,8 +79,8 @@ class _Binding(msgspec.Struct, eq=False):
 class _Write(msgspec.Struct, gc=False):
     """A write in progress.
 
-    ``number`` is its sequence number among the writes of its key, or -1 if it began during another write. When it
-    completes, this shows whether it overlapped other writes, which would leave the key's value uncertain.
+    ``number`` is n for the n-th write of its key, or -1 if another write was in progress when it began. If ``number``
+    still equals the key's write count at completion, no other write overlapped this one, so the key's value is known.
     """
 
     number: int

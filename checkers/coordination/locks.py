@@ -1,18 +1,18 @@
 """Is each lock held by one client at a time, and do its fencing tokens grow? ("lock")
 
 On each key, ``acquire`` is ok if the client obtained the lock, and may return a fencing token; ``release`` gives it
-back. A process holds a lock for certain from the completion of its ``acquire`` to the beginning of a ``release`` that
-may have happened. If two such spans overlap, two processes held the lock at once, and mutual exclusion is broken. If
-no spans overlap, the history is possible: the lock changed hands between the spans. Any other operation whose value
-has a ``token`` field is *protected* by that token (Kleppmann, How to do distributed locking, 2016: storage must
-refuse a token older than one it has seen).
+back. A process holds a lock for certain from the completion of its ``acquire`` until it invokes a ``release`` that
+succeeds or has an unknown outcome. If two such spans overlap, two processes held the lock at once, and mutual
+exclusion is broken. Otherwise the lock can have changed hands between the spans. Any other operation whose value has
+a ``token`` field is *protected* by that token (Kleppmann, How to do distributed locking, 2016: storage must refuse a
+token older than one it has seen).
 
 | anomaly | meaning |
 |---|---|
 | two-holders | two processes held the lock at one moment (not judged with the option ``leases``) |
 | release-without-acquire | a release was ok though the process held nothing |
 | duplicate-token | one token was given out twice |
-| token-not-monotonic | a lock obtained later by real time came with a smaller token |
+| token-not-monotonic | an acquire got a smaller token than an earlier, non-overlapping acquire |
 | stale-token-accepted | a protected operation was accepted after another one with a greater token |
 """
 
@@ -39,10 +39,10 @@ class _Lock(msgspec.Struct):
     """The state of one lock.
 
     - ``holders``: the processes that definitely hold it.
-    - ``releasing``: for each process with a pending release, its own acquisition and those made by other processes
-      since. If the release fails, these acquisitions violate mutual exclusion.
+    - ``releasing``: process with a release in progress -> (its acquire, the acquires that succeeded since the release
+      began). If the release fails, the process held the lock throughout, so those acquires violate mutual exclusion.
     - ``greatest``: the completed acquire with the highest fencing token.
-    - ``accepted``: the completed fenced operation with the highest token.
+    - ``accepted``: the successful operation, other than an acquire or release, that presented the highest token.
     """
 
     holders: dict[int | str, Hold] = {}
@@ -55,9 +55,10 @@ class _Lock(msgspec.Struct):
 class Lock(Running):
     """Checks that each lock has one holder at a time, and that fencing tokens grow.
 
-    Options: ``leases`` (default false): locks may expire, so that only tokens show who holds one.
+    Options: ``leases`` (default false): if true, a lock can expire without a release, so overlapping holders are not
+    reported.
 
-    Memory grows with the tokens, to find one that is given out twice; beyond that it is one entry per lock.
+    Every token is kept in order to detect duplicates, so memory use grows with the number of tokens issued.
     """
 
     name = "lock"

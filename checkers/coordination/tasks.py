@@ -141,9 +141,9 @@ class _FaultFreeClock:
 class Tasks(Running):
     """Checks that each task is done once, by the worker that holds it, and after the tasks on which it depends.
 
-    Options: ``settle_s`` (2): how long after a heal an election may take.
+    Options: ``settle_s`` (2): the time that the cluster may need to elect a leader after a fault has ended.
 
-    Memory grows with the tasks and their claims.
+    Every task and every successful claim is kept in memory.
     """
 
     name = "tasks"
@@ -304,7 +304,9 @@ class Tasks(Running):
         self._report("claimed-too-early", task, text, claim.invoke, claim.done)
 
     def _check_empty_claim(self, invoke: Op, op: Op) -> None:
-        """Report ``withheld`` if a claim returned no task although one had long been ready."""
+        """Report ``withheld`` if a claim got no task, though one was ready for longer than a lease plus
+        ``settle_s``.
+        """
         if any(other.f == "claim" for other, _ in self.open.values()):
             return  # another claim is in progress: it may have just been given the task that was ready
         busy = {identity(other.key) for other, _ in self.open.values()}
@@ -419,7 +421,7 @@ class Tasks(Running):
     # --- results------------------------------------------------------------------------------------------
 
     def _report(self, kind: str, task: _Task, text: str, *ops: Op) -> None:
-        """Report an anomaly of a task, at most once per anomaly type and claim."""
+        """Report an anomaly of a task, unless the same kind was already reported since the task's latest claim."""
         once = kind, task.last.token if task.last is not None else None
         if once not in task.reported:
             task.reported.add(once)

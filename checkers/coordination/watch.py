@@ -31,7 +31,7 @@ The guarantees are etcd's (its documentation, "API guarantees"; its robustness t
 | phantom-event | | an event of a write that no client requested, or that failed |
 | conflicting-event | | two watches that deliver different changes of one key at one revision |
 
-Memory: an entry per acknowledged write and per event of each watch.
+Every acknowledged write and every delivered event is kept in memory.
 """
 
 from __future__ import annotations
@@ -210,7 +210,9 @@ class Watch(Running):
         self._report_unexplained_events(change)
 
     def _report_unexplained_events(self, change: _Change) -> None:
-        """Report the watch events for ``change`` as phantoms if no write remains that could have caused them."""
+        """Report the watch events for ``change`` that match no acknowledged write as ``phantom-event``, unless a
+        write that is in progress or has an unknown outcome could have caused them.
+        """
         if self._possible.get(change):
             return
         for revision, index, name in self._unexplained.pop(change, ()):
@@ -388,7 +390,7 @@ class Watch(Running):
 
 
 def _changes(op: Op) -> Iterator[tuple[_Change, Any]]:
-    """Yield the changes of a write, with the names of the keys."""
+    """Yield (change, key) for each key that ``op`` writes or deletes."""
     if op.f != "txn":
         is_cas = op.f == "cas" and isinstance(op.value, list | tuple) and len(op.value) == 2
         value = op.value[1] if is_cas else op.value

@@ -21,8 +21,8 @@ Nodes can report their log in three ways (docs/formats.md):
 - Raft-style ``append``, ``truncate``, ``commit`` and ``apply`` events. Here a request may appear twice, because
   clients retry.
 
-Nodes in the option ``byzantine`` are ignored. Their proposals are unknown, so validity is checked only if a value's
-proposer is known to be correct or no node is Byzantine.
+Nodes in the option ``byzantine`` are ignored. Their proposals are unknown, so if there are such nodes, ``unproposed``
+is reported only for a value whose event names a correct node as its proposer.
 """
 
 from __future__ import annotations
@@ -74,7 +74,7 @@ class _Divergence(msgspec.Struct, gc=False):
     event: TraceEvent
 
     def told(self) -> str:
-        """Format the expected value: the one that a peer of the diverging node had delivered at this index."""
+        """Format the value that the first node to reach this log index delivered there."""
         return _text(self.known.data.get("value", self.wanted))
 
 

@@ -3,7 +3,7 @@
 Members report their progress in the trace (docs/formats.md) as a commit index, applied index, decided height or
 update count. After the last fault is healed, a running member that lags behind another must make progress within
 ``settle_s``, or it is reported as ``left-behind``. Catching up fully may take longer, as long as the member keeps
-advancing or its stored data keeps growing (``usage`` events).
+advancing or its stored data keeps growing (``usage`` events), as it does while a snapshot arrives.
 
 Byzantine members are not checked. If the run ends before ``settle_s`` has passed, or no member reports progress, the
 result is valid, with a note in ``why`` that nobody was checked.
@@ -40,8 +40,8 @@ ENDS = frozenset({"killed", "power_lost", "panic"})
 class _Position(msgspec.Struct, gc=False):
     """A node's replication progress, and the trace event that reported it.
 
-    ``at`` is the position, such as a commit index. ``since`` is when the node began to lag there, or None if no node
-    is ahead of it.
+    ``at`` is the position, such as a commit index. ``since`` is the time from which the node has been both at this
+    position and behind another node, or None if no node is ahead.
     """
 
     at: int
@@ -169,7 +169,7 @@ class CatchUp(Stepwise):
                 self._scales.setdefault(kind, _Scale()).move(node, at, event)
 
     def violated(self) -> bool:
-        """Return False, because a member may still catch up."""
+        """Return False: no violation is certain before the run ends, because a lagging member may still catch up."""
         return False
 
     def result(self) -> Result:

@@ -257,14 +257,19 @@ class Convergence(Running):
         return Result("valid", self.name, coverage=coverage)
 
     def _alone(self, node: str) -> str:
-        """Explain why it is acceptable that only ``node`` answered the final reads, or return "" if it is not."""
+        """Return why the run is valid although only ``node`` answered the final reads: there are no other nodes, or
+        they all refused the reads. Return "" if neither applies.
+        """
         others = [other for other in self._refuses if other != node]
         if others and all(self._refuses[other] for other in others):
             return f"{node} alone answers reads; {listing(sorted(others))} refused them"
         return "there is one node" if len(self.options.get("nodes") or ()) == 1 else ""
 
     def _diverged(self, key: bytes, last: dict[str, Operation]) -> Anomaly | None:
-        """Return a ``divergence`` anomaly if the last reads of ``key``, per client and per node, disagree."""
+        """Return a ``divergence`` anomaly if the final reads of ``key`` disagree.
+
+        The reads compared are each node's last one (``last``) and each client's last one.
+        """
         answers = {read.begin: read for read in (*last.values(), *self._round[key].values())}
         return _divergence(
             key, [answers[begin] for begin in sorted(answers)], self._ordered, self._in_flight(key)

@@ -6,17 +6,18 @@ definite violations are reported:
 
 - **g-set**: every acknowledged element must be present, and elements that were never added must be absent.
 - **or-set**: an element must be present if an acknowledged add began after all removes of the element had completed.
-  It must be absent if it was never added, or if each add was definitely observed by a remove. A remove observed an
-  add if its node had acknowledged that add, or had returned the element in a read when no other add existed.
+  It must be absent if it was never added, or if each add was definitely observed by a remove. This requires that the
+  add was acknowledged before the remove began. If the two ran on different nodes, a read at the removing node must
+  also have returned the element before the remove began, and before any other add of the element began.
 - **g-counter, pn-counter**: the value is the sum of all acknowledged updates and any subset of the indeterminate
   ones.
 - **lww-register**: the value comes from the acknowledged write with the highest ``timestamp``, or from an
   indeterminate write. Without timestamps, any write may win unless it completed more than ``skew_ms`` (the allowed
   clock skew) before another began.
-- **mv-register**: a value must be present if no other write could have observed it. It must not appear together with
-  a value that overwrote it, according to vector clocks or else the order of writes at one node.
+- **mv-register**: a value must be present if no other write could have observed it. It must be absent if another
+  write definitely observed it, as shown by their vector clocks or, without clocks, by their order on one node.
 
-Each function takes one key's updates and a replica's read result, and yields the anomalies.
+Each merge function takes one key's updates and a replica's read result, and yields the anomalies.
 """
 
 from __future__ import annotations
@@ -139,8 +140,8 @@ def _set(case: Case, value: Any, *, removable: bool) -> Iterator[Wrong]:
 def _all_seen(
     element: Hashable, adds: Sequence[Update], removes: Sequence[Update], sights: Shown
 ) -> Update | None:
-    """If every add of ``element`` was definitely observed by some remove, return the latest such remove; else
-    None.
+    """Return a remove to cite in the report if each add of ``element`` was definitely observed by some remove.
+    Otherwise return None.
     """
     last: Update | None = None
     for add in adds:
@@ -156,7 +157,8 @@ def _all_seen(
 def _saw(remove: Update, add: Update, element: Hashable, adds: Sequence[Update], sights: Shown) -> bool:
     """Return whether ``remove`` definitely observed ``add``.
 
-    It did if the removing node had accepted the add, or had returned the element in a read when no other add existed.
+    The add must have completed before the remove began. If they ran on different nodes, the removing node must also
+    have returned ``element`` in a read that only this add can explain, again before the remove began.
     """
     if remove.node is None or not add.before(remove):
         return False
@@ -242,7 +244,8 @@ def _lost_to(
 ) -> Iterator[Wrong]:
     """Yield a ``lost-update`` if the register's final ``value`` should have been overwritten.
 
-    That is the case if a node acknowledged another write after it had seen ``value``.
+    That is the case if a node acknowledged another write that began after this node had written ``value`` or returned
+    it in a read.
     """
     if len(writes) != 1:
         return
@@ -301,7 +304,7 @@ def multi_value(case: Case, value: Any) -> Iterator[Wrong]:
 
 
 def _follows(later: Update, earlier: Update) -> bool | None:
-    """Return whether the later write had seen the earlier one, or None if that is not certain."""
+    """Return whether the write ``later`` had observed the write ``earlier``, or None if the history does not tell."""
     mine, its = _clock(later), _clock(earlier)
     if mine is not None and its is not None:
         return mine != its and all(mine.get(node, 0) >= count for node, count in its.items())

@@ -1,8 +1,8 @@
 """Decides whether two reads differ only because of updates that were still in flight.
 
 An update whose client got no reply may take effect much later: for example, a member may queue it until the cluster
-recovers. Two reads that differ only by such updates do not prove divergence, provided that the read which includes
-the updates could have happened second.
+recovers. Two reads that differ only by such updates do not prove divergence, unless the read that includes the
+updates completed before the other read began.
 
 An update counts as in flight until ``TAKES_EFFECT_S`` after its invocation or the last heal, whichever is later.
 """
@@ -34,9 +34,9 @@ class InFlight(msgspec.Struct):
 def separates(
     updates: Sequence[InFlight], one: Sequence[Operation], other: Sequence[Operation], *, ordered: bool
 ) -> bool:
-    """Return whether two groups of reads differ only because updates took effect between them.
+    """Return whether ``updates`` can explain why the reads in ``one`` and in ``other`` returned different values.
 
-    All reads of a group have the same answer. ``ordered``: the order of a list counts.
+    Within each group, all reads returned the same value. If ``ordered``, the order of list elements matters.
     """
     return _leads(updates, one, other, ordered) or _leads(updates, other, one, ordered)
 

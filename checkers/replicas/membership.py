@@ -12,8 +12,8 @@ starts and stops. The first two anomalies apply at the end of the run, after ``s
 | false-positive | healthy members were declared dead more than ``false_positives_max`` times |
 | also false-positive | a member that was paused for less than ``standstill_s`` declared a healthy peer dead |
 
-A healed partition causes no ``back-from-the-dead``, because an unreachable member returns with a higher incarnation
-number. A restarted member may briefly hold stale views, but must remember which peers had left and rejoined.
+``back-from-the-dead`` is reported only while the member's process is down, so a member that was merely partitioned
+may return. A restarted member may briefly hold stale views, but must remember which peers had left and rejoined.
 
 The result's ``coverage`` counts all suspicions and the false ones. A suspicion is false if its target was running and
 no fault had affected the target or the network within ``settle_s``.
@@ -64,8 +64,8 @@ class _Process(msgspec.Struct, gc=False):
 class _View(msgspec.Struct, gc=False):
     """One member's view of another member's state.
 
-    ``dead_incarnation``: the highest incarnation at which the observer considered it dead or departed.
-    ``declared_dead``: the trace index and time of that event.
+    ``dead_incarnation`` is the highest incarnation in which the observed member was considered dead or departed.
+    ``declared_dead`` holds the trace index and time at which that incarnation was first considered so.
     """
 
     state: str
@@ -312,11 +312,11 @@ class Membership(Stepwise):
         )
 
     def _is_hasty(self, claim: _Claim) -> bool:
-        """Return whether a briefly paused member wrongly declared a healthy member dead.
+        """Return whether a member declared a healthy peer dead only because it had itself been briefly paused.
 
         Returns False if another fault could be the cause: one that affected either member or the network, during the
         suspicion or up to ``standstill_s`` before it. Also returns False if two or more other members had faults,
-        because suspicions from several members shorten the timeout.
+        because they may have suspected the peer too, which shortens the time that the peer has to refute.
         """
         if claim.state != DEAD or not self._standstill:
             return False

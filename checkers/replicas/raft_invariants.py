@@ -13,7 +13,7 @@ The names come from Figure 3 of the Raft paper and from etcd's TLA+ specificatio
 | StateMachineSafety | no two nodes commit different entries at an index (see also state_divergence.py) |
 | ExecutedOnce | a request that is in the log twice changes the state only once (section 8) |
 | CommittedIsDurable | a majority of logs holds every committed entry, and no node removes one that it acknowledged |
-| CurrentTermCommit | a leader counts replicas only for entries of its own term (section 5.4.2, Figure 8) |
+| CurrentTermCommit | a leader advances its commit index only to entries of its own term (5.4.2, Figure 8) |
 | MonotonicTerm, MonotonicCommit | a node's term and commit index never decrease while it runs |
 | LatestConfiguration | a node uses the last configuration in its log, committed or not (thesis 4.1) |
 | CurrentTermChange | a leader changes the members only after it has committed in its own term (raft-dev, 2015) |
@@ -26,8 +26,9 @@ node in an earlier term may do so, because it was not part of the majority that 
 The checker rebuilds each node's log from ``append``, ``truncate`` and ``started`` events. By LogMatching, (index,
 term) identifies a whole log prefix, so each check takes O(1) per entry.
 
-A vote that was lost in a crash may never have been sent, because nodes persist votes before sending them. Such a vote
-therefore counts only if its candidate could not have won without it.
+A vote that was lost in a crash may never have been sent, because nodes persist votes before sending them. A second
+vote in that term therefore violates SingleVote only if the first candidate won and needed the lost vote for its
+majority.
 
 Reports identify an entry by its request id, ``client:msg_id``, and by its operation if a history is available
 (checkers/requests.py).
@@ -374,8 +375,8 @@ class RaftInvariants(ElectionRules):
             )
 
     def _lies(self, n: Mirror, index: int, time: int, data: dict[str, Any]) -> None:  # noqa: ARG002  all handlers have the same parameters
-        """Mark a node as Byzantine. Its trace is no longer trusted, but it may still vote and store entries, so a
-        majority needs one honest node fewer.
+        """Mark a node as Byzantine. Its trace no longer shows reliably how it voted or what it stores, so the checker
+        assumes that it is part of every majority.
         """
         self._electorate.liars.add(n.name)
         self._judge_by(self._voters)

@@ -71,7 +71,7 @@ class Entries:
         return text, [ids[committed[i - 1] << INDEX_BITS | i] for i in own[:ENTRIES_MAX]]
 
     def committed_by(self, index: int) -> tuple[int, str]:
-        """Return the first commit of log entry ``index`` as (trace index, text such as ``n0 at 1.2 s``)."""
+        """Return the event that first committed entry ``index``, as (trace index, text like ``n0 at 1.2 s``)."""
         _, event, time, node = self.commits[bisect_left(self.commits, (index,))]
         return event, f"{node} at {seconds(time)}"
 

@@ -74,8 +74,9 @@ class Log:
         self.last = min(self.last, after)
 
     def _start(self, event: TraceEvent) -> None:
-        """Handle a restart or an installed snapshot. These events report only the index and term of the last
-        entry.
+        """Handle a restart or an installed snapshot. The event gives only the index and term of the node's last
+        entry. If the reconstructed log has that entry, truncate the log after it; otherwise all entries become
+        unknown.
         """
         data = event.data
         if "last_index" not in data:

@@ -117,7 +117,7 @@ class Spreading(Stepwise):
         return self._verdict(coverage, self._unknown(spread=bool(taken)))
 
     def _unknown(self, *, spread: bool) -> str:
-        """Return the reason for an unknown verdict, or "" if the run can be judged. Read-only runs can be judged.
+        """Return why the verdict must be unknown, or "" if there is no such reason. A run with only reads gives "".
 
         ``spread`` says whether any update reached a second member.
         """
@@ -141,7 +141,9 @@ class Spreading(Stepwise):
         )
 
     def violated(self) -> bool:
-        """Return False: this checker judges only at the end, because faults may be recorded with a delay."""
+        """Return False: no violation is certain before the run ends, because a fault that excuses a slow update may
+        not have been recorded yet.
+        """
         return False
 
 

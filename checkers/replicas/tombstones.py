@@ -4,9 +4,9 @@ A member keeps a tombstone for each remove until no peer can bring the element b
 logs a ``forgot`` event (docs/formats.md). All tombstones must be gone once the cluster has spent ``settle_s`` with
 all members up, no updates and no faults. Any that remains is a memory leak, reported as ``kept-tombstone``.
 
-There are two exceptions. A tombstone may stay if it is the latest update from its origin (update ids are
-``origin:number``), because the origin's next update refers to it. Tombstones from before a restart are ignored,
-because the disk may have lost them.
+There are two exceptions. A tombstone may stay if the remove is its writer's latest update (update ids are
+``writer:number``), because the writer's next update will name it as its predecessor. Tombstones from before a restart
+are ignored, because the disk may have lost them.
 """
 
 from __future__ import annotations
@@ -93,7 +93,9 @@ class Tombstones(Stepwise):
             member.removes[name] = event.index
 
     def violated(self) -> bool:
-        """Return False: members may still drop their tombstones before the run ends."""
+        """Return False: no violation is certain before the run ends, because members may still drop their
+        tombstones.
+        """
         return False
 
     def result(self) -> Result:

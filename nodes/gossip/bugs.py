@@ -48,8 +48,8 @@ class CollectsEarly(Log):
 
 
 class CollectsEarlyReplica(Replica):
-    """A buggy replica that drops tombstones too early, and ignores the anti-entropy messages that would repair
-    that.
+    """A buggy replica that drops tombstones too early, so that removed elements can reappear. It also ignores its
+    peers' lists of deleted updates, which would remove those elements again.
     """
 
     def _new_log(self) -> Log:

@@ -16,7 +16,8 @@ ASKED_MAX = 8
 
 
 class Clocks:
-    """Estimates of the peers' wall clocks, stored as offsets from the local monotonic clock, which never jumps.
+    """Estimates of the peers' wall clocks. They are stored as offsets from the local monotonic clock, so that they
+    stay valid if the local wall clock jumps.
 
     ``alone`` is true in a single-node cluster.
     """
@@ -47,10 +48,11 @@ class Clocks:
             del self._heard[next(iter(self._heard))]
 
     def off_ns(self, now: Now) -> int:
-        """Return the local clock's offset from the median of all known clocks; 0 if within ``clock_off_max_ms``.
+        """Return how far the local wall clock is ahead of the median of all known clocks (negative if behind).
 
-        With two clocks, the earlier one is taken as the median. This is safe because a write's timestamp is always
-        raised above those of the writes that it overwrites.
+        An offset of at most ``clock_off_max_ms`` counts as 0. If the number of clocks is even, the earlier of the
+        middle two is the median. Erring early is safe, because a write's timestamp is always raised above those of
+        the writes that it overwrites.
         """
         own = now.wall_ns - now.monotonic_ns
         clocks = sorted([own, *(min(max(own, least), most) for least, most in self._heard.values())])

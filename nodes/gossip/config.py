@@ -93,8 +93,9 @@ def recovery_s(config: Mapping[str, Any]) -> float:
 def standstill_s(n: int, config: Mapping[str, Any]) -> float:
     """Return how many seconds a member can be paused without wrongly declaring a healthy peer dead.
 
-    A resumed member may suspect its peers, and be paused again before it reads their refutations. The result is
-    therefore a third of the maximum suspicion timeout, which must cover two pauses and the gap between them.
+    A pause can make a member suspect a peer, and a second pause can keep it from reading the peer's refutation. The
+    maximum suspicion timeout must outlast both pauses and the gap between them, so the result is a third of that
+    timeout.
 
     Return 0 if that maximum does not apply: without Lifeguard, or with fewer than ``suspicion_mult`` members.
     """

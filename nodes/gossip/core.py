@@ -157,7 +157,8 @@ class Gossip:
     def _given_up(self) -> None:
         """Schedule a full state exchange to rejoin the cluster after being declared dead or removed.
 
-        The exchange also asks which updates were deleted, since peers may have garbage-collected the tombstones.
+        While this member was away, its peers may have dropped tombstones that it never received. It therefore also
+        asks them for the ids of all deleted updates.
         """
         self.joined, self.given_up = False, True
         self._tick(PUSH_PULL, self.config.probe_interval_ms * MS, first=True)
@@ -169,7 +170,7 @@ class Gossip:
         self.replica.begin(born.origin, young=born.young)
 
     def _tick(self, timer: str, interval_ns: int, *, first: bool = False) -> None:
-        """Schedule a periodic timer; if ``first``, at a random point within the interval.
+        """Set ``timer`` to fire after ``interval_ns`` or, if ``first``, at a random time within that interval.
 
         With ``config.aligned``, all members' timers fire at multiples of the interval instead.
         """
@@ -216,8 +217,8 @@ class Gossip:
             return
         self.replica.collect(self.members.others())
         if self.patience:
-            # Lifeguard backoff: this member is slow, so it skips failure detection and pings only to compare
-            # checksums.
+            # This member seems slow, so it skips failure detection (Lifeguard). It still pings a peer, because the
+            # checksums in a ping let the peer detect missing updates.
             self.patience -= 1
             for member in self.members.some(1, self.choices):
                 self._ping(member, 0)

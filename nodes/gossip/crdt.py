@@ -92,7 +92,8 @@ class Data:
         """names of updates that an applied update has replaced, but that have not arrived here yet"""
 
     def apply(self, update: Update, has: Callable[[Dot], bool]) -> list[Update]:
-        """Apply an update, and return the updates that become tombstones, which may include ``update`` itself.
+        """Apply ``update``, and return the updates that become tombstones: those that it overwrites, and ``update``
+        itself if it is a remove or has already been overwritten.
 
         ``has`` reports whether the update with a given id has been received.
         """
@@ -113,7 +114,7 @@ class Data:
         return replaced
 
     def settle(self, has: Callable[[Dot], bool]) -> None:
-        """Clean up the set of updates to discard on arrival, removing those that ``has`` reports as received."""
+        """Stop tracking updates that were overwritten before they arrived, once ``has`` reports them as received."""
         self._doomed = {dot for dot in self._doomed if not has(dot)}
 
     def drop(self, update: Update) -> None:

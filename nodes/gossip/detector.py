@@ -1,7 +1,7 @@
 """The SWIM failure detector: probes one member per period, first directly, then through others (section 3.1).
 
-Each round probes every member once, in random order (section 4.3). To avoid storing a shuffled list, it walks the
-member list from a random offset with a random stride that is coprime to the list's length.
+The detector probes all members in random order before it repeats any (section 4.3). To avoid storing a shuffled list,
+it walks the member list from a random offset with a random stride that is coprime to the list's length.
 """
 
 from __future__ import annotations
@@ -144,7 +144,8 @@ class Detector:
     def answered(self, seq: int) -> tuple[str, int] | None:
         """Record the ack for probe ``seq``.
 
-        For an indirect probe, return the requester and its sequence number, so that the ack can be forwarded.
+        If the probe was sent on behalf of another member, return that member and the sequence number of its request,
+        so that the caller can forward the ack. Otherwise return None.
         """
         relay = self._relays.pop(seq, None)
         if relay is not None:

@@ -68,7 +68,8 @@ class Queue(Generic[T]):
     def take(self, room: int, sends_max: int, *, alone: bool = True) -> tuple[list[T], int]:
         """Select items for a message of ``room`` bytes. Return them and the number of bytes left.
 
-        ``alone``: whether the message has no other content. Then its first item is sent even if it exceeds ``room``.
+        An item leaves the queue after it has been selected ``sends_max`` times. If ``alone``, the message has no
+        other content, and the first item is selected even if it exceeds ``room``.
         """
         chosen: list[tuple[int, Hashable, _Item[T]]] = []
         for sent, items in enumerate(self._sent):

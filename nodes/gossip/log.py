@@ -6,8 +6,10 @@ order per origin. Early arrivals are buffered, and replica.py requests the missi
 Removals and overwritten updates become *tombstones*. A tombstone is garbage-collected once every live member has it,
 so that no member keeps serving a deleted value. Special cases:
 
-- If an update outlives the one that overwrote it, it is flagged ``gone``, so that receivers ignore its value.
-- An update overwritten by its own origin is dropped at once, so that a hot key does not fill the log.
+- If B overwrote A and B is garbage-collected first, A is flagged ``gone``, so that a peer that receives A without B
+  ignores A's value.
+- If B overwrote A and both have the same origin, A is usually dropped at once, so that a hot key does not fill the
+  log.
 - A member that was presumed dead or lost its disk can miss a tombstone. Members therefore also exchange the ids of
   overwritten updates.
 """
@@ -106,7 +108,10 @@ class Log:
     # --- protocol rules, which bugs.py overrides to plant bugs --------------------------------------------
 
     def _is_next(self, update: Update, have: int) -> bool:
-        """Return whether the update's predecessor has arrived. ``have``: the last sequence number from its writer."""
+        """Return whether the previous update by the same writer has arrived.
+
+        ``have`` is the sequence number up to which that writer's updates have been received.
+        """
         return update.after <= have
 
     def _everywhere(self, have: Have, others: list[Have]) -> Have:
@@ -165,7 +170,8 @@ class Log:
     def _count(self, origin: str, seq: int, sign: int) -> None:
         """Add an update to the checksum of live updates (``sign`` 1), or remove it (``sign`` -1).
 
-        The checksum sums cubes, which is cheap and avoids the collisions of a plain sum, such as 1 + 4 = 2 + 3.
+        The checksum is the sum of ``(hash(origin) + seq) ** 3``. Without cubing, updates 1 and 4 would have the same
+        checksum as updates 2 and 3.
         """
         number = self._marks.get(origin)
         if number is None:
@@ -207,7 +213,10 @@ class Log:
             yield from self._gaps((origin, 1, last))
 
     def replaced_next(self) -> list[Span]:
-        """Return the next page of id ranges of overwritten or removed updates. Successive calls cycle through all."""
+        """Return the id ranges of overwritten or removed updates in one small section of the log.
+
+        Each call examines the next section, and wraps around at the end of the log.
+        """
         origin, first = self._turn
         if first > self.have.get(origin, 0):
             origins = list(self.have)
@@ -247,7 +256,9 @@ class Log:
 
     @property
     def collectable(self) -> bool:
-        """Whether any tombstone could be garbage-collected. A writer's latest update never can."""
+        """Whether the log has a tombstone that is not its writer's latest update. Only such tombstones are ever
+        garbage-collected.
+        """
         return any(seq < self.have[origin] for origin, seq in self._tombstones)
 
     def add_tombstone(self, update: Update) -> None:
@@ -266,12 +277,13 @@ class Log:
         return update
 
     def collect(self, others: list[Have], before: Mapping[str, int]) -> tuple[list[Update], Have]:
-        """Garbage-collect each tombstone once all members have both the tombstone and the updates it overwrote.
+        """Garbage-collect the tombstones that every member has received, provided that every member has also received
+        the updates they overwrote.
 
         ``others`` holds the peers' version vectors. Return the dropped tombstones and the minimum of all version
-        vectors, which the caller passes as ``before`` next time. Only tombstones covered by ``before`` are dropped;
-        this delay leaves time to learn of newly joined members. Each writer's latest update is kept, because its
-        successor will refer to it.
+        vectors, which the caller passes as ``before`` next time. A tombstone is dropped only if ``before`` covers it
+        too. This delay of one call leaves time to learn of a new member that still needs the tombstone. Each writer's
+        latest update is kept, because its successor will refer to it.
         """
         frontier = self._everywhere(self.have, others)
         dropped = []
@@ -303,10 +315,11 @@ class Log:
                 self.mark_gone((origin, seq))
 
     def _forget(self, gone: Update, following: int, *, joined: bool) -> None:
-        """Unlink the tombstone ``gone`` from its writer's update chain. ``following`` is its successor's number.
+        """Delete the tombstone ``gone``, and link its writer's next update (sequence number ``following``) to the
+        previous one.
 
-        If the predecessor had to be sent atomically with the tombstone, ``joined`` says whether it must now be sent
-        atomically with the successor.
+        If the previous update had to travel in one message with ``gone``, ``joined`` says whether it must now travel
+        with the next update.
         """
         origin, kept = gone.origin, self._kept[gone.origin]
         del self._tombstones[gone.dot], kept[gone.seq]
@@ -329,8 +342,9 @@ class Log:
     def supersede(self, update: Update) -> Update | None:
         """If ``update`` overwrites an update by the same writer, drop and return the old one; else return None.
 
-        If update 5 overwrites update 2, a peer that received only 3 and 4 would see neither value. Updates 3 to 5 are
-        therefore marked for atomic delivery. If they do not fit into one message, update 2 is kept.
+        Suppose update 5 overwrites update 2, and 2 is dropped. A peer that then received only 3 and 4 would have
+        neither the old value nor the new one. So 3, 4 and 5 are marked to be sent in one message. If they do not fit,
+        2 is kept and None is returned.
         """
         between = self._back_to_replaced(update)
         if not between:
@@ -367,7 +381,12 @@ class Log:
         return []
 
     def _fits(self, origin: str, between: list[int], old: Update) -> bool:
-        """Return whether the updates that must be sent atomically once ``old`` is dropped fit into one message."""
+        """Return whether the updates that would have to be sent together if ``old`` were dropped fit into one
+        message.
+
+        These are the updates of ``origin`` whose sequence numbers are in ``between``, and any earlier ones that must
+        already be sent together with ``old``.
+        """
         kept, joined, before = self._kept[origin], list(between), old.after
         while (origin, before) in self._partners:
             joined.append(before)

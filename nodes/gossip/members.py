@@ -118,7 +118,8 @@ class Members:
     def one_gone(self, choices: Choices) -> str | None:
         """Pick a random neighbour that is dead, has left, or is not known to have joined; None if there is none.
 
-        Neighbours of the last kind may be the whole cluster by now, if they have replaced all initial members.
+        The caller tries to reconnect to it. Neighbours not known to have joined are included because they may have
+        replaced all initial members without this member's knowledge.
         """
         gone = [name for name, claim in self._differing.items() if claim.state in GONE]
         if len(self._start) < len(self.names):

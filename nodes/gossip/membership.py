@@ -77,7 +77,9 @@ class Membership:
         return claim if claim.state == "left" else replace(claim, state="alive")
 
     def claims_for(self, member: str, claims: list[Claim]) -> list[Claim]:
-        """Return ``claims`` plus any accusation against the recipient ``member``, giving it a chance to refute."""
+        """Return the claims to send to ``member``: ``claims``, plus any claim that ``member`` itself is dead, has
+        left or (with Lifeguard) is suspect, so that it can refute that claim.
+        """
         state = self.members.of(member)[1]
         if state == "alive" or (state == "suspect" and not self._config.lifeguard):
             return claims
@@ -117,8 +119,8 @@ class Membership:
     def hear_all(self, claims: Iterable[Claim], now_ns: int) -> None:
         """Merge a peer's full membership view.
 
-        Newly reported deaths count only as suspicions, since the peer may just have been partitioned from those
-        members.
+        If the peer lists a member as dead that is alive or suspect in the local view, that member is only suspected:
+        the peer may merely have been partitioned from it.
         """
         self.hear(
             [
@@ -173,7 +175,9 @@ class Membership:
             self._out.cancel(SUSPICION)
 
     def _confirm(self, claim: Claim, now_ns: int) -> None:
-        """Count an independent confirmation of a suspicion, which shortens its timeout, and gossip it."""
+        """Record that one more member suspects ``claim.member``, shorten the suspicion timeout, and gossip
+        ``claim``.
+        """
         suspicion = self._suspicions.get(claim.member)
         wanted = accusers_wanted(self.members.size, self._config)
         if (
@@ -209,7 +213,9 @@ class Membership:
             self._given_up()
 
     def renew(self, incarnation: int) -> None:
-        """Refute: announce this member as alive with an incarnation greater than ``incarnation``."""
+        """Announce this member as alive, with an incarnation number that overrides all claims up to
+        ``incarnation``.
+        """
         self.incarnation = self._refuting(incarnation)
         self.announce("alive")
 

@@ -96,7 +96,8 @@ class Ping(Message, frozen=True, tag="ping", omit_defaults=True, gc=False):
     - ``standing`` covers the live (not overwritten) updates; it is -1 while some updates are not durable.
     - ``seen`` covers the membership view; it is -1 while membership changes are still being gossiped.
 
-    ``same`` lists the members known to be in sync with the sender. It is set only while tombstones await collection.
+    ``same`` lists the members known to have the same updates as the sender, which tells the receiver when a tombstone
+    can be dropped. It is empty unless the sender has tombstones to drop.
     """
 
     seq: int
@@ -111,8 +112,8 @@ class Ping(Message, frozen=True, tag="ping", omit_defaults=True, gc=False):
 class Ack(Message, frozen=True, tag="ack", omit_defaults=True, gc=False):
     """The reply to a ``Ping``. ``wall_ns``: the sender's wall clock, or 0 if it relays an indirect probe's reply.
 
-    While tombstones await collection, it also carries a checksum of the sender's updates (``held``) and the members
-    known to be in sync with the sender (``same``).
+    If the sender has tombstones to drop, ``held`` is a checksum of its updates, and ``same`` lists the members known
+    to have the same updates. A tombstone can be dropped once all members have it.
     """
 
     seq: int
@@ -154,7 +155,7 @@ class Compare(Message, frozen=True, tag="compare", omit_defaults=True, gc=False)
     """An anti-entropy request with the sender's version vector.
 
     - ``others``: the version vectors of other members, as far as the sender knows them.
-    - ``answer``: whether the receiver should reply with its own version vector if it is missing updates.
+    - ``answer``: if true, a receiver that lacks some of the sender's updates replies with its own version vector.
     - ``replaced``: a partial list of overwritten or removed updates, as id ranges.
     - ``ask_replaced``: whether the receiver should reply with its full list of such updates.
     - ``young``: whether the sender started empty and still awaits its initial sync.

@@ -3,8 +3,9 @@
 Updates are logged before they are sent. Probes carry a checksum of the stored updates. On a mismatch, the two members
 compare version vectors and send each other the missing updates.
 
-To repair missed deletions, each comparison also carries a partial list of overwritten updates. The full list is sent
-if the version vectors match but the values differ, or if a member returns after being declared dead.
+A member can miss a deletion whose tombstone has since been dropped. To repair this, each comparison also carries part
+of the list of overwritten updates. The full list is sent if the version vectors match but the values differ, or if a
+member returns after being declared dead.
 """
 
 from __future__ import annotations
@@ -190,9 +191,11 @@ class Replica:
             self.log.add_tombstone(dead)
 
     def stored(self, token: int) -> None:
-        """Queue local updates for gossip once they are durable, that is, up to write ``token``.
+        """Handle the completion of all disk writes up to number ``token``: queue the local updates in them for
+        gossip.
 
-        Sending them earlier is unsafe: after a crash, their sequence numbers would be reused for other updates.
+        If an update were sent before it is durable, this member could lose it in a crash and reuse its sequence
+        number for a different update.
         """
         while self._unsent and self._unsent[0][0] <= token:
             update = self._unsent.popleft()[1]
@@ -223,7 +226,8 @@ class Replica:
     def replaced(self, have: Have, spans: tuple[Span, ...]) -> None:
         """Delete the updates that a peer reports as overwritten (the id ranges ``spans``).
 
-        Deletion is deferred until this replica has caught up to the peer's version vector, ``have``.
+        Deletion waits until this replica has caught up to the peer's version vector, ``have``, so that the new values
+        arrive before the old ones disappear.
         """
         if spans:
             self._waiting.append((have, spans))
@@ -268,8 +272,10 @@ class Replica:
             self.compare(src, answer=False, ask_replaced=True)
 
     def agrees(self, src: str, held: int, same: tuple[str, ...]) -> None:
-        """Record that ``src`` and the members in ``same`` are in sync with this one, if the checksum ``held``
-        matches.
+        """Record that the peer ``src`` has the same updates as this member, if its checksum ``held`` equals the local
+        one.
+
+        The same then holds for ``same``, the members that ``src`` reports as in sync with itself.
         """
         if held == self.log.checksum:
             self._same.update((src, *same))

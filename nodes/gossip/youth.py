@@ -1,7 +1,8 @@
 """The initial sync: decides how long a member that starts empty waits for its peers' data.
 
 A waiting member is called *young*. It waits because it may have lost its disk, and cannot remove or overwrite values
-that it has not fetched yet. If most members are young, the cluster is assumed to be new and the wait ends.
+that it has not fetched yet. If half of its neighbours (or ``ASKED_MAX`` of them) are young too, the cluster is
+assumed to be new and the wait ends.
 """
 
 from __future__ import annotations
@@ -14,7 +15,10 @@ ASKED_MAX = 8
 
 
 class Youth:
-    """The state of a new member's initial sync. ``neighbours``: how many peers could send it data."""
+    """The state of the initial sync, in which a member that starts empty waits for its peers' data.
+
+    ``neighbours`` is the number of peers that the member gossips with. ``lasts`` is true while the member is waiting.
+    """
 
     __slots__ = ("_aim", "_needed", "_young", "lasts")
 
@@ -24,8 +28,8 @@ class Youth:
         self._young: set[str] = set()
         """other new members, which wait for data as well"""
         self._aim: Have | None = None
-        """the wait ends when this member has all updates in this version vector: that of the member with data which
-        answered last
+        """the version vector last received from a peer that has data; the wait ends when this member has caught up to
+        it
         """
 
     def hear(self, member: str, message: Compare) -> None:
