@@ -132,10 +132,10 @@ class Allowance:
 def each_within(
     search: Any, keys: int, decide: Callable[[int], None], position: Int64, why: dict[int, str]
 ) -> None:
-    """Check all keys, skipping to the next one whenever a key runs out of budget.
+    """Run a compiled search over all keys. If one key exhausts its budget, continue with the next.
 
-    ``decide(key)`` checks the keys from ``key`` on. For a skipped key, ``position`` receives how far the search got
-    and ``why`` the reason.
+    ``decide(k)`` must check key k and all later keys. For each abandoned key, ``position`` receives the history index
+    that the search reached, and ``why`` the limit that it exceeded.
     """
     key = 0
     while key < keys:

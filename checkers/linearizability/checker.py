@@ -25,7 +25,10 @@ BUDGET_MB = 1000.0
 
 
 def model_named(name: str) -> Model:
-    """Return the model of this name, or from a file (``mymodel.py:MODEL``). Raises ModelError."""
+    """Look up a built-in model, or load one from a file if ``name`` has the form ``mymodel.py:MODEL``.
+
+    Raises ModelError if there is no such model.
+    """
     if own.is_in_file(name):
         return own.from_file(name)
     found = MODELS.get(name)

@@ -26,7 +26,8 @@ def first_impossible(objects: Objects, model: Model, engine: Engine, position: i
     looks = 0
     while low < high:
         looks += 1
-        # The upper bound is usually tight, so two of every three probes test just below it.
+        # The first violation is usually at ``high`` itself, which one probe at ``high - 1`` confirms. Every third
+        # probe bisects, to keep the worst case logarithmic.
         at = high - 1 if looks % 3 else (low + high) // 2
         prefix = objects.until(int(ends[at]))
         try:

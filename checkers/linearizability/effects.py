@@ -102,11 +102,12 @@ class _Coded(NamedTuple):
 def _by_arithmetic(
     history: History, initial: Any, low: int, high: int, met: int, count: int
 ) -> _Coded | None:
-    """Encode values as ids without hashing, or return None if their types or their range do not allow it.
+    """Encode register values as ids by adding an offset, which avoids hashing. Return None if a value has an
+    unsupported type or the integers span too wide a range.
 
     ``low`` and ``high`` bound the integers, ``met`` is a bit mask of the types that occur, and ``count`` is the
-    number of values. The ids are 0 for nil, 1 and 2 for false and true, then the integers, then the strings, and last
-    an initial value that is none of these.
+    number of values. Ids are assigned in this order: nil, false, true, integers, strings, and one spare id for
+    ``initial``.
     """
     if met & ~PLAIN:
         return None

@@ -22,8 +22,9 @@ EXPLAINED_KEYS_MAX = 20
 
 
 class Decided(NamedTuple):
-    """The combined per-key verdicts of several checking algorithms: the fields of ``Decisions``, plus ``by``, the
-    index in ``engines`` of the algorithm that handled each key.
+    """The verdict for each key, merged from several checking algorithms.
+
+    ``engines[by[k]]`` is the algorithm that handled key k. The other fields are as in ``Decisions``.
     """
 
     status: Int8

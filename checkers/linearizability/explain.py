@@ -38,8 +38,8 @@ def explain(objects: Objects, model: Model, engine: Engine, position: int, budge
     budget = budget.counted(UNBOUNDED)
     found = smallest(objects, model, engine, position, budget)
     numbers = found.numbers
-    # If the counterexample is non-linearizable on its own, show all its results. Otherwise show only the results
-    # known when the violation occurred.
+    # A self-contained counterexample may depend on results that arrived after ``found.position``, so show those too.
+    # In other counterexamples, operations still running at that position are shown as pending.
     whole = found.extent in (Extent.WHOLE, Extent.ELEMENTS)
     around = decode_operations(objects, numbers, until=CRASHED - 1 if whole else found.position)
     for at, number in enumerate(numbers):
@@ -86,7 +86,9 @@ def explain(objects: Objects, model: Model, engine: Engine, position: int, budge
 
 
 def unexplained(objects: Objects, model: Model, position: int) -> Anomaly:
-    """Build an anomaly without an explanation. Only the first ``EXPLAINED_KEYS_MAX`` invalid keys get one."""
+    """Build an anomaly that only names a non-linearizable key. It is used once ``EXPLAINED_KEYS_MAX`` other keys have
+    been explained in full.
+    """
     operation = decode_operation(objects, int(np.flatnonzero(objects.begin <= position)[-1]))
     return Anomaly(
         "nonlinearizable",
@@ -140,8 +142,9 @@ def _contents_reason(
 
 
 def _missed(it: Operation, around: Sequence[Operation]) -> tuple[list[str], list[str]]:
-    """Describe the elements that a read (``it``) of a grow-only object missed, although earlier operations had added
-    or seen them. Returns (sentences, []); the empty list means that no unexpected elements are reported.
+    """Describe what the read ``it`` missed: elements that operations in ``around`` had added or seen before it began.
+
+    Returns (sentences, []), to match the return type of ``_difference``.
     """
     before = [o for o in around if o.completed and o.ended().index < it.invoke.index]
     put = max((o.ended().index for o in before if o.invoke.f == "put"), default=-1)
@@ -150,7 +153,9 @@ def _missed(it: Operation, around: Sequence[Operation]) -> tuple[list[str], list
 
 
 def _lacks(got: Any, other: Operation) -> Any:
-    """Return the elements or text that ``other`` added or read but that the read result ``got`` lacks."""
+    """Return the elements (or text) that operation ``other`` added or saw, and that are missing from ``got``, the
+    result of a later read.
+    """
     there = other.ended().value
     if isinstance(there, str) and not isinstance(got, list):
         got = got or ""
@@ -162,9 +167,10 @@ def _lacks(got: Any, other: Operation) -> Any:
 
 
 def _difference(it: Operation, states: Sequence[Any]) -> tuple[list[str], list[str]]:
-    """Compare the result of the read ``it`` with the collection's possible ``states``.
+    """Describe how the result of the read ``it`` differs from the collection's possible ``states``.
 
-    Returns two lists of sentences: about missing elements that every state has, and about elements that no state has.
+    Returns two lists of sentences. The first names elements that are in every state but were not read. The second
+    names elements that were read but are in no state.
     """
     got = it.ended().value
     if not states or len(states) > STATES_MAX or not all(isinstance(value, list) for value in (got, *states)):

@@ -142,8 +142,9 @@ class Objects:
 
     @cached_property
     def since(self) -> Int64:
-        """The earliest position at which each operation may take effect. This is its invocation, unless overridden
-        while a counterexample is minimized.
+        """The earliest history index at which each operation may take effect: by default, that of its invocation.
+
+        The counterexample minimizer sets an entry to 0 to let the operation take effect arbitrarily early.
         """
         return self.begin
 
@@ -205,9 +206,10 @@ class Objects:
 
 
 def grouped(history: History, model: Model, pairs: Pairs | None = None) -> tuple[Objects, Tally]:
-    """Group the operations by key; pair the ops first, if ``pairs`` is not given.
+    """Group a history's operations by key, and count them by outcome.
 
-    Raises MalformedHistoryError if they do not pair up, and ModelError for an operation that the model does not know.
+    ``pairs`` matches invocations with completions, and is computed if omitted. Raises MalformedHistoryError if they
+    cannot be matched, and ModelError for an operation that the model does not support.
     """
     pairs = pairs or pair(history)
     m = len(pairs.begin)

@@ -63,10 +63,10 @@ def register_reason(objects: Objects, found: Smallest, wrong: int, describer: De
 
 
 def _after(objects: Objects, found: Smallest, wrong: int) -> int:
-    """Find evidence that operation ``wrong`` observed a stale value.
+    """Find an operation that proves that operation ``wrong`` read an already overwritten value.
 
-    Returns the latest operation that completed before ``wrong`` began and shows the value already overwritten, or
-    NONE.
+    Candidates wrote or read a newer value, and completed before ``wrong`` began. Returns the index of the last one to
+    complete, or NONE.
     """
     need, put, begin, end = objects.effects.need, objects.effects.put, objects.begin, objects.end
     code, initial = need[wrong], objects.effects.initial
@@ -78,7 +78,8 @@ def _after(objects: Objects, found: Smallest, wrong: int) -> int:
         if other in (code, NONE):
             return False
         since = int(begin[n])
-        # If the value has a single write, every operation that observed it refers to that write.
+        # If ``other`` was written only once, all operations on it concern the same version. Any one of them can then
+        # prove that version newer, so use the one that began last.
         if (put == other).sum() + (other == initial) == 1:
             alike = (m for m in found.numbers if other in (need[m], put[m]) and code not in (need[m], put[m]))
             since = max((int(begin[m]) for m in alike), default=since)

@@ -92,7 +92,7 @@ def _unsupported_keys(objects: Objects) -> list[int]:
 
 
 def dissect(objects: Objects, budget: Budget, most: int = IMPOSSIBLE_MAX) -> Violations:
-    """Find up to ``most`` completions of one key that cannot be linearized; fewer if the budget runs out."""
+    """Find up to ``most`` linearizability violations of one register; fewer or none if the budget runs out."""
     positions, states = np.empty(most, np.int64), np.empty(objects.effects.size, np.int64)
     need, put, _, initial, value = objects.effects[:5]
     with _loaded(objects, budget.counted(EFFORT)) as found:

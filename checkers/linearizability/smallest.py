@@ -115,7 +115,7 @@ def _least(objects: Objects, model: Model, engine: Engine, position: int, budget
     with suppress(BudgetExceededError):
         others = groups.members[groups.members != culprit]
         others = fewest(others, lambda some: impossible(np.concatenate((culprit, some))))
-        # The rest may be non-linearizable even without the operation that completed at ``position``.
+        # Every subset tried so far included ``culprit``. Try without it, in case it is not needed for the violation.
         if len(others) and not engine.exact:
             impossible(others)
     return best
@@ -129,7 +129,7 @@ def fewest(items: Int64, impossible: Callable[[Int64], bool]) -> Int64:
         while count < len(items) and not impossible(np.concatenate((needed, items[:count]))):
             count *= 4
         items = items[:count]
-        # Fast path: usually one more item satisfies the predicate, so keep whichever half satisfies it.
+        # Usually a single item is all that ``needed`` lacks, and repeated halving finds that item quickly.
         while len(items) > 1:
             half = len(items) // 2
             for part in (items[:half], items[half:]):
@@ -138,7 +138,7 @@ def fewest(items: Int64, impossible: Callable[[Int64], bool]) -> Int64:
                     break
             else:
                 break
-        # Binary search for the shortest prefix of ``items`` that still satisfies the predicate.
+        # Find the shortest prefix of ``items`` that satisfies the predicate: its last item is indispensable.
         low, high = 0, len(items)
         while high - low > 1:
             middle = (low + high) // 2

@@ -1,4 +1,4 @@
-"""The generic linearizability search, which works with any model by calling its transition function.
+"""The general linearizability search, which works with any model by calling its transition function.
 
 The inner loop is in checkers/kernels/table.py.
 """
@@ -72,7 +72,10 @@ def states_before(objects: Objects, model: Model, position: int, budget: Budget)
 
 
 def _loaded(objects: Objects, model: Model, budget: Budget) -> tuple[table.Table, Steps, Any]:
-    """Set up a search. Return it with the model's transitions and each operation's index in ``Steps.operations``."""
+    """Set up the compiled linearizability search for ``objects``.
+
+    Returns (search, the model's transition function, each operation's index in ``Steps.operations``).
+    """
     kinds, steps = _classes(objects, model)
     allowance = Allowance(budget, objects.keys)
     found = table.Table(allowance.look, steps.after, steps.keep, STEPS_MAX)

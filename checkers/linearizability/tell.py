@@ -86,10 +86,9 @@ def decode_operations(
 
 
 def failures(objects: Objects, reader: int) -> list[Operation]:
-    """Find a failed write of the value that operation ``reader`` observed. Return the first as a one-item list, or
-    [].
+    """Find the first failed write of the value that operation ``reader`` observed.
 
-    Only writes invoked before ``reader`` completed are considered.
+    Only writes invoked before ``reader`` completed are considered. Returns a list of at most one operation.
     """
     history, roles = objects.history, objects.model.roles or {}
     begin, end, outcome = pair(history)

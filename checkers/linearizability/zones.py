@@ -91,9 +91,10 @@ def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
 
 
 def _decline(objects: Objects, decisions: Decisions) -> None:
-    """Mark keys as unsupported (DECLINED) if they have operations that the linear-time register check skips.
+    """Mark a key DECLINED if it has operations that the linear-time register check ignores: failed compare-and-sets
+    or non-register operations.
 
-    An invalid verdict is kept if only failed compare-and-sets were skipped, since those cannot remove a violation.
+    Failed compare-and-sets only add constraints, so they do not overturn an INVALID verdict.
     """
     for role, why, saved in ((Role.MISMATCH, MISMATCH, VALID), (Role.OTHER, OTHER, None)):
         for key in objects.with_role(role):
@@ -141,8 +142,10 @@ def scanned(case: Case) -> Scan:
 
 
 def bound(case: Case, scan: Scan, key: int) -> int:
-    """Return an upper bound on the position of an invalid key's first violation, from the conflict recorded in
-    ``scan``.
+    """Return a history index by which the invalid ``key`` is certain to have violated linearizability.
+
+    The index is derived from the conflicting operations recorded in ``scan``. If they give no bound, the result is
+    CRASHED, which exceeds every index.
     """
     first, last = int(case.start[key]), int(case.start[key + 1])
     begin, end = case.begin[first:last], case.end[first:last]

@@ -167,7 +167,7 @@ class _Search:
                 same = (inside >= 0) & (inside == weak.label[dst[some]])
                 explained = same & ((weak.have[inside] >> number & 1) == 1) if len(weak.have) else same
                 some = some[~explained]
-            # a pair of transactions that was reported as G0 is not reported again as G1c
+            # Two transactions can be linked by both a ww edge (G0) and a wr edge (G1c). Report such a pair only once.
             code = src[some].astype(np.int64) * graph.nodes + dst[some]
             if kind.covered:
                 some = some[~np.isin(code, reported)]

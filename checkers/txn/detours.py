@@ -41,8 +41,8 @@ def simple_cycle(
 def _direct_edges(graph: Graph, txn: int, txns: list[int], allowed: int) -> list[Edge]:
     """Return the edges from ``txn`` to ``txns`` whose type is in the bit mask ``allowed``.
 
-    The graph stores some dependencies, process order and real-time order as multi-step paths to save space. Each such
-    path is returned as a single edge.
+    This includes the edges that the graph stores only implicitly, such as the real-time edges to all transactions
+    invoked after ``txn`` completed.
     """
     inside = set(txns)
     out: list[Edge] = []

@@ -48,10 +48,10 @@ class Source(NamedTuple):
 
 
 class Pairs(NamedTuple):
-    """The inferred version order: version ``earlier[i]`` precedes version ``later[i]`` of the same key.
+    """The inferred version order of registers: version ``earlier[i]`` precedes version ``later[i]`` of the same key.
 
-    - ``ww``, ``rw``: the types of the write-write and read-write edges that each pair produces.
-    - ``contradictions``: (versions, option name) for each version cycle caused by an option that the user enabled.
+    - ``ww[i]``, ``rw[i]``: the edge types to use for the write-write and read-write dependencies that pair i implies.
+    - ``contradictions``: the cycles of versions, each with the option (such as ``wfr_keys``) that caused it.
     - ``complete``: false if a step limit stopped the inference early.
     """
 
@@ -98,8 +98,9 @@ def sources(options: Mapping[str, Any], forbidden: frozenset[str]) -> list[Sourc
 
 
 def touches(found: Registers) -> Touches:
-    """Collect the first and last version of each key that each committed transaction accessed. Aborted, intermediate
-    and ambiguous versions are ignored.
+    """For each committed transaction and key, collect the first and the last version that it read or wrote.
+
+    Aborted and intermediate writes are ignored, as are keys to which the same value was written twice.
     """
     micro = found.micro
     usable = (found.committed[micro.txn] == 1) & (found.version >= 0)
@@ -129,8 +130,10 @@ def touches(found: Registers) -> Touches:
 
 
 def in_time(found: Registers, met: Touches) -> tuple[Int32, Int32]:
-    """Return (earlier, later) version pairs, where a transaction that accessed the first completed before one that
-    accessed the second began.
+    """Infer version order from real time, and return it as the arrays (earlier, later).
+
+    If transaction A completed before B began, the last version of a key that A accessed precedes the first that B
+    accessed, unless they are the same.
     """
     micro = found.micro
     begin = micro.begin[met.txn]
@@ -179,7 +182,12 @@ CLASSES = {WFR: (WW, RW), SEQUENTIAL: (WW_PROCESS, RW_PROCESS), LINEARIZABLE: (W
 
 
 def order(found: Registers, used: list[Source]) -> Pairs:
-    """Infer the version order by applying the rules in ``used``, starting with those that the user enabled."""
+    """Infer the order of each register's versions by applying the rules in ``used``, such as "writes follow reads".
+
+    Rules that the user enabled are applied first. If one of them makes a key's order cyclic, the cycle is recorded
+    and the rule is ignored for that key. The result omits initial versions (ids below ``micro.keys``), which always
+    come first.
+    """
     keys = found.micro.keys
     met = touches(found) if any(s.name != WFR for s in used) else None
     earlier, later = np.zeros(0, np.int32), np.zeros(0, np.int32)
@@ -188,8 +196,6 @@ def order(found: Registers, used: list[Source]) -> Pairs:
     complete = True
     for source in sorted(used, key=lambda s: not s.assumed):
         a, b = _pairs(found, met, source)
-        # A key's initial version (id < keys) precedes all others, so pairs that start with it add nothing. Keep them
-        # only if the user enabled this ordering rule, because they can show that the rule does not hold.
         new = np.flatnonzero(a >= keys) if not source.assumed else np.arange(len(a))
         a, b = _unique(a[new], b[new], earlier, later)
         label = _cyclic(np.concatenate([earlier, a]), np.concatenate([later, b]), found, source.assumed)
@@ -234,7 +240,7 @@ def _cyclic(earlier: Int32, later: Int32, found: Registers, assumed: bool) -> In
     cycle.
     """
     keys, versions = found.micro.keys, found.versions
-    if assumed:  # Add edges from the initial state, so that ordering a version before it forms a cycle.
+    if assumed:  # No version may precede its key's initial version. These edges turn that error into a cycle.
         others = np.unique(np.concatenate([earlier, later]))
         others = others[others >= keys]
         earlier = np.concatenate([earlier, found.key[others]])
@@ -254,10 +260,11 @@ def _groups(label: Int32) -> list[list[int]]:
 
 
 def _settle(earlier: Int32, later: Int32, a: Int32, b: Int32, label: Int32) -> tuple[Bools, bool]:
-    """Greedily choose the new edges ``a -> b`` that keep the version order ``earlier -> later`` acyclic.
+    """Choose which new edges ``a -> b`` to add to the version order ``earlier -> later``, skipping any edge that
+    would close a cycle.
 
-    Returns a mask of the edges to keep, and whether all were examined within the step limit. A dropped edge surfaces
-    later as a cycle of transactions.
+    Returns a mask of the chosen edges, and whether all were examined within the step limit. Skipping an edge hides no
+    anomaly, because the same conflict also forms a cycle in the transaction dependency graph.
     """
     keep = np.ones(len(a), np.bool_)
     doubtful = np.flatnonzero((label[a] >= 0) & (label[a] == label[b]))
@@ -295,10 +302,10 @@ def _leads(after: dict[int, list[int]], start: int, goal: int, steps: list[int])
 
 
 def edges(found: Registers, pairs: Pairs) -> tuple[Int32, Int32, Classes, int]:
-    """Build the ww, wr and rw dependency edges. Return (sources, targets, edge types, node count).
+    """Build the ww, wr and rw dependency edges between transactions.
 
-    The node count exceeds the transaction count if many-to-many dependencies are routed through helper nodes, which
-    saves edges (see graph.py).
+    Returns (sources, targets, edge types, node count). The count includes auxiliary nodes, each of which connects m
+    transactions to n others with m + n edges instead of m * n.
     """
     micro = found.micro
     keys = micro.keys

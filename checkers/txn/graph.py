@@ -1,19 +1,15 @@
-"""The dependency graph of transactions, in arrays, and its strongly connected components.
+"""The dependency graph of transactions, stored in arrays, and its strongly connected components.
 
-Nodes 0..n-1 are the transactions, in order of invocation. Each edge has a type, its *class*: ww, wr, rw and so on.
-Auxiliary nodes, called *fans*, keep the graph linear in the length of the history. A fan stands for edges from
-several transactions to many others: a transaction with an edge to a fan has an edge of the same class to every
-transaction that the fan leads to.
+Nodes 0..n-1 are the transactions, in invocation order. Each edge has a type (``cls`` in the code), such as ww, wr or
+rw. Dependencies that were inferred from process order or real time have types of their own.
 
-Real time has no edges of its own, because each completion would need one to every later invocation. *Barriers*
-replace them. All transactions that were completed between the same two invocations have the same barrier:
+Two kinds of auxiliary node keep the number of edges linear in the length of the history:
 
-- An ok transaction precedes its barrier.
-- A barrier precedes the next barrier, and the transactions that were invoked between the two.
-
-So a completion leads to all transactions invoked after it, and to no others.
-
-Dependencies that were inferred from process order or real time have separate edge classes.
+- A *fan* connects many transactions to many others. The path A -> fan -> B stands for an edge A -> B, with the type
+  of the edge that enters the fan.
+- A *barrier* is a point in time. Each successful transaction leads to the first barrier after its completion. Each
+  barrier leads to the next barrier, and to the transactions invoked between the two. So A reaches B through barriers
+  exactly if A completed before B was invoked.
 """
 
 from __future__ import annotations
@@ -173,10 +169,11 @@ def _slots(txns: Spans) -> Int32:
 
 
 def successive(slot: Int32) -> tuple[Int32, Int32]:
-    """Return (earlier, later) for all consecutive transactions of one process. ``slot`` holds each transaction's
-    process id, or -1 to skip it.
+    """Return the process-order edges as (sources, targets): each links a transaction to the next one of its process.
+
+    ``slot`` holds each transaction's process id. Transactions with the id -1 are skipped.
     """
-    # numpy sorts small integers by radix, in linear time
+    # Use int16 if possible, because numpy then uses a linear-time radix sort.
     narrow = slot.astype(np.int16) if len(slot) and int(slot.max()) < 1 << 15 else slot
     order = np.argsort(narrow, kind="stable").astype(np.int32)
     order = order[np.count_nonzero(slot < 0) :]
@@ -185,19 +182,18 @@ def successive(slot: Int32) -> tuple[Int32, Int32]:
 
 
 def _barriers(begin: Int64, end: Int64) -> tuple[Int32, Int32]:
-    """Represent real-time order in linear space, with one auxiliary node ("barrier") per run of consecutive
-    completions.
+    """Encode real-time order in linear space, using auxiliary graph nodes ("barriers") that stand for points in time.
 
-    Returns the barrier after each transaction (or -1), and the offsets of the transactions invoked after each
-    barrier.
+    Returns (barrier, spans). ``barrier[t]`` is the first barrier after transaction t completed, or -1. The
+    transactions ``spans[b]:spans[b + 1]`` were invoked between barrier b and the next.
     """
     n = len(begin)
     done = np.flatnonzero(end >= 0)
-    # for each completion the first transaction that was invoked after it
+    # Completions with no invocation between them precede the same transactions, so they can share one node.
     place = np.searchsorted(begin, end[done]).astype(np.int32)
     used = np.zeros(n + 1, np.bool_)
     used[place] = True
-    used[n] = False  # no transaction was invoked after these completions
+    used[n] = False  # completions after the last invocation precede nothing, so they need no node
     number = np.cumsum(used, dtype=np.int32) - 1
     barrier = scratch(n)
     barrier[done] = np.where(place < n, number[np.minimum(place, n - 1)], -1)
@@ -213,8 +209,8 @@ def components(graph: Graph, classes: int, inside: Bools | None = None) -> Int32
     timed = bool(classes >> RT & 1)
     barriers = len(graph.spans) - 1 if timed else 0
     total = graph.nodes + barriers
-    # Many-to-many dependencies are routed through helper nodes, whose outgoing edges have the type FAN. Always follow
-    # these, because the edge into the helper node carries the real type.
+    # A FAN edge only continues a dependency through an auxiliary node. The dependency's type is checked on the edge
+    # into that node, so FAN edges are always allowed.
     classes = classes & ~mask(RT) | mask(FAN)
     rindex = scratch(total, 0)
     kernel.components(

@@ -60,13 +60,14 @@ LEVELS = (
 
 
 class Kind(NamedTuple):
-    """A type of cycle anomaly, such as G1c, defined by its edges.
+    """A type of cycle anomaly, such as G1c, defined by the edges in the cycle.
 
-    - ``first``: the type of its first edge.
+    - ``first``: an edge type that the cycle must contain. The search starts from such an edge.
     - ``wr``, ``rw``: whether the other edges may be write-read or read-write dependencies.
-    - ``second``: whether a second rw edge is required.
+    - ``second``: whether at least two rw edges are required.
     - ``apart``: whether adjacent rw edges are disallowed.
-    - ``covered``: a bit mask over ``KINDS`` of the anomalies that suppress this one in the same component.
+    - ``covered``: a bit mask of more severe anomalies in ``KINDS``. This anomaly is not reported for a strongly
+      connected component that has one of those.
     """
 
     name: str

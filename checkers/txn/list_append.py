@@ -81,7 +81,9 @@ def judge(checker: str, micro: Micro, options: Mapping[str, Any]) -> Result:
 
 
 def unknown_lists(found: Lists) -> str:
-    """Return why the history is inconclusive even without anomalies (for example, nothing was read), or ""."""
+    """Return the reason why the history cannot be declared valid even if it has no anomalies, for example that
+    nothing was read. Return "" if there is no such reason.
+    """
     micro = found.micro
     if not micro.known.any():
         return "no transaction was ok"
@@ -185,10 +187,10 @@ class NonCycleAnomalies:
             self.out.report("future-read", [self._txn(m)], sentence, key)
 
     def _contradicted(self) -> dict[int, int]:
-        """Among internally inconsistent reads, find those that return an element that their transaction appends
+        """Find reads that contradict their transaction's earlier steps and also contain an element that it appends
         later.
 
-        Returns a map from the append to the read, both as micro-operation indexes.
+        Returns {append: read}, both as micro-operation indexes.
         """
         micro, found = self.micro, self.found
         early: dict[int, int] = {}
@@ -201,8 +203,9 @@ class NonCycleAnomalies:
         return early
 
     def _unwritten(self) -> None:
-        """Report elements in lists that nobody appended, that occur twice, or whose append failed. Each is reported
-        once, with the first read that shows it.
+        """Report elements that were read but never appended (garbage-read), appear twice in a list
+        (duplicate-elements), or come from an aborted transaction (G1a). Only the first read of each such element is
+        reported.
         """
         found = self.found
         garbage, twice = np.flatnonzero(found.writers == GARBAGE), np.flatnonzero(found.writers == TWICE)
@@ -332,10 +335,11 @@ class NonCycleAnomalies:
 
     @cached_property
     def reordered(self) -> tuple[dict[int, int], list[int]]:
-        """The appends that appear in their list ahead of an earlier append by the same transaction.
+        """The appends that took effect out of order: a transaction appended x and then y, but the list has y before
+        x.
 
-        The result is (future reads, others). If the transaction read the element before appending it, the dict maps
-        the append to that read. The list holds all other reordered appends.
+        The dict holds the cases in which the transaction also read y before appending it, as {append of y: read}. The
+        list holds the remaining appends. All are micro-operation indexes.
         """
         micro, found = self.micro, self.found
         some = np.flatnonzero((found.position >= 0) & (found.previous >= 0))
@@ -391,7 +395,7 @@ class NonCycleAnomalies:
             self.out.report("G1b", [writer, self._txn(m)], sentence, key)
 
     def _lost(self) -> None:
-        """Report transactions that read the same version and then appended to it: all but one missed an append."""
+        """Report lost updates: several transactions read the same version of a list, and each then appended to it."""
         found, micro = self.found, self.micro
         reads = np.flatnonzero(
             (found.updated == 1) & (found.base >= 0) & (found.strange == 0) & (found.ambiguous[micro.key] < 0)
@@ -430,7 +434,7 @@ class NonCycleAnomalies:
         read, key = found.updates[some], micro.key[some]
         missed = found.after[found.offsets[key] + key + found.base[read]]
         between = (found.position[missed] < found.position[some]) | (found.position[some] < 0)
-        # if both transactions read the same version, this is reported as a lost update
+        # Exclude two transactions that read the same version, since they are already reported as a lost update.
         other = found.updates[missed]
         lost_update = (other >= 0) & (found.base[other] == found.base[read]) & (found.strange[other] == 0)
         bad = (missed >= 0) & (micro.txn[missed] != micro.txn[some]) & between & ~lost_update

@@ -26,8 +26,8 @@ class ListReasons:
         return self._rw(a, b, first, second) if RWS >> cls & 1 else self._ww(a, b, first, second)
 
     def _place(self, m: int) -> int:
-        """Return the index of read ``m`` in the arrays ``Lists.before`` (the last committed append that a read saw)
-        and ``Lists.after`` (the first that it missed).
+        """Return the index i at which to look up read ``m``: ``Lists.before[i]`` is the last committed append that
+        the read saw, and ``Lists.after[i]`` is the first that it missed.
         """
         key = int(self._micro.key[m])
         return int(self._lists.offsets[key]) + key + int(self._lists.span[m])

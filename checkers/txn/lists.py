@@ -32,59 +32,57 @@ others the elements must be numbered first.
 
 
 class Lists(NamedTuple):
-    """The inferred version order of all lists. Reads and appends are identified by their micro-operation index.
+    """The order of the appends to each list, inferred from the longest read of that list.
 
-    For each micro-operation:
-
-    - ``base``, ``later``, ``updates``, ``updated``, ``previous``: how it relates to the rest of its transaction (see
-      ``observe`` in checkers/kernels/lists.py).
-    - ``strange``: whether it is a read that is not a prefix of its key's longest one.
-    - ``position``: the index of an append's element in the concatenated longest reads of all keys, or -1 if the
-      longest read lacks it.
-    - ``places``: the offset of a read's list in ``History.pool`` (the storage of list items), or -1 for nil.
-    - ``span``: the length of a read's list without its transaction's own appends, or -1 if the read produces no
-      dependency edges. For a read that contradicts its own transaction, the whole list is counted.
-
-    For each key:
-
-    - ``top``: the longest read, or -1.
-    - ``ambiguous``: an append of an element that was appended before, or -1.
-    - ``closed``: whether the reads contradict one another, or the key is ambiguous.
-    - ``offsets`` (int64[keys + 1]): where its longest read starts in that concatenation.
-
-    Other arrays:
-
-    - ``writers``, for each position in the lists: the append, GARBAGE if nobody appended the element, or TWICE if it
-      is a duplicate.
-    - ``before``, ``after``, for each gap before, between and after the elements of a key: the nearest committed
-      appends.
-    - ``committed``, for each transaction: whether it was ok, or has an unknown outcome and a read proves that it
-      happened.
-    - ``table``: a hash table of appends by key and element.
-    - ``elements``, for each entry of the pool: a code. Equal elements have equal codes.
+    The fields are arrays that identify reads and appends by their micro-operation index in ``micro``. Unless noted
+    otherwise, -1 means "none".
     """
 
     micro: Micro
     base: Int32
+    """Per read: the length of the list, excluding the transaction's own appends. Negative codes mark a repeated read
+    (FURTHER), a read that contradicts its transaction (CONTRADICTS), and an unknown result or an append (NOTHING).
+    """
     span: Int32
+    """Per read: how many leading elements are used to derive dependencies, or -1 if the read is unused. This is
+    ``base``, or the full length if the read contradicts its transaction.
+    """
     later: Int8
+    """per append: whether its transaction appends to the key again"""
     updates: Int32
+    """per append: its transaction's read of the key before first appending to it"""
     updated: Int8
+    """per read: whether its transaction appends to the key afterwards"""
     previous: Int32
+    """per append: its transaction's previous append to the key"""
     strange: Int8
+    """per read: true if it is not a prefix of the key's longest read"""
     position: Int64
+    """per append: its index in ``writers``, or -1 if the key's longest read lacks its element"""
     places: Int64
+    """per read: the offset of its list in ``History.pool``, or -1 if it returned nil"""
     words: Int64
+    """per append: the integer code of its element"""
     top: Int32
+    """per key: the longest read"""
     ambiguous: Int32
+    """per key: an append that repeats an earlier append's element"""
     closed: Int8
+    """per key: whether its reads contradict one another or an element was appended twice"""
     offsets: Int64
+    """key k owns ``writers[offsets[k]:offsets[k + 1]]``"""
     writers: Int32
+    """per element of each key's longest read: its append, GARBAGE if it has none, or TWICE for a duplicate"""
     before: Int32
+    """``before[offsets[k] + k + n]`` is the last committed append among the first n elements of key k"""
     after: Int32
+    """``after[offsets[k] + k + n]`` is the first committed append after the first n elements of key k"""
     committed: Int8
+    """per transaction: whether it succeeded, or has an unknown outcome but a read proves that it committed"""
     table: Int32
+    """a hash table from (key, element) to the append"""
     elements: Int64
+    """per entry of ``History.pool``: an integer code that equal elements share"""
     oddities: Int8
     """For each strange read, in their order, bits: 1 if an element is there twice, 2 if nobody appended an element, 4
     if the append of an element failed and the longest read lacks the element.
@@ -102,8 +100,8 @@ class Lists(NamedTuple):
 def versions(micro: Micro, *, contradictions: bool = False, dirty: bool = False) -> Lists:
     """Infer the order of the appends to each key from the reads.
 
-    With ``contradictions``, reads that are inconsistent with their own transaction also produce dependency edges.
-    With ``dirty``, dirty reads are allowed, so a read does not prove that a writer with an unknown outcome committed.
+    Set ``contradictions`` to derive dependencies even from reads that contradict their own transaction. Set ``dirty``
+    if dirty reads are allowed: reading an element then does not prove that its transaction committed.
     """
     pool = micro.history.pool.word
     elements, words = _elements(micro)
@@ -200,8 +198,10 @@ def _sizes(pool: Int64, lists: Int64) -> Int64:
 
 
 def _elements(micro: Micro) -> tuple[Int64, Int64]:
-    """Encode list elements as integers that are equal only for equal elements. Return one array for the items of the
-    history's lists, and one for the values of the micro-operations.
+    """Encode list elements as integers, so that compiled code can compare them.
+
+    Returns the codes for ``history.pool`` (which holds the elements read) and for ``micro.value`` (which holds the
+    elements appended). Two elements have the same code exactly if they are equal.
     """
     pool = micro.history.pool
     appended = micro.value.kind[micro.f == APPEND]
@@ -217,10 +217,10 @@ def _elements(micro: Micro) -> tuple[Int64, Int64]:
 
 
 def edges(found: Lists) -> tuple[Int32, Int32, npt.NDArray[np.int8], int]:
-    """Build the ww, wr and rw dependency edges. Return (sources, targets, edge types, node count).
+    """Build the ww, wr and rw dependency edges between transactions.
 
-    The node count exceeds the transaction count if many-to-many dependencies are routed through helper nodes, which
-    saves edges (see graph.py).
+    Returns (sources, targets, edge types, node count). The count includes auxiliary nodes, each of which connects m
+    transactions to n others with m + n edges instead of m * n.
     """
     micro = found.micro
     n, m, keys = len(micro), len(micro.f), micro.keys

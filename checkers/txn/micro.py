@@ -123,9 +123,11 @@ class _Flat(NamedTuple):
 
 
 def _flat(history: History, word: Int64, known: Bools, writes: str) -> tuple[_Flat, Int64]:
-    """Decode transactions into flat arrays of micro-operations. ``word`` holds their offsets in ``history.pool``.
+    """Decode transactions into flat arrays of micro-operations. Transaction i is stored at offset ``word[i]`` of
+    ``history.pool``.
 
-    Also returns [error code, transaction index, micro-operation index] for the first malformed one.
+    The second result describes the first malformed micro-operation as [error code, transaction, index within the
+    transaction]. The error code is ``kernel.FINE`` if all are well-formed.
     """
     pool = history.pool
     sizes = pool.word[word] if len(word) else word
@@ -240,5 +242,5 @@ def table(entries: int) -> Int32:
 
 
 def indexes(found: Micro, txns: Sequence[int]) -> list[int]:
-    """Return ``Op.index`` of all ops of these transactions."""
+    """Return the sorted ``Op.index`` values of the invocations and completions of the transactions ``txns``."""
     return sorted({i for n in txns for i in found.operation(n).indexes()})

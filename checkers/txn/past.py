@@ -22,9 +22,10 @@ class ReadsFrom(NamedTuple):
     """The reads-from relation of committed transactions, for keys whose written values are unique.
 
     - ``reads``, ``writes``: sorted micro-operation indexes. Only a transaction's last write to each key is included.
-    - ``starts``: transaction t has the reads ``starts[t]:starts[t + 1]``.
-    - ``by[low[r]:high[r]]``: the transactions that read r read from.
-    - ``shows``, ``rank``: for lists, each read's length and each write's list index (checkers/kernels/visibility.py).
+    - ``reads[starts[t]:starts[t + 1]]``: the reads of transaction t.
+    - ``by[low[i]:high[i]]``: the transactions whose writes ``reads[i]`` saw.
+    - ``shows[i]``: the length of the list that ``reads[i]`` saw; 0 for registers.
+    - ``rank[j]``: the list index of the element that ``writes[j]`` appended; 0 for registers.
     """
 
     reads: Int64
@@ -148,8 +149,9 @@ class Past(NamedTuple):
 
 
 def pairs(find: Callable[[Int32, Int64], int]) -> tuple[Int32, Int64]:
-    """Collect the (writer, read) pairs that ``find`` produces, calling it once to count them and once to fill the
-    arrays.
+    """Allocate two arrays, have ``find(writers, reads)`` fill them, and return them.
+
+    ``find`` must return the number of entries that it needs. It is first called with empty arrays to get that number.
     """
     count = find(np.empty(0, np.int32), np.empty(0, np.int64))
     writer, read = np.empty(count, np.int32), np.empty(count, np.int64)

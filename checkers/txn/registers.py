@@ -1,7 +1,7 @@
-"""The versions of registers: which write each read saw, and how each transaction's own operations relate.
+"""Matching of register reads with the writes that they saw. Each distinct (key, value) pair is a *version*.
 
-Values written must be unique per key. If two transactions wrote one value, the key is ``ambiguous`` and no order is
-inferred for it. checkers/txn/evidence.py infers the version order.
+The matching requires unique values. If a value is written to a key twice, the key is marked ``ambiguous`` and its
+versions are left unordered. checkers/txn/evidence.py orders the versions of the other keys.
 """
 
 from __future__ import annotations
@@ -24,35 +24,42 @@ Bools = npt.NDArray[np.bool_]
 
 
 class Registers(NamedTuple):
-    """The versions of all registers, as arrays. Versions below ``micro.keys`` are the initial states of the keys.
+    """The versions of all registers, with the micro-operations that wrote and read each version.
 
-    - For each micro-operation: ``version`` (-1 for a read by a transaction of unknown outcome), and ``role``,
-      ``later``, ``updates``, ``updated`` and ``future``, which relate it to the rest of its transaction (see
-      checkers/kernels/registers.py).
-    - For each version: ``writer``, the write or -1; ``key``; and ``ordered``, whether it takes part in the version
-      order, as initial states and the final writes of committed transactions do.
-    - For each key: ``ambiguous``, a write of a value that was written before, or -1.
-    - For each transaction: ``committed``, whether it was ok, or has an unknown outcome and a read saw it.
-
-    ``readers`` holds the reads that produce dependency edges, sorted by version, and ``starts`` where those of each
-    version begin.
+    A version is a distinct (key, value) pair, identified by an integer. Ids below ``micro.keys`` are the initial
+    versions. Reads and writes are identified by their micro-operation index, and -1 means "none".
     """
 
     micro: Micro
     version: Int32
+    """per micro-operation: the version that it read or wrote, or -1 for a read whose result is unknown"""
     versions: int
     role: Int8
+    """Per read: EXTERNAL if it is its transaction's first access to the key. Otherwise INNER if it agrees with the
+    transaction's earlier accesses, and CONTRADICTS if not.
+    """
     later: Int8
+    """per write: whether its transaction writes the key again"""
     updates: Int32
+    """per write: its transaction's read of the key before first writing to it"""
     updated: Int8
+    """per read: whether its transaction writes the key afterwards"""
     future: Int8
+    """per write: whether its transaction read the value before writing it"""
     writer: Int32
+    """per version: the write that created it"""
     key: Int32
+    """per version: its key"""
     ordered: Bools
+    """per version: whether it is part of the version order, as initial versions and final committed writes are"""
     ambiguous: Int32
+    """per key: a write that repeats an earlier value"""
     committed: Int8
+    """per transaction: whether it succeeded, or has an unknown outcome but a read proves that it committed"""
     starts: Int64
+    """version v was read by ``readers[starts[v]:starts[v + 1]]``"""
     readers: Int32
+    """the reads that produce dependency edges, sorted by version"""
 
 
 def registers(micro: Micro, initial: Any = None, *, contradictions: bool = False) -> Registers:

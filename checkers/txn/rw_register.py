@@ -95,7 +95,11 @@ def judge(checker: str, micro: Micro, options: Mapping[str, Any], *, converging:
 
 
 def _weighable(found: Registers) -> tuple[list[Read], dict[int, list[int]]]:
-    """Return the reads of other transactions' committed writes, and the transactions that wrote each key."""
+    """Collect the input for ``weigh``, which infers additional dependency edges.
+
+    Returns the reads that saw another transaction's committed write, and a map from each key to the transactions that
+    wrote it.
+    """
     micro = found.micro
     final = found.ordered.copy()
     final[: micro.keys] = False
@@ -208,7 +212,7 @@ class _NonCycleAnomalies:
             self.out.report("G1b", [self._txn(write), self._txn(m)], sentence, micro.key_of(m))
 
     def _lost(self) -> None:
-        """Report transactions that read the same version and then overwrote it: all but one missed a write."""
+        """Report lost updates: several transactions read the same version of a key, and each then overwrote it."""
         found, micro = self.found, self.micro
         some = found.readers[found.updated[found.readers] == 1]
         version = found.version[some]

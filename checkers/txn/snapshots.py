@@ -31,8 +31,10 @@ NAME = "G-single"
 
 
 class Snapshots:
-    """A cycle search with write-write edges inferred from snapshot semantics: if A missed a write of B and both wrote
-    some key, A wrote it first. ``reasons`` supplies the explanations for edges that were not inferred this way.
+    """A search for dependency cycles that uses an extra rule of snapshot isolation: if transaction A missed a write
+    of B, and both wrote the same key, then A wrote that key before B did.
+
+    Edges that do not come from this rule are explained by ``reasons``.
     """
 
     def __init__(self, micro: Micro, reasons: Reasons) -> None:

@@ -24,7 +24,9 @@ MICRO_MAX = 8
 
 
 def shown(elements: Sequence[Any], *about: Any) -> str:
-    """Format a list, abbreviated to its tail and the neighbours of the elements in ``about``: ``[7 1 7 … 4 5]``."""
+    """Format a list, eliding all but its last few elements. Elements in ``about`` also stay visible, with their
+    neighbours: for the element 1, the result may look like ``[7 1 8 … 4 5]``.
+    """
     first = max(0, len(elements) - SHOWN_MAX)
     places = [at for at, e in enumerate(elements[:first]) if e in about][:PLACES_MAX]
     kept = sorted({i for at in places for i in (at - 1, at, at + 1) if 0 <= i < first})

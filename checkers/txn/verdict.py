@@ -20,9 +20,10 @@ T = TypeVar("T")
 
 
 class AnomalyCollector:
-    """A collector of non-cycle anomalies. It counts those that are forbidden and keeps up to KEPT_MAX of each type.
+    """A collector of the anomalies that are not dependency cycles.
 
-    ``present`` has all types found, even if the model allows them, because each rules out some models.
+    ``counts`` and ``kept`` (the examples to report) cover only the ``forbidden`` anomaly types. ``present`` names
+    every type found, so that the result can also say which other consistency models the history violates.
     """
 
     def __init__(self, builder: AnomalyBuilder, forbidden: frozenset[str]) -> None:
@@ -33,8 +34,9 @@ class AnomalyCollector:
         self.present: set[str] = set()
 
     def add(self, kind: str, found: Sequence[T]) -> Sequence[T]:
-        """Record occurrences of the anomaly ``kind``. Return the first few for reporting, or none if the model allows
-        it.
+        """Record one anomaly of type ``kind`` per item of ``found``, and return the items to report as examples.
+
+        The result is the first ``KEPT_MAX`` items if ``kind`` is in ``self.forbidden``, and empty otherwise.
         """
         if len(found):
             self.present.add(kind)
@@ -44,8 +46,10 @@ class AnomalyCollector:
         return found[:KEPT_MAX]
 
     def add_indexes(self, kind: str, found: npt.NDArray[np.integer[Any]]) -> Sequence[int]:
-        """Record occurrences of the anomaly ``kind``, given as an array of indexes. Return the first few for
-        reporting, or none if the model allows it.
+        """Record one anomaly of type ``kind`` per entry of ``found``, and return the entries to report as examples.
+
+        The entries are ids of the caller's choice, such as the indexes of the offending reads. The result is the
+        first ``KEPT_MAX`` entries if ``kind`` is in ``self.forbidden``, and empty otherwise.
         """
         first: list[int] = found[:KEPT_MAX].tolist()
         self.add(kind, range(len(found)))

@@ -65,7 +65,8 @@ class Visibility:
         there is none. ``reads_from`` computes the reads-from relation on demand.
         """
         if FRACTURED not in forbidden or "G-single-realtime" in forbidden:
-            # Either the model allows fractured reads, or real-time edges already expose nearly all of them.
+            # Skip the search if fractured reads are allowed. Also skip it if real-time order is enforced, because the
+            # ordinary cycle search then finds nearly all of them.
             return None
         self._reads_from = reads_from()
         name = "G-single" if "G-single" in forbidden else FRACTURED
@@ -82,8 +83,11 @@ class Visibility:
         return self._judge(graph, forbidden, name, *self._kept(past, *past.lacking(self._micro)), past)
 
     def _kept(self, past: Past | None, writer: Int32, read: Int64) -> tuple[Int32, Int64]:
-        """Filter (writer, read) pairs in which the read missed the write. If replicas may order concurrent writes
-        differently, keep only the writes that causally follow the version that was read.
+        """Given that each ``read[i]`` missed a write of transaction ``writer[i]``, return the pairs that may be
+        violations.
+
+        If replicas must agree on the order of writes, all pairs qualify. Otherwise a pair qualifies only if the
+        missed write causally follows the version that was read.
         """
         if self._converging or past is None:
             return writer, read
@@ -119,9 +123,10 @@ class Visibility:
         read: Int64,
         past: Past | None,
     ) -> Found | None:
-        """Turn missed writes into cycles reported as ``name``, or return None if they prove no violation.
+        """Look for dependency cycles caused by missed writes, and label them with the anomaly type ``name``.
 
-        ``read[i]`` did not return the write of ``writer[i]``, although that transaction was visible to it.
+        For each i, transaction ``writer[i]`` was visible to ``read[i]`` and wrote the same key, but the read did not
+        return that write. Returns None if no cycle results.
         """
         reads_from = self._reads_from
         certain = np.flatnonzero(

@@ -76,8 +76,8 @@ def weigh(
     """
     name = next((name for name in NAMES if any(name + level.suffix in forbidden for level in LEVELS)), "")
     levels = [level for level in LEVELS if name + level.suffix in forbidden]
-    # Try the strongest variant (plain < -process < -realtime) first. It has the most edges, so if it finds no cycle,
-    # the others will not either.
+    # The last level allows the most edges. If it yields no cycle, no level will, so one attempt is enough for a valid
+    # history.
     if not name or _Order(graph, levels[-1], name).weigh(reads, writers, forbidden) is None:
         return None
     found = (_Order(graph, level, name).weigh(reads, writers, forbidden) for level in levels)
@@ -132,7 +132,9 @@ class _Order:
     def _missed(
         self, reads: list[Read], sets: dict[int, int], forbidden: frozenset[str]
     ) -> InferredCycle | None:
-        """Add rw edges from each read to the later writes that it missed, and find a cycle with them."""
+        """Add rw edges from each reader to the transactions that overwrote the value it read. Return a forbidden
+        cycle in the resulting graph, or None.
+        """
         settled = len(self.added)
         for read in reads:
             if len(self.added) > MISSED_MAX:
@@ -170,8 +172,10 @@ class _Order:
     # --- transitive closure of the original graph
 
     def _next(self, node: int) -> list[int]:
-        """Return the successors of ``node``. Ids of ``graph.nodes`` and above are not transactions but points in
-        time, which encode the real-time order.
+        """Return the successors of ``node`` in the dependency graph.
+
+        Real-time order passes through auxiliary nodes that stand for points in time. Their ids start at
+        ``graph.nodes``.
         """
         graph = self.graph
         barrier = node - graph.nodes
@@ -216,10 +220,10 @@ class _Order:
         return InferredCycle(Cycle(self.name, cycle), self._steps(cycle, len(self.added)))
 
     def _steps(self, cycle: list[Edge], settled: int) -> dict[Edge, Step]:
-        """Return the justification of each inferred edge in ``cycle``, and recursively of the edges that those rely
-        on.
+        """Justify each inferred edge in ``cycle`` by the path of dependencies that forced it. Inferred edges on such
+        a path are justified in turn.
 
-        Only the first ``settled`` edges of ``self.added`` may be used in a justification.
+        The paths use only the original graph and the first ``settled`` inferred edges.
         """
         steps: dict[Edge, Step] = {}
         known = {edge: number for number, (edge, _, _) in enumerate(self.added)}
@@ -260,7 +264,9 @@ class _Order:
         return path[::-1]
 
     def _edges(self, txn: int) -> Iterator[Edge]:
-        """Yield a direct edge from ``txn`` to each transaction that depends on it by an allowed edge type."""
+        """Yield an edge from ``txn`` to each transaction that directly depends on it, using only the edge types in
+        ``self.level``.
+        """
         for target, cls in self.graph.out(txn):
             open_ = [target] if self.level.all >> cls & 1 else []
             while open_:

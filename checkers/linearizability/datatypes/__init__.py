@@ -9,5 +9,5 @@
 | blocks | helper: checks a known order of operations against real time |
 | timeline | helper: places the histories of all keys on one time axis |
 
-The docstring of each engine's module explains why its method is correct.
+Each engine's module explains why its method is correct.
 """

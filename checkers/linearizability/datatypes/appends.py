@@ -63,7 +63,9 @@ def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
 
 
 def _parts(objects: Objects) -> Int64:
-    """Map each operation name in ``objects.fs`` to the code for read, put or append, or to NONE."""
+    """Translate the operation names in ``objects.fs`` to integer codes. Names other than read, put and append become
+    NONE.
+    """
     return np.array([pieces.PARTS.get(f, NONE) for f in objects.fs], np.int64)
 
 
@@ -125,7 +127,9 @@ def _transactions(objects: Objects) -> Micro:
 
 
 def tell(objects: Objects, model: Model) -> Anomaly | None:
-    """Return the earliest anomaly of an invalid list, or None if the key holds a string or no anomaly was found."""
+    """Explain why one key's append-only list is not linearizable, using the earliest anomaly that the list-append
+    checker finds. Return None if it finds none, or if the key holds a string.
+    """
     if not _are_lists(objects, model):
         return None
     micro = _transactions(objects)
@@ -135,7 +139,7 @@ def tell(objects: Objects, model: Model) -> Anomaly | None:
     first = min(found, key=lambda anomaly: anomaly.op_indexes[-1])
     edges = first.data.get("edges", ())
     kind = "incomplete read" if "rw" in edges else "no possible order" if edges else first.type
-    # A write-write edge is inferred from the longest read, so include that read in the report.
+    # The longest read is the evidence for the order of two appends (a ww edge), so the report must show it.
     reader = indexes(micro, versions(micro).top.tolist()) if "ww" in edges else []
     ops = sorted({*first.op_indexes, *reader})
     answers = objects.history.index[micro.end[micro.f == txn.R]].tolist()

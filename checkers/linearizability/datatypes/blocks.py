@@ -15,10 +15,10 @@ from checkers.columns import Int64
 
 
 class Staged(NamedTuple):
-    """Partially ordered operations, as parallel arrays: within a ``block``, a lower ``stage`` must be linearized
-    first.
+    """Operations with ordering constraints, as parallel arrays.
 
-    ``begin`` and ``end`` are ``Timeline`` positions. A block belongs to one key, and stages count from 0.
+    Operation i runs from ``begin[i]`` to ``end[i]`` (``Timeline`` positions). Operations with the same ``block``
+    number are on the same key, and must take effect in ascending order of ``stage``, which counts from 0.
     """
 
     begin: Int64
@@ -42,8 +42,8 @@ def backwards(staged: Staged) -> Int64:
     level = np.flatnonzero(first | np.concatenate(([True], stage[1:] != stage[:-1])))
     latest = np.maximum.reduceat(begin, level)
     sizes = np.diff(np.concatenate((level, [n])))
-    # Segmented running maximum: for each stage, find the latest invocation in earlier stages of the same block.
-    # Adding a growing offset per block lets one pass handle all blocks.
+    # The running maximum must restart at each block. Shifting each block's times above those of the previous block
+    # achieves that without a loop.
     width = int(begin.max()) + 2
     if int(block.max()) < (1 << 62) // width:
         lifted = latest + block[level] * width

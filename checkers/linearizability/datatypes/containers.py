@@ -1,36 +1,14 @@
-"""Linearizability of queues, stacks and priority queues with unique elements.
+"""Linearizability of queues, stacks and priority queues whose elements are unique.
 
-A *put* is an enqueue or push, and a *take* is a dequeue or pop. A *crashed* operation has an unknown outcome.
+An element is *certainly present* from the end of its insertion (``put`` in the code) to the start of its removal
+(``take``), or forever if it is never removed. A history is linearizable if and only if:
 
-An element v was certainly inside from the end of its put to the beginning of its take: I(v) = (put.end, take.begin).
-An element that was never taken counts as taken after the end of the history. A
-crashed put whose element was taken has no end; one whose element was not taken is left out, because leaving out an
-element never makes an order impossible.
+1. Every removed element was inserted, is removed only once, and is not removed before its insertion starts.
+2. Every removal that returns "empty" includes an instant at which no element is certainly present.
+3. The removals respect the container's order, if it has one: FIFO, LIFO or smallest first.
 
-- Any container: an element is taken once, and its take does not end before its put begins. A take that found nothing
-  needs a moment p within its interval at which no element was certainly inside. Such a moment is sufficient: outside
-  I(v), the put and the take of v can both happen after p (if both end after p), or both before p (if both begin
-  before p).
-- unordered-queue: no further condition.
-- queue: there are no v and w such that v's put ends before w's begins, and w's take ends before v's begins
-  (Henzinger, Sezgin, Vafeiadis, CONCUR 2013, "VOrd"; Abdulla et al., PLDI 2025, for O(n log n)). A longer cycle
-  of such constraints contains a cycle of only two elements, because puts and takes are interval orders.
-- stack: in every group of elements with overlapping I(v), one must be able to be pushed first and popped last
-  (checkers/kernels/lifo.py; Lee, Mathur, arXiv 2410.04581, "linearizability-preserving values"). An element whose
-  I(v) is empty can be pushed and popped in one moment, and is left out.
-- priority-queue: the take of v needs a moment at which no element smaller than v was certainly inside (the same
-  paper). Such moments are also sufficient. Put each element in as late as possible, and take it at the first such
-  moment within its take. Then no smaller element w can still be inside when v is taken: at that moment no element
-  smaller than v was certainly inside, so none smaller than w either, and w's take would have happened by then.
-
-A crashed take may have taken any element that no other take returned, or nothing. Call these elements *missing*. The
-engine tries the following in order:
-
-1. Ignore the crashed takes. If the result is linearizable, the history is valid.
-2. Let the first crashed take remove all missing elements. If even that is not linearizable, the history is invalid.
-3. Give each crashed take one missing element, most urgent first. If that is linearizable, the history is valid.
-4. Otherwise a FIFO queue that was never found empty is invalid, because its elements' removal deadlines are
-   independent (Hall's theorem on nested sets). Any other history is left to the general search.
+The function that checks a condition also gives its justification. ``_with_crashed_takes`` handles removals whose
+outcome is unknown.
 """
 
 from __future__ import annotations
@@ -71,8 +49,10 @@ ignore the takes of other elements, because comparing all pairs would take too l
 
 @dataclass(frozen=True, slots=True)
 class Elements:
-    """A container's history as arrays: the insertion (``put``) and removal (``take``) interval of each element, and
-    the intervals of removals that found it empty. Times are ``Timeline`` positions.
+    """The history of queues or stacks, as arrays of time intervals (``Timeline`` positions).
+
+    Element i was inserted between ``put_begin[i]`` and ``put_end[i]``, and removed between ``take_begin[i]`` and
+    ``take_end[i]``. ``empty_begin`` and ``empty_end`` are the intervals of the removals that returned "empty".
     """
 
     timeline: Timeline
@@ -108,8 +88,10 @@ class Elements:
         return self.take_end - self.key * self.timeline.span < self.timeline.late
 
     def held(self) -> tuple[Int64, Int64]:
-        """Return the intervals in which an element was certainly in the container, from the end of its insertion to
-        the start of its removal, as (sorted starts, running maximum of the ends).
+        """Return the intervals during which the container was certainly non-empty, as (starts, ends).
+
+        Each runs from the end of an element's insertion to the start of its removal. The starts are sorted, and
+        ``ends[i]`` is the latest end among intervals 0 to i.
         """
         inside = self.put_end < self.take_begin
         order = np.argsort(self.put_end[inside])
@@ -121,8 +103,11 @@ Violations = Callable[[Elements], Int64]
 
 
 def empty_when_it_was_not(elements: Elements) -> Int64:
-    """Return the completion times of removals that reported an empty container although it was non-empty
-    throughout.
+    """Return the completion times of the removals that wrongly returned "empty".
+
+    An element is certainly present from the end of its insertion to the start of its removal. "Empty" is legal if, at
+    some instant during the call, no element is certainly present. Each element's insertion and removal can then be
+    placed on the same side of that instant.
     """
     starts, until = elements.held()
     if not len(starts) or not len(elements.empty_begin):
@@ -136,7 +121,12 @@ def empty_when_it_was_not(elements: Elements) -> Int64:
 
 
 def out_of_order(elements: Elements) -> Int64:
-    """Return the completion times of dequeues that violate FIFO order by overtaking an element enqueued earlier."""
+    """Return the completion times of the dequeues that violate FIFO order.
+
+    A violation is a pair of elements where v was enqueued strictly before w, but w was dequeued strictly before v.
+    Checking pairs is enough: in interval orders, any longer cycle of constraints contains such a pair. See Henzinger,
+    Sezgin and Vafeiadis, CONCUR 2013 ("VOrd"), and Abdulla et al., PLDI 2025, for the O(n log n) bound.
+    """
     order = np.argsort(elements.put_end)
     latest = np.maximum.accumulate(elements.take_begin[order]) if len(order) else elements.take_begin
     earlier = np.searchsorted(elements.put_end[order], elements.put_begin)
@@ -154,8 +144,13 @@ def _stack(elements: Elements) -> Int64:
 
 
 def lifo_violations(elements: Elements) -> Int64:
-    """Find LIFO violations: groups of elements with overlapping lifetimes, none of which can have been both pushed
-    first and popped last. Return the last position of each group.
+    """Find violations of stack order, and return the time at which each one ends.
+
+    An element is certainly on the stack from the end of its push to the start of its pop. In any group of elements
+    connected by overlaps of these intervals, one element must be at the bottom: pushed first and popped last. A group
+    with no such candidate is a violation (Lee and Mathur, arXiv 2410.04581).
+
+    An element whose push and pop overlap is ignored, because both can take effect at the same instant.
     """
     inside = np.flatnonzero(elements.put_end < elements.take_begin)
     n = len(inside)
@@ -188,13 +183,19 @@ def lifo_violations(elements: Elements) -> Int64:
 
 
 def _smallest(rank: Int64, elements: Elements) -> Int64:
-    """Return the completion times of dequeues that violate priority order. ``rank`` maps element ids to sort keys."""
+    """Return the completion times of a priority queue's illegal dequeues. ``rank`` maps element ids to sort keys.
+
+    An element is certainly present from the end of its enqueue to the start of its dequeue. A dequeue must include an
+    instant at which no smaller element is certainly present (Lee and Mathur, arXiv 2410.04581).
+
+    This is also sufficient. Linearize each enqueue as late as possible, and each dequeue at its first such instant.
+    An instant that qualifies for one element also qualifies for all smaller ones, so none of them is still queued.
+    """
     n, e = len(elements.key), len(elements.empty_begin)
     if not n:
         return np.zeros(0, np.int64)
     points = np.concatenate((elements.put_end, elements.take_begin))
     free_from = np.maximum(elements.put_begin, elements.take_begin)
-    # Discretize time into the gaps between the sorted interval endpoints.
     points.sort()
     order = np.lexsort((rank[elements.code], elements.key))
 
@@ -217,10 +218,13 @@ def _smallest(rank: Int64, elements: Elements) -> Int64:
 
 
 def _match_elements(objects: Objects, kind: str) -> tuple[Decisions, Elements, Flags, Int64]:
-    """Match removals with insertions, and reject keys where an element is removed twice or before it is inserted.
+    """Pair each removal from a queue or stack with the insertion of the same element.
 
-    Returns the verdicts so far, the matched elements, a mask of the keys still to check, and the invocation times of
-    removals with an unknown outcome.
+    A key is invalid if an element is removed twice, or without having been inserted. An insertion with an unknown
+    outcome is dropped unless its element was removed; dropping an element cannot create a violation.
+
+    Returns (verdicts so far, paired elements, mask of the keys still to check, invocation times of the removals with
+    an unknown outcome).
     """
     timeline = Timeline(objects)
     decisions = undecided(objects.keys)
@@ -247,7 +251,7 @@ def _match_elements(objects: Objects, kind: str) -> tuple[Decisions, Elements, F
     nothing = objects.history.value.kind[objects.end[answered]] == NIL
     empties, took = answered[nothing], answered[~nothing]
     put_numbers = np.flatnonzero(puts)
-    # Combine key and element into a single id.
+    # The id includes the key, so that equal elements in different containers do not match.
     put_id = timeline.key[put_numbers] * arguments.size + arguments.invoked[put_numbers]
     order = np.argsort(put_id, kind="stable")
     put_numbers, put_id = put_numbers[order], put_id[order]
@@ -379,7 +383,17 @@ _VIOLATIONS: dict[str, Violations] = {
 def _with_crashed_takes(
     kind: str, decisions: Decisions, elements: Elements, keys: Flags, crashed: Int64, violations: Violations
 ) -> None:
-    """Re-check invalid keys that have removals with an unknown outcome, which may account for missing elements."""
+    """Re-check the invalid ``keys``, now allowing for the removals whose outcome is unknown, and update
+    ``decisions``.
+
+    ``crashed`` holds the invocation times of these removals. Each may have removed one *leftover* element, meaning
+    one that no successful removal returned.
+
+    1. Let the earliest of these removals remove all leftovers at once. If a violation remains, the key is invalid.
+    2. Give each removal one leftover, earliest deadline first. If no violation remains, the key is valid.
+    3. Otherwise, leave the key to the general search. The exception is a FIFO queue that never returned "empty": its
+       deadlines are independent, so step 2 is optimal (Hall's theorem) and the key is invalid.
+    """
     timeline = elements.timeline
     by_key = timeline.keys_of(crashed)
     keys = keys & (np.bincount(by_key, minlength=len(keys)) > 0)
@@ -411,10 +425,10 @@ def _with_crashed_takes(
 
 
 def _assign_to_crashed(kind: str, elements: Elements, crashed: Int64, violations: Violations) -> Elements:
-    """Guess which element each dequeue or pop with an unknown outcome removed.
+    """Guess which element each removal with an unknown outcome removed, and return ``elements`` with these guesses.
 
-    ``crashed`` holds the invocation times of those operations. The elements that no operation returned are assigned
-    to them in order of removal deadline.
+    ``crashed`` holds the invocation times of these removals. The candidates are the elements that no operation
+    returned; the one that must be gone soonest goes to the earliest removal.
     """
     del violations
     timeline = elements.timeline
@@ -433,8 +447,10 @@ def _assign_to_crashed(kind: str, elements: Elements, crashed: Int64, violations
 
 
 def _deadlines(kind: str, elements: Elements, untaken: Int64) -> Int64:
-    """Return the time by which each element in ``untaken`` must have been removed for the other results to be
-    legal.
+    """Estimate the time by which each element in ``untaken`` must have left the container.
+
+    No removal returned these elements, but other results can imply that they were gone, such as a later dequeue that
+    returned "empty".
     """
     never = (elements.key[untaken] + 1) * elements.timeline.span
     gone = elements.put_end[untaken]
@@ -458,8 +474,8 @@ def _deadlines(kind: str, elements: Elements, untaken: Int64) -> Int64:
 
 
 def _next_least(begin: Int64, end: Int64, after: Int64, never: Int64) -> Int64:
-    """For each time in ``after``, return the earliest ``end`` of an interval that begins later, capped at
-    ``never``.
+    """For each i, consider the intervals (``begin``, ``end``) that start at or after ``after[i]``. Return their
+    earliest end, or ``never[i]`` if that is earlier or there are none.
     """
     if not len(begin):
         return never.copy()

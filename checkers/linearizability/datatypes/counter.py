@@ -1,17 +1,14 @@
-"""Linearizability of counters whose increments ("steps") all have the same size, so each read gives a step count.
+"""An exact O(n log n) linearizability check for counters whose increments all have the same size.
 
-Let T(n) be the moment of the n-th step. Reads give it a lower and an upper limit. For example, a read that began at
-10 returned 2, and one that ended at 20 returned 3. So the third step happened after 10 and before 20. In general,
-T(n) is after the latest beginning of a read of fewer steps, and before the earliest end of a read of n or more steps.
-The limits of a later step are never earlier.
+Each read reveals how many increments preceded it. That gives the n-th increment a time window: after the start of
+every read that saw fewer than n, and before the end of every read that saw at least n.
 
-Which operation is the n-th step? The engine chooses the earliest-ending operation among those that began before the
-upper limit of T(n). Because the limits never decrease, this greedy choice finds an assignment if there is one (Glover
-1967, convex bipartite matching). It also respects real time: an operation that ended before another one began has the
-earlier end, so it is chosen first. Steps with an unknown outcome have no end, come last, and need not happen. O(n log
-n), exact.
+The windows are filled in order. Among the unused increments that start before a window closes, the one that ends
+first is chosen. Window bounds never decrease, so this greedy choice finds an assignment if one exists (Glover 1967,
+convex bipartite matching). Choosing by end time also preserves real-time order. Increments with an unknown outcome
+are optional, and are chosen last.
 
-Mixed step sizes are left to the general search: whether some of them add up to a value is the subset sum problem.
+Counters with mixed increment sizes are left to the general search, because they pose a subset sum problem.
 """
 
 from __future__ import annotations
@@ -41,7 +38,7 @@ def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
     odd[key[~plain]] = True
     answers = values.kind[objects.end[reads]]
     odd[key[reads[(answers == FLOAT) | (answers == OTHER)]]] = True
-    # Ignore increments of 0. All other increments of a key must have the same size.
+    # An increment of 0 cannot affect any read, so it is exempt from the check that all increments are equal.
     step = np.zeros(objects.keys, np.int64)
     moving = steps[sizes[steps] != 0]
     step[key[moving]] = sizes[moving]
@@ -84,9 +81,10 @@ def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
 def _windows(
     timeline: Timeline, key: Int64, reads: Int64, place: Int64, counts: Int64, total: Int64
 ) -> tuple[Int64, Int64]:
-    """Return the earliest and latest time that the reads allow for the n-th increment, for every n.
+    """Return two arrays: the earliest and the latest time at which a counter's n-th increment can have taken effect.
 
-    ``place`` holds, for each read, the index of the first increment that it did not see.
+    Read ``reads[i]`` saw ``counts[i]`` of its counter's ``total[i]`` increments. ``place[i]`` is the index, in the
+    returned arrays, of the first increment that it missed.
     """
     origin = key * timeline.span
     least, most = origin - 1, origin + timeline.late + 1

@@ -1,7 +1,8 @@
 """Grouping of container operations by element, for minimizing counterexamples.
 
-A linearizable history stays linearizable when all operations on one element are dropped, or a removal that found the
-container empty. Removals with an unknown outcome are never dropped, since they may have taken any element.
+The minimizer may drop only operations whose absence cannot create a violation. It can drop all operations on one
+element together, and it can drop a removal that returned "empty". It must keep removals with an unknown outcome,
+since they may have removed any element.
 """
 
 from __future__ import annotations
@@ -14,10 +15,11 @@ from checkers.linearizability.objects import CRASHED, NONE, Objects
 
 
 def groups(objects: Objects, position: int) -> Groups:
-    """Group the operations on a single container that were invoked before ``position`` by their element."""
+    """Group one container's operations by the element that they insert or remove, so that a counterexample can be
+    minimized element by element. Only operations invoked before history index ``position`` are included.
+    """
     begun = int(np.searchsorted(objects.begin, position))
     arguments = objects.arguments
-    # The element is an insertion's argument or a removal's result. A removal without a result gets its own group.
     asked, got = arguments.invoked[:begun], arguments.completed[:begun]
     kind, crashed = objects.history.value.kind, objects.end[:begun] == CRASHED
     puts = kind[objects.begin[:begun]] != NIL

@@ -1,15 +1,11 @@
-"""Linearizability of a lock that any process may release, so acquisitions and releases just have to alternate.
+"""An exact O(n log n) linearizability check for a lock that any process may release.
 
-Acquisitions differ only in their intervals, and so do releases. So among open operations of one type, the one with
-the earliest end can always go first: in an order that chooses another one, the two can be exchanged. An operation
-with an unknown outcome ("crashed") need not happen, and goes last.
+Such a lock requires only that acquires and releases alternate. The check scans the history once and linearizes each
+operation as late as possible. If an acquire completes while the lock is held, one pending release is linearized just
+before it, and vice versa. One is enough, because any further acquire-release pair can be postponed.
 
-Each operation is linearized as late as possible. If an acquisition completes while the lock is held, one pending
-release is linearized just before it, and vice versa. One is enough, because any further acquire-release pair can be
-postponed.
-
-So the engine walks through the history once, with a heap of open operations for each type: O(n log n), exact, with
-any number of crashed operations.
+Pending operations of the same type are interchangeable, so it is safe to pick the one that completes first.
+Operations with an unknown outcome are optional, and are picked last.
 """
 
 from __future__ import annotations

@@ -71,7 +71,7 @@ def _is(objects: Objects, f: str) -> Flags:
     return np.equal(objects.f, objects.fs.index(f) if f in objects.fs else NONE)
 
 
-# --- element by element
+# --- sets whose elements can be checked independently
 
 
 class _Observations(NamedTuple):
@@ -95,8 +95,7 @@ def _observations(objects: Objects) -> _Observations:
     values = objects.history.value
     at = np.where(known, objects.end, objects.begin)
     kind, word = values.kind[at], values.word[at]
-    # Operations that cannot be classified go to the general search. That includes those on boolean elements, where a
-    # result of true or false could just echo the argument.
+    # If the element is itself a boolean, a result of true or false is ambiguous: it may just echo the argument.
     odd = ~(add | remove | contains) | (values.kind[objects.begin] == BOOL)
     pairs = contains & known & (kind == LIST)
     if pairs.any():
@@ -124,7 +123,7 @@ def _by_element(objects: Objects, budget: Budget) -> Decisions:
     decisions.status[:] = VALID
     timeline = Timeline(objects)
     invoked, size = objects.arguments.invoked, objects.arguments.size
-    # Give each (key, element) pair an id, sorted by key.
+    # The id includes the key, so that equal elements of different sets are checked separately.
     names, element = np.unique(timeline.key * size + invoked, return_inverse=True)
     count = len(names)
     key = names // size
@@ -184,7 +183,7 @@ def _possible(observed: _Observations, timeline: Timeline, element: Int64, key: 
     latest_add = np.minimum(add_end, least(end, looks_in))
     unremoved = ~must_remove | (~remove_says & (remove_begin < latest_add))
     possible |= added & unremoved & (np.maximum(add_begin, most(begin, looks_out)) < latest_add)
-    # case 3: it was added, and then removed
+    # case 3: the element was added and later removed
     earliest_remove = np.maximum(remove_begin, in_last_begin)
     order = added & removed & (add_begin < latest_add) & (earliest_remove < remove_end)
     order &= add_begin < remove_end
@@ -252,7 +251,7 @@ def _check_grow_only(objects: Objects, timeline: Timeline, decisions: Decisions,
     key_of_add, key_of_read = timeline.key[observed.add], timeline.key[observed.read]
     sizes = np.bincount(observed.reader, minlength=len(observed.read))
     most = int(sizes.max(initial=0)) + 1
-    # For each added element, find the size of the smallest read that contains it.
+    # The set only grows, so the smallest read that contains an element is the first read after its add.
     by_name = np.argsort(observed.added)
     place = np.searchsorted(observed.added[by_name], observed.shown)
     there = by_name[np.minimum(place, len(by_name) - 1)] if len(by_name) else place
@@ -283,8 +282,10 @@ def _check_grow_only(objects: Objects, timeline: Timeline, decisions: Decisions,
 
 
 def _supported(objects: Objects, timeline: Timeline, decisions: Decisions, keys: Int64) -> Flags:
-    """Mark ``keys`` as unsupported (DECLINED) unless they are grow-only sets with unique elements. Return a mask of
-    the operations on the remaining ones.
+    """Select the sets that the grow-only check can handle, and return a mask of their operations.
+
+    A set qualifies if it has only adds of unique elements and reads of the whole set. Each of ``keys`` is marked in
+    ``decisions``: provisionally VALID if it qualifies, and DECLINED otherwise.
     """
     decisions.status[keys] = VALID
 
@@ -335,7 +336,8 @@ def _groups(objects: Objects, position: int) -> Groups:
     _, column = _shown(objects, add, read[objects.end[read] == position])
     codes, _ = objects.history.codes(column)
     there = np.isin(codes[: len(add)], codes[len(add) :])
-    # The minimizer tries candidates in this order: adds that contradict the failing read, other adds, reads.
+    # Two kinds of add are the likeliest cause of an illegal read, so they sort first: earlier adds that the read
+    # missed, and later adds that it saw.
     plain = there != (objects.begin[add] > position)
 
     def part(some: Int64) -> Part:
@@ -351,9 +353,10 @@ def _groups(objects: Objects, position: int) -> Groups:
 
 
 def _possible_states(objects: Objects, position: int) -> list[Any] | None:
-    """Return one possible state of the set before ``position``: the completed adds plus the largest completed read.
+    """Return an example of what the set may have contained just before history index ``position``, for the report.
 
-    The result is a one-item list, [] if the set is too large to show, or None if the set is never read as a whole.
+    The example holds the elements of all completed adds and of the largest completed read, and is returned as a
+    one-item list. Returns [] if it is too large to show, and None if the set is never read as a whole.
     """
     if not _is(objects, "read").any():
         return None

@@ -39,8 +39,8 @@ class Timeline:
 
 
 def reject(decisions: Decisions, timeline: Timeline, at: Int64) -> None:
-    """Record violations at the timeline positions ``at``: mark their keys invalid and keep each key's earliest
-    position.
+    """Mark a key invalid in ``decisions`` if one of the violations in ``at`` (timeline positions) belongs to it. Also
+    record the history index of the key's earliest violation.
     """
     if not len(at):
         return
