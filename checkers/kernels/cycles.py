@@ -51,7 +51,7 @@ class Search:
     ``parts`` describes the components:
 
     - ``label``: each node's component. Component c has the sorted nodes ``members[spans[c]:spans[c + 1]]``.
-    - ``within``: each node's group, or -1. The first edge of a cycle must connect two nodes of one group.
+    - ``within``: a filter on a cycle's first edge, whose two nodes must have the same non-negative entry here.
     - ``skip``: 1 for each component to skip.
     - ``after``: for each transaction, the next one with the same process and component, or -1.
 
@@ -87,7 +87,9 @@ class Search:
         self.timed = (self.rest >> RT) & 1
         self.sequential = (self.rest >> PROCESS) & 1
         if self.sequential:
-            self.rest -= 1 << PROCESS  # ``follow_process`` handles process order, so skip those edges
+            # Ignore the stored process-order edges: ``follow_process`` jumps to any later transaction of the same
+            # process in one step, which gives shorter cycles.
+            self.rest -= 1 << PROCESS
         self.timed_level = LEVEL if (self.level >> RT) & 1 else 0
         self.sequential_level = LEVEL if (self.level >> PROCESS) & 1 else 0
         self.stamp = 0
@@ -121,7 +123,10 @@ class Search:
             total += self.steps
 
     def explore(self, total: int) -> None:
-        """Find the component's shortest cycle, starting from each possible first edge."""
+        """Search the current component for its shortest cycle, trying each eligible edge as the cycle's first edge.
+
+        ``total`` is the number of steps spent on earlier components, which counts against the overall step limit.
+        """
         for number in range(self.low, self.own):
             self.source = self.members[number]
             for edge in range(self.start[self.source], self.start[self.source + 1]):
@@ -143,9 +148,10 @@ class Search:
                 break
 
     def reach(self, edge: int) -> int:
-        """Search breadth first from an edge until a path returns to its source.
+        """Search breadth first for a cycle that starts with ``edge``, and return the search state that closes it.
 
-        Returns the state that completes the cycle, or -1 if there is none.
+        Returns -1 if there is no such cycle, if it cannot beat the shortest one so far, or if the step limit is
+        reached.
         """
         self.stamp += 1
         flags = 0 if self.second else SECOND

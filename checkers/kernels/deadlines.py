@@ -128,12 +128,13 @@ def numbered(
     heap: MutableSequence[int],
     bad: MutableSequence[int],
 ) -> int:
-    """Check that each counter's increments fit the time windows that its reads imply. Return the number of invalid
-    keys.
+    """Check that each counter's increments can be ordered to match its reads. Return how many counters fail.
 
-    With ``i = start[key] + n``, the n-th increment to take effect must do so between ``least[i]`` and ``most[i]``.
-    These bounds never decrease within a key. ``late[key]`` is later than every completion. ``bad[key]`` is set to the
-    time of a violation, or -1.
+    The caller derives time windows from the reads: with ``i = start[key] + n``, the counter must go from n to n + 1
+    increments between the times ``least[i]`` and ``most[i]``. Both arrays are sorted within each key. Each window is
+    assigned the available increment that completes first.
+
+    ``late[key]`` stands for infinity. ``bad[key]`` receives the time of a violation, or -1.
     """
     count = 0
     for key in range(len(start) - 1):

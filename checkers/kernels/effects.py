@@ -114,11 +114,11 @@ def number(
     need: MutableSequence[int],
     put: MutableSequence[int],
 ) -> None:
-    """Assign integer ids to the values that register operations expect (output ``need``) and write (output ``put``).
+    """Fill ``need`` and ``put`` with integer ids for the value that each register operation expects and writes.
 
-    The ids are taken in order from ``codes``. If ``codes`` is empty, they are computed: 0, 1 and 2 for nil, false and
-    true, ``n + integers`` for the integer n, and ``j + texts`` for the j-th interned string. ``initial`` is the id of
-    the register's initial value.
+    ``codes`` may supply precomputed ids, one per value. If it is empty, nil, false and true get the ids 0, 1 and 2,
+    and integers and string indexes are shifted by the offsets ``integers`` and ``texts``. A delete writes
+    ``initial``, the id of the register's initial value.
     """
     given = len(codes) > 0
     met = 0

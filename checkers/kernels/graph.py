@@ -16,10 +16,10 @@ def by_source(
     to: MutableSequence[int],
     of: MutableSequence[int],
 ) -> None:
-    """Convert an edge list to compressed sparse row form with a stable counting sort.
+    """Convert the edge list (``src``, ``dst``, ``cls``) to compressed sparse row form with a stable counting sort.
 
-    The outputs are the offsets ``start`` (zeroed, one more than there are nodes), the targets ``to`` and the types
-    ``of``.
+    Afterwards, the edges of node n are the range ``start[n]:start[n + 1]`` of ``to`` (targets) and ``of`` (edge
+    types). ``start`` must initially be all zeros.
     """
     nodes = len(start) - 1
     for edge in range(len(src)):

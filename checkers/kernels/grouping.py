@@ -30,20 +30,17 @@ def sift(
     present: MutableSequence[int],
     tally: MutableSequence[int],
 ) -> None:
-    """Select the operations that may have taken effect, dropping failures and reads with an unknown outcome.
+    """Select the operations that a linearizability check must consider.
 
-    Inputs:
-
-    - ``f``: the function id of each op in the history.
-    - ``reads``: for each function, whether it is read-only.
-    - ``renamed``: may be empty. A failure that reveals state, such as a cas mismatch, is selected too, under the
-      function id given here. The entries of other operations are -1.
+    Reads with an unknown outcome are dropped; ``reads`` marks the read-only function ids. Failed operations are
+    dropped too, unless the failure reveals state, as a compare-and-set mismatch does. To keep the failed operation i,
+    set ``renamed[i]`` to the function id that it should be checked as. Other entries are -1, or the array is empty.
 
     Outputs:
 
-    - ``begins``, ``ends`` (CRASHED if the outcome is unknown), ``dones`` (the completion's position, whatever its
-      type) and ``functions``: the selected operations.
-    - ``counted``: the invocation positions of the selected and the failed operations; ``kept`` marks the selected.
+    - ``begins``, ``dones``, ``functions``: each selected operation's invocation time, completion time and function.
+    - ``ends``: a copy of ``dones``, with CRASHED for operations with an unknown outcome.
+    - ``counted``: the invocation times of all selected or failed operations; ``kept`` marks the selected ones.
     - ``present``: for each function, whether a selected operation uses it.
     - ``tally``: operation counts by outcome.
     """

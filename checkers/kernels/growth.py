@@ -1,20 +1,17 @@
-"""Linearizability of a string that supports put, append and reads of the whole value.
+"""Linearizability of a string that supports put (replace), append and read.
 
-A put replaces the string, and an append extends it. All values read between two puts are therefore prefixes of the
-longest one, which reveals the order of the appends. A put with these appends and reads forms a *block*, which must be
-linearized contiguously. For example, put "a", read "a", append "b", read "ab" is a block with four consecutive
-*stages*. The initial state acts as a put before the history. An unobserved write is a block by itself.
+All strings read between two puts are prefixes of the longest one, which reveals the order of the appends. A *block*
+is a put plus the appends and reads that follow it before the next put: put "a", read "a", append "b", read "ab". The
+initial state counts as a put. A write that no read observed is a block by itself.
 
-Within a block, no operation may complete before an operation of an earlier stage is invoked. To order the blocks, let
-``low`` be a block's earliest completion and ``high`` its latest invocation:
+The history is linearizable if both conditions hold (Gibbons and Korach, SIAM J. Comput. 26(4), 1997, section 3):
 
-- If low < high, the block must span at least [low, high]. It is called a *forward* block.
-- Otherwise the whole block can take effect at any instant in [high, low].
+- The order within each block agrees with real time.
+- No two blocks must each precede the other. Block A must precede block B if some operation of A completed before some
+  operation of B was invoked. A *forward* block has two operations that do not overlap, so it occupies the string
+  throughout the time between them.
 
-The blocks can be ordered if forward intervals do not overlap and none contains another block's interval (Gibbons and
-Korach, SIAM J. Comput. 26(4), 1997, section 3).
-
-If several operations wrote the same text, the check backtracks over those that real time allows.
+If several operations wrote the same text, a read may have observed any of them, so the check backtracks.
 """
 
 from __future__ import annotations
@@ -29,7 +26,7 @@ CRASHED = 1 << 62
 READ, APPEND, PUT = 0, 1, 2
 VALID, INVALID, DECLINED = 0, 1, 3
 CLASH_MAX = 8
-"""How many operations a contradiction may have: 2 blocks, in each the operation that ended first and the one that
+"""How many operations a counterexample may have: 2 blocks, in each the operation that ended first and the one that
 began last, and for each of these also a read that shows it.
 """
 MOVED_MAX = 100
@@ -43,11 +40,9 @@ which of them was read
 
 
 class Growth(Pieces):
-    """A linearizability check of the puts, appends and reads on one string key.
+    """A linearizability check of the puts, appends and reads on one string.
 
-    ``members`` lists the operations to check in invocation order; ``since`` and ``until`` hold their intervals. A
-    *block* is a put with the appends and reads that build on it; its id is the put's index. An append that no read
-    saw forms its own block.
+    ``members`` lists the operations to check, in invocation order. Operation i ran from ``since[i]`` to ``until[i]``.
     """
 
     def __init__(
@@ -64,7 +59,7 @@ class Growth(Pieces):
     ) -> None:
         super().__init__(begin, end, f, parts, kind, word, strings, nil, empty)
         count = len(begin) + 2
-        self.looker = len(begin)  # index of a synthetic read, used to probe which values were possible
+        self.looker = len(begin)  # index of a synthetic read that tests whether a given value was possible
         self.start = len(begin) + 1  # index of a virtual put that stands for the initial state
         room = numbers(16 * count + CLASH_MAX)
         self.since = room[0:count]
@@ -74,25 +69,25 @@ class Growth(Pieces):
         self.block_of = room[4 * count : 5 * count]
         # for each append that a read saw: its 1-based position among the writes that built the string
         self.level = room[5 * count : 6 * count]
-        # for each append: the last linearization attempt (``trial``) in which it was matched to a read
+        # for each append: equals ``trial`` (the number of the backtracking attempt) once matched to a read
         self.taken = room[6 * count : 7 * count]
-        # linked lists of the reads, or the appends, that build on one put: each operation's successor, or NONE
+        # "next" pointers for the linked lists ``readers`` and ``writers``; NONE ends a list
         self.beside = room[7 * count : 8 * count]
-        # The next six arrays are indexed by block (a put with the appends and reads that build on it).
-        self.met = room[8 * count : 9 * count]  # the last attempt (``trial``) that gave this block a read
-        self.longest = room[9 * count : 10 * count]  # the block's read that returned the longest text
-        # for each put: the heads of the linked lists of the reads and of the observed appends that build on it
+        # for each put: equals ``trial`` (the number of the backtracking attempt) once matched to a read
+        self.met = room[8 * count : 9 * count]
+        self.longest = room[9 * count : 10 * count]  # for each put: the longest read that observed it
+        # for each put: linked lists of the reads that observed it, and of the appends that those reads saw
         self.readers = room[10 * count : 11 * count]
         self.writers = room[11 * count : 12 * count]
-        self.low = room[12 * count : 13 * count]  # the block's operation that ended first
-        self.high = room[13 * count : 14 * count]  # the block's operation that began last
+        # for each block of operations: the one that completed first, and the one that was invoked last
+        self.low = room[12 * count : 13 * count]
+        self.high = room[13 * count : 14 * count]
         self.blocks = room[14 * count : 15 * count]  # the puts that some read observed
-        self.clash = room[15 * count : 16 * count + CLASH_MAX]  # operations that contradict one another
+        self.clash = room[15 * count : 16 * count + CLASH_MAX]  # the operations of the counterexample
         # for each trie node: equal to ``mark`` if its string is a prefix of the longest read being checked
         self.marked = room[0:0]
-        # for each write, or group of reads with one result: the first operation to complete and the last to begin
         self.soonest = self.latest = room[0:0]
-        # (put, trie node) of each observed substring that several appends could have written
+        # (put, trie node) of each observed fragment that several appends could have written
         self.places: list[tuple[int, int]] = []
         self.count = 0
         self.block_count = 0
@@ -113,8 +108,9 @@ class Growth(Pieces):
         position: MutableSequence[int],
         why: MutableSequence[int],
     ) -> None:
-        """Check each key for linearizability and store the verdict in ``status``. ``position`` receives where an
-        invalid key fails, and ``why`` the reason code for an unsupported key.
+        """Check each key for linearizability, and set ``status[key]`` to VALID, INVALID or DECLINED (cannot decide).
+
+        For INVALID, ``position[key]`` estimates the violation's history index. For DECLINED, ``why[key]`` says why.
         """
         for key in range(len(start) - 1):
             first = start[key]
@@ -130,7 +126,7 @@ class Growth(Pieces):
                     position[key] = self.latest_end()
 
     def latest_end(self) -> int:
-        """Return the latest completion time of the conflicting operations, or of all operations if none conflict."""
+        """Return when the counterexample's last operation completed. Without a counterexample, use all operations."""
         found = NONE
         for k in range(self.clashes or self.count):
             until = self.until[self.clash[k] if self.clashes else self.members[k]]
@@ -154,9 +150,9 @@ class Growth(Pieces):
     # ---- checking one set of operations
 
     def judge(self) -> int:
-        """Check the selected operations: return VALID, INVALID, or DECLINED if it takes too much backtracking.
+        """Check ``members`` for linearizability. Return VALID, INVALID, or DECLINED after too much backtracking.
 
-        For INVALID, ``clash`` receives the conflicting operations if they are known.
+        For INVALID, ``clash`` receives the operations of a counterexample, if one is known.
         """
         if len(self.marked) < self.nodes:
             self.marked = numbers(2 * self.nodes)
@@ -185,7 +181,7 @@ class Growth(Pieces):
         return DECLINED
 
     def choice(self, options: list[tuple[int, int]]) -> int:
-        """Pick this backtracking attempt's write from (completion time, index) pairs, trying the earliest first."""
+        """Choose a write from (completion time, index) pairs: the first to complete, or the next on backtracking."""
         if len(options) == 1:
             return options[0][1]
         options.sort()
@@ -222,9 +218,9 @@ class Growth(Pieces):
         return self.apart()
 
     def source(self, reader: int) -> int:
-        """Return the put that wrote the beginning of the string that ``reader`` read.
+        """Return the put that wrote the beginning of the string returned by the read ``reader``.
 
-        Returns ``self.start`` if the string was built from the initial state, or NONE if no put matches.
+        Returns ``self.start`` if no put is involved (only appends, if any), or NONE if the read is impossible.
         """
         node = self.node[reader]
         if node == NONE:
@@ -260,7 +256,7 @@ class Growth(Pieces):
         return False
 
     def from_start(self, piece: int, reader: int) -> bool:
-        """Return whether the string that ``reader`` saw could have started as "" plus an append of ``piece``."""
+        """Return whether ``reader`` could have read a string built by appends alone, starting with ``piece``."""
         for k in range(self.count):
             i = self.members[k]
             if self.part[i] == PUT and self.until[i] < self.since[reader]:
@@ -287,7 +283,10 @@ class Growth(Pieces):
         self.readers[block] = reader
 
     def chained(self, block: int) -> bool:
-        """Return whether the reads that build on the put ``block`` agree on a single sequence of actual appends."""
+        """Check the reads that observed one put, whose operation index is ``block``. Return False on a violation.
+
+        Each must return a prefix of the longest result, and each fragment after the put's value needs its own append.
+        """
         longest = self.longest[block]
         node = self.node[longest]
         least = 0 if block == self.start else 1
@@ -316,7 +315,7 @@ class Growth(Pieces):
         return True
 
     def take(self, writer: int, block: int, node: int) -> None:
-        """Assign the append ``writer`` to the put ``block`` that it builds on; ``node`` is the result's trie node."""
+        """Record that append ``writer`` extended the string begun by put number ``block`` to trie node ``node``."""
         self.taken[writer] = self.trial
         self.block_of[writer] = block
         self.level[writer] = self.depth[node]
@@ -324,9 +323,9 @@ class Growth(Pieces):
         self.writers[block] = writer
 
     def chosen(self) -> bool:
-        """Choose a writer for each observed substring that several appends could have written.
+        """Choose a writer for each observed fragment that several appends could have written.
 
-        Substrings with the fewest candidates go first. Returns False if a substring has no candidate left.
+        Fragments with the fewest candidates go first. Returns False if a fragment has no candidate left.
         """
         count = len(self.places)
         after = numbers(count)
@@ -361,8 +360,8 @@ class Growth(Pieces):
         return True
 
     def window(self, block: int, stage: int) -> tuple[int, int]:
-        """Return the time interval in which step ``stage`` must take effect, in the sequence of writes and reads that
-        starts with the put ``block``: after all earlier steps were invoked, and before any later step completed.
+        """Return the earliest and latest time at which an append can take effect, given its rank ``stage`` in a
+        sequence of operations: after all earlier ones were invoked, and before any later one completed.
         """
         after = NONE
         before = CRASHED
@@ -376,9 +375,10 @@ class Growth(Pieces):
         return after, before
 
     def line_up(self, block: int) -> None:
-        """For each step from the put ``block`` on, find the first operation to complete and the last to begin.
+        """Find the first operation to complete (``soonest``) and the last to be invoked (``latest``) in each stage.
 
-        Step 2n is the n-th write (the put, then its appends), and step 2n + 1 is all reads of that write's result.
+        ``block`` identifies a string built by successive writes. Stage 2n is its n-th write, and stage 2n + 1
+        consists of the reads that saw exactly n writes.
         """
         for stage in range(2 * self.depth[self.node[self.longest[block]]] + 2):
             self.soonest[stage] = NONE
@@ -404,7 +404,10 @@ class Growth(Pieces):
             self.latest[stage] = i
 
     def staged(self, block: int) -> bool:
-        """Return whether the observed order of the put ``block``, its appends and its reads respects real time."""
+        """Return whether real time allows the order of operations that the reads imply within one block.
+
+        A block is a put plus the appends and reads that follow it before the next put.
+        """
         self.line_up(block)
         low = NONE
         high = NONE
@@ -427,11 +430,11 @@ class Growth(Pieces):
         return True
 
     def apart(self) -> bool:
-        """Return whether the blocks (each a put with its appends and reads) can be linearized without
-        interleaving.
+        """Return whether real time allows the blocks to be linearized one after another.
+
+        A block is a put plus the appends and reads that follow it before the next put.
         """
         done = self.line_of_ends()
-        # the latest group (a put with its appends and reads) that cannot take effect at a single instant
         forward = self.start if self.met[self.start] == self.trial else NONE
         begun = 0
         for k in range(done):
@@ -476,16 +479,16 @@ class Growth(Pieces):
         return done
 
     def within(self, block: int, forward: int) -> bool:
-        """Return whether real time forces the operation group ``block`` into the middle of the group ``forward``.
+        """Return whether ``block`` would have to take effect in the middle of ``forward``, which is a violation.
 
-        Each group is a put with its appends and reads, so such an interleaving is a violation.
+        Both arguments identify blocks: sequences of operations that must be linearized without interruption.
         """
         if forward == NONE or block == forward:  # noqa: PLR1714 (the inner loop)
             return False
         until = self.until[self.low[block]]
         return self.since[self.high[block]] < until < self.since[self.high[forward]]
 
-    # ---- recording conflicts
+    # ---- recording counterexamples
 
     def against(self, one: int, other: int) -> None:
         self.clash[0] = one
@@ -502,7 +505,7 @@ class Growth(Pieces):
         return False
 
     def shown(self, i: int) -> None:
-        """Add operation ``i`` to the reported conflict. For an append, also add the shortest read that saw it."""
+        """Add operation ``i`` to the counterexample. For an append, also add the shortest read that observed it."""
         self.clash[self.clashes] = i
         self.clashes += 1
         if self.taken[i] == self.trial and self.part[i] == APPEND:

@@ -61,15 +61,15 @@ def observe(
 
     Outputs per read:
 
-    - ``base``: the length of the list, excluding the transaction's own appends, or a negative code: FURTHER for a
-      repeated read of the key, CONTRADICTS for an inconsistent read, NOTHING for an unknown result or an append.
-    - ``updated``: whether the transaction appended to the key after this read.
+    - ``base``: the length of the list, excluding the transaction's own appends. It is CONTRADICTS if the read is
+      inconsistent, FURTHER if the transaction had already read the key, and NOTHING if there is no result.
+    - ``updated``: whether the transaction's first append to the key is based on this read.
 
     Outputs per append:
 
     - ``later``: whether the transaction appends to the key again.
     - ``previous``: the transaction's previous append to the key, or -1.
-    - ``updates``: the read that preceded the transaction's first append to the key, or -1.
+    - ``updates``: the transaction's first read of the key if that preceded all its appends to the key, or else -1.
 
     ``top`` receives each key's longest read. The parameters ``stamp`` through ``update`` are per-key scratch arrays.
     ``stamp`` and ``top`` must be initialized to -1.
@@ -164,9 +164,10 @@ def index(
     table: MutableSequence[int],
     ambiguous: MutableSequence[int],
 ) -> None:
-    """Build a hash table from (key, element) to the append. ``table`` must be all -1, its length a power of two.
+    """Fill the hash table ``table``, which maps (key, element) to the micro-operation that appended the element.
 
-    Among duplicates a non-aborted append wins. If two are not aborted, ``ambiguous[key]`` is set to the second.
+    If an element was appended twice, the append that did not abort is stored. If neither aborted, the second one is
+    reported in ``ambiguous[key]``. ``table`` must initially be all -1, and its length must be a power of two.
     """
     mask = len(table) - 1
     for m in range(len(fs)):
@@ -305,9 +306,10 @@ def around(
     before: MutableSequence[int],
     after: MutableSequence[int],
 ) -> None:
-    """For each point at which a key's list can be split, find the nearest committed append on each side, or -1.
+    """For each prefix of a key's list, find the last committed append inside it and the first one after it.
 
-    A list of n elements has n + 1 such points. Their results start at ``offsets[key] + key`` in both outputs.
+    For the prefix of length n, they are stored at index ``offsets[key] + key + n`` of ``before`` and ``after``, with
+    -1 for none. A read that returned this prefix must be ordered between these two appends.
     """
     for key in range(len(offsets) - 1):
         low = offsets[key]
@@ -448,10 +450,11 @@ class Connection:
             m = self.following[m]
 
     def spread(self, key: int) -> int:
-        """Add two hub nodes, so that linking readers to the unread appends of ``key`` takes a linear number of edges.
+        """Add two hub nodes through which readers reach the appends to ``key`` that were never read.
 
-        Returns the first hub's id, h. Hub h + 1 leads to all these appends. Hub h is for readers that also appended:
-        it omits transactions that had read the longest list, since those conflicts are reported as lost updates.
+        This avoids an edge from every reader to every writer. Returns the first hub's id, h. Hub h + 1 leads to all
+        the writers. Hub h omits those that read the key's longest observed list before appending: conflicts among
+        them are reported as lost updates and need no edges.
         """
         fan = self.nodes
         self.nodes += 2
@@ -476,9 +479,8 @@ class Connection:
             and self.position[one] == low + self.span[m] - 1
         )
         if fan >= 0 and self.base[m] >= 0 and not middle and (not self.updated[m] or self.grouped(m, key)):
-            # One edge to a hub node replaces an edge to each writer. Hub ``fan + 1`` leads to all writers. A reader
-            # that also appended would reach itself that way, so it uses hub ``fan``, which omits such readers.
-            # Internally inconsistent reads (negative ``base``) get individual edges below.
+            # One edge to a hub node replaces an edge to each writer. Hub ``fan + 1`` leads to all writers, so it
+            # would create a false cycle if this transaction is one of them. Hub ``fan`` does not lead back to it.
             self.join(txn, fan if self.updated[m] else fan + 1, RW)
             return
         two = self.unread[key]
@@ -492,8 +494,10 @@ class Connection:
         return m >= 0 and self.span[m] == self.offsets[key + 1] - self.offsets[key] and not self.strange[m]
 
     def excused(self, m: int, one: int, two: int, low: int) -> bool:
-        """Return whether the rw edge from the read ``m`` to the append ``two`` would only duplicate a reported
-        intermediate read or lost update. ``one`` is the last append that ``m`` saw, or -1.
+        """Return whether to omit the rw edge from read ``m`` to append ``two``, to avoid reporting one anomaly twice.
+
+        The edge is omitted if the pair is an intermediate read or a lost update. ``one`` is the last append that
+        ``m`` saw, or -1.
         """
         same = one >= 0 and self.txns[one] == self.txns[two]
         if same and self.later[one] and self.position[one] == low + self.span[m] - 1:

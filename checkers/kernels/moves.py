@@ -97,9 +97,10 @@ class Moves(Steps):
         return 0
 
     def write(self, slot: int) -> int:
-        """Linearize the completing write in ``slot`` both after and, if possible, just before the most recent write.
+        """Generate the successors of the search state at ``tmp[0]`` when the write in ``slot`` completes.
 
-        The search state to extend is at the start of ``tmp``.
+        There are two options: the write takes effect now, or it took effect just before the most recently linearized
+        write, which overwrote it.
         """
         masks = self.masks
         value = self.put[slot]
@@ -145,15 +146,13 @@ class Moves(Steps):
         return 0
 
     def leave(self, at: int, slot: int, value: int, base: int, depth: int) -> int:
-        """Linearize a write of ``value``, trying every chain of pending compare-and-sets that could run before it.
+        """Linearize a write of ``value``, trying every chain of compare-and-sets that could run before it.
 
         For example, if the register holds 1 and cas(1, 2) is pending, the write may overwrite either 1 or 2.
 
-        ``slot`` identifies the write. If it is NONE, the earliest-completing write of ``value`` is used, and the
-        search goes on to linearize ``self.target``, the read or cas that depends on that write.
-
-        ``path[:depth]`` lists the register's values along the chain. To avoid loops, operations with an unknown
-        outcome may not return to a value in ``path[base:depth]``.
+        ``slot`` identifies the write if it is the operation now completing. If a read or compare-and-set is
+        completing instead, ``slot`` is NONE: an available write of ``value`` is chosen, and the completing operation
+        is linearized after it. ``path[base:depth]`` holds values that the chain has visited, to avoid loops.
         """
         state = self.tmp[at]
         if self.may_leave(at):
@@ -183,10 +182,10 @@ class Moves(Steps):
         return 0
 
     def onward(self, at: int, base: int, depth: int) -> int:
-        """Try every chain of compare-and-sets from the current value to the one that the completing operation
-        expects, then linearize that operation.
+        """Linearize the completing read or compare-and-set in the search state at ``tmp[at]``.
 
-        ``at`` is the search state's offset in ``tmp``. ``path[base:depth]`` holds recent values, to avoid loops.
+        Tries every chain of other compare-and-sets that takes the register to the value which this operation expects.
+        ``path[base:depth]`` holds values that the chain has visited, to avoid loops.
         """
         state = self.tmp[at]
         slot = self.target
@@ -219,12 +218,11 @@ class Moves(Steps):
         return 0
 
     def backward(self, at: int, value: int, base: int, depth: int) -> int:
-        """Try to insert the completing read or cas just before the most recent write.
+        """Linearize the completing read or compare-and-set retroactively, just before the most recent write.
 
-        ``value`` is the register's value at the insertion point. Every chain of compare-and-sets that leads from it
-        to the expected value is tried.
-
-        ``at`` is the search state's offset in ``tmp``. ``path[base:depth]`` holds recent values, to avoid loops.
+        The register held ``value`` before that write. Tries every chain of compare-and-sets that leads from ``value``
+        to the value which the operation expects. ``at`` is the search state's offset in ``tmp``, and
+        ``path[base:depth]`` holds values that the chain has visited, to avoid loops.
         """
         slot = self.target
         if value == self.need[slot]:
@@ -250,10 +248,11 @@ class Moves(Steps):
         return 0
 
     def trail(self, at: int, value: int, base: int, depth: int) -> int:
-        """Emit the search state at ``tmp[at]``, then recursively try inserting further compare-and-sets just before
-        the most recent write. ``value`` is the register's value at the insertion point.
+        """Output the search state at ``tmp[at]``, and each variant in which a chain of additional compare-and-sets
+        ran just before the most recent write.
 
-        ``path[base:depth]`` holds recent values, to avoid loops.
+        The chain starts from the register value ``value``. ``path[base:depth]`` holds values that it has visited, to
+        avoid loops.
         """
         self.emit(at)
         to = at + self.stride + 1
@@ -270,8 +269,9 @@ class Moves(Steps):
         return 0
 
     def find_reach(self, need: int) -> int:
-        """Fill ``reach`` with the values from which a chain of pending or indeterminate compare-and-sets leads to
-        ``need``.
+        """Fill ``reach`` with all register values that a chain of compare-and-sets could turn into ``need``.
+
+        The chain may use pending operations and those with an unknown outcome.
         """
         self.mark += 1
         self.marked[need] = self.mark

@@ -11,9 +11,9 @@ from collections.abc import Iterable
 from checkers.kernels.slots import longer, numbers
 
 KNOWN = -1
-"""returned instead of a constraint's number if the constraint exists already"""
+"""returned instead of an edge's id if the edge exists already"""
 AGAINST = -2
-"""returned if the constraint contradicts the earlier ones"""
+"""returned if the edge would close a cycle"""
 ROOM = 64
 
 

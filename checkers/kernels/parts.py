@@ -50,12 +50,12 @@ class Parts:
         # each operation's role in the sub-history: 0 = omitted, 1 = only its write is kept, 2 = kept in full
         self.kept = room[4 * count : 5 * count]
         at = 5 * count
-        # for each value: the time window that a write must overlap for the selected operations to observe it
+        # for each value: a write of it is included in the sub-history if it overlaps the interval [since, until]
         self.until = room[at : at + size]
         self.since = room[at + size : at + 2 * size]
         # for each value: whether a selected operation could have observed a write of that value
         self.seen = room[at + 2 * size : at + 3 * size]
-        # for each value: its last write that was certainly overwritten before any selected operation began
+        # for each value: its last write that was overwritten too early for the sub-history's reads to observe it
         self.lost = room[at + 3 * size : at + 4 * size]
         for i in range(count):
             self.end[i] = end[i] if end[i] <= position else CRASHED
@@ -121,7 +121,8 @@ class Parts:
             if by != NONE and (lost != NONE or value == self.initial):
                 self.kept[by] = max(self.kept[by], 1)
             if lost != NONE and not self.seen[value]:
-                # The verdict does not depend on this overwritten write, but the explanation mentions it.
+                # The read is stale. Include the overwritten write so that the report can show where the value came
+                # from; the verdict is the same without it.
                 self.kept[lost] = max(self.kept[lost], 1)
         count = 0
         for i in range(self.count):

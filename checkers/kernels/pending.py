@@ -53,7 +53,7 @@ class Pending(Slots):
         at += CLASSES
         self.coming = room[at : at + VALUES]  # for each value: how many future operations expect it
         at += VALUES
-        # for each value: how many future operations expect it and are known to succeed
+        # for each value: how many successful reads and compare-and-sets later in the history observe it
         self.duties = room[at : at + VALUES]
         at += VALUES
         self.sources = room[at : at + VALUES]  # for each value: how many operations yet to begin write it
@@ -61,7 +61,7 @@ class Pending(Slots):
         # for each value: the invocation time of the next read or cas that expects it
         self.next_need = room[at : at + VALUES]
         at += VALUES
-        # for each register value: the head of a linked list (``links``) of the search states in ``out`` that have it
+        # the search states in ``out``, bucketed by register value: the head of each bucket's linked list
         self.head = room[at : at + VALUES]
         at += VALUES
         self.reach = room[at : at + VALUES]
@@ -91,19 +91,24 @@ class Pending(Slots):
         self.reached = 0
         self.stride = 3
         self.count = 0
-        # number of search states before the latest completion was processed (``out`` still holds these states)
+        # the previous value of ``count``, kept so that the search can undo a step that ends in a violation
         self.earlier = 0
         self.found = 0
         self.marks = 0
         self.target = 0
         self.exact = False
         self.endless = False  # relaxation: an operation with an unknown outcome may take effect repeatedly
-        self.usable = 0  # number of distinct unknown-outcome operations that the current step may linearize
+        # how many groups of identical unknown-outcome operations the search may use right now: all of them, or 0
+        self.usable = 0
         self.width = UNBOUNDED
-        self.useful_until = 0  # earliest completion time of any write not yet invoked
+        # the time by which a future write will certainly have overwritten the register's current value
+        self.useful_until = 0
 
     def reset(self, values: int, exact: bool) -> None:
-        """Start a new key, whose operations have ``values`` different values. Value 0 is the initial one."""
+        """Reset the search for a new register with ``values`` distinct values, of which value 0 is the initial one.
+
+        ``exact`` disables pruning based on future operations.
+        """
         self.values = values
         self.exact = exact
         self.vacate()
@@ -150,8 +155,10 @@ class Pending(Slots):
         self.limit = UNBOUNDED
 
     def reshape(self, masks: int, room: int) -> None:
-        """Resize every search state to track ``64 * masks`` pending operations and ``room`` distinct operations with
-        an unknown outcome.
+        """Resize every search state to hold a bit for each of ``64 * masks`` pending operations, and ``room``
+        counters.
+
+        Each counter tracks one group of identical operations with an unknown outcome.
         """
         stride = 1 + 2 * masks + room
         size = max(64, 2 * self.count)
@@ -265,8 +272,9 @@ class Pending(Slots):
             self.now[i * stride + place] += HALF
 
     def observed(self, value: int) -> bool:
-        """Return whether a pending or future read or cas expects ``value``. Always true if lookahead is off
-        (``exact``).
+        """Return whether a read or compare-and-set may still observe ``value``, so that writing it can matter.
+
+        Always returns True in ``exact`` mode, which disables pruning based on future operations.
         """
         if self.exact or self.coming[value] > 0:
             return True

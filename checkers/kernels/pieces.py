@@ -23,13 +23,16 @@ prefix of another.
 
 
 class Pieces:
-    """Operations on strings, with each read result stored in a trie of the written fragments ("pieces").
+    """A trie of the strings that reads returned. Each edge is a *fragment*: the argument of a put or an append.
 
-    - ``piece``: the fragment id that each put or append wrote.
-    - ``node``: the trie node that each read returned, or NONE if its result cannot be built from fragments.
+    ``piece[i]`` is the fragment that operation i wrote. ``node[i]`` is the trie node of the string that it read, or
+    NONE if that string cannot be built from fragments.
+
+    Constructor arguments:
+
     - ``kind``, ``word``: the type tag and payload of each op's value.
     - ``parts``: READ, APPEND or PUT for each function id.
-    - ``nil``, ``empty``: whether the initial state reads as nil, or as the empty string.
+    - ``nil``, ``empty``: whether a read of the initial state may return nil, and whether it may return "".
     """
 
     def __init__(
@@ -60,11 +63,12 @@ class Pieces:
         self.node = room[2 * count : 3 * count]
         # for each put or append: the previous operation of the same type that wrote the same string, or NONE
         self.same = room[3 * count : 4 * count]
-        # The next four arrays have one entry per fragment (a distinct string written by a put or append).
-        self.appended = room[4 * count : 5 * count]  # the last operation that appended this fragment
+        # for each fragment (written string): the last operation that appended it, and the last that put it
+        self.appended = room[4 * count : 5 * count]
         self.put = room[5 * count : 6 * count]
-        self.root = room[6 * count : 7 * count]  # the trie node for this fragment alone
-        self.tip = room[7 * count : 8 * count]  # trie node of the longest read starting with this fragment
+        self.root = room[6 * count : 7 * count]  # for each written fragment: its trie node, or NONE
+        # for each written fragment: the trie node of the longest read result that starts with it
+        self.tip = room[7 * count : 8 * count]
         self.pieces = 0
         self.recent = NONE  # cache: the first fragment of the most recently looked-up string
         self.tips: list[str] = []  # for each fragment: the longest string read that starts with it
@@ -190,7 +194,8 @@ class Pieces:
 
     def grown(self, node: int, piece: int) -> int:
         """Return the child of trie node ``node`` for the fragment ``piece``, creating it if needed."""
-        child = self.child[node] if node else NONE  # top-level nodes are looked up in ``self.root`` instead
+        # Skip the linear scan for the root (node 0), which has many children; ``self.root`` indexes them.
+        child = self.child[node] if node else NONE
         while child != NONE and self.last[child] != piece:
             child = self.sibling[child]
         if child != NONE:

@@ -238,8 +238,8 @@ def frontier(
         fronts = 0
         waiting = 0
         for touch in range(offsets[key], offsets[key + 1]):
-            # Update ``front``, the immediate real-time predecessors of this transaction: add the ``pending``
-            # transactions that completed before it began, and drop entries that precede an added one.
+            # Keep only this transaction's immediate real-time predecessors in ``front``. Its order relative to older
+            # transactions follows by transitivity.
             kept = 0
             for nth in range(waiting):
                 other = pending[nth]
@@ -289,11 +289,14 @@ def expand(
     dst: MutableSequence[int],
     cls: MutableSequence[int],
 ) -> int:
-    """Turn the version pairs ``earlier[i] < later[i]`` into ww and rw edges, and return the edge count.
+    """Add ww and rw dependency edges for each pair of versions where ``earlier[i]`` precedes ``later[i]``.
 
-    Edges are written to ``src``, ``dst`` and ``cls`` as far as they fit, with the types ``ww[i]`` and ``rw[i]``. The
-    reads of version v are ``readers[starts[v]:starts[v + 1]]``. Transactions that both read and overwrote the same
-    version get no rw edge, because that is reported as a lost update.
+    The later version's writer gets an edge of type ``ww[i]`` from the earlier version's writer, and one of type
+    ``rw[i]`` from each of its readers. The rw edge is omitted if both transactions read the earlier version and then
+    wrote the key, because that is reported as a lost update.
+
+    The reads of version v are ``readers[starts[v]:starts[v + 1]]``. Returns the number of edges, and stores as many
+    as fit in ``src``, ``dst`` and ``cls``.
     """
     room = len(src)
     count = 0
@@ -350,8 +353,8 @@ def beginnings(
             continue
         fan = -1
         if reading * writing > 2 * (reading + writing) + 16:
-            # Route through two hub nodes instead of linking every reader to every writer. ``fan + 1`` reaches all
-            # writers, and ``fan`` only those that had not read the initial state.
+            # Two hub nodes replace the edges from every reader to every writer. Hub ``fan + 1`` leads to all writers.
+            # Readers that also wrote use hub ``fan``, which omits them, so that they do not reach themselves.
             fan = nodes
             nodes += 2
             if edges < room:

@@ -1,31 +1,18 @@
-"""The linearizability search for registers, by just-in-time linearization (Lowe 2017): each operation takes effect as
-late as possible.
+"""The linearizability search for registers, by just-in-time linearization (Lowe 2017).
 
-An operation may expect a value (``need``) and may write one (``put``). Values are numbered per key, starting with 0
-for the initial value. A *crashed* operation has an unknown outcome. Below, W is the most recently linearized
-unconditional write. A search state ("configuration") consists of:
+The search walks through the history and maintains a set of possible search states (checkers/kernels/pending.py). When
+an operation completes, each state must linearize it or is dropped. If no state is left, the history is not
+linearizable. Four techniques keep the set small:
 
-- the register's value, or DEAD if no operation can observe it;
-- L: the pending operations that are already linearized;
-- M: the other pending operations that were invoked before W took effect;
-- for each group of identical crashed operations, how many are unused, counted separately before and after W.
-
-Four techniques keep the number of states small.
-
-**Shadows.** A write and the operations that observe it can be inserted just before W, in its *shadow*, without
-changing the current value. Pending operations qualify only if they are in M. The search postpones this choice until
-one of them completes. A write inserted for the sake of a completing read or compare-and-set joins L.
-
-**Demand.** Outside shadows, a write is linearized only when it completes, or when a completing operation needs its
-value, directly or through a chain of compare-and-sets. Reads of the current value are linearized at once. Identical
-pending operations are linearized in completion order, except that both orders are tried if only one is in M.
-
-**Lookahead.** A value becomes DEAD if it must be overwritten before any operation expects it. A value is never
-overwritten if it must still be observed and cannot be written again. ``exact`` disables lookahead, so that the search
-fails precisely at the first completion that cannot be linearized.
-
-**Dominance.** A state is dropped if another state with the same value is at least as good: its L has the same
-compare-and-sets, no extra writes and no missing reads, and it lacks no member of M and no unused crashed operation.
+- **Lazy writes.** A write is linearized only when it completes, or when a completing operation needs its value,
+  directly or through a chain of compare-and-sets. Reads of the current value are linearized at once.
+- **Retroactive insertion.** A pending write may already have taken effect and been overwritten. Instead of guessing
+  this in advance, the search inserts the write and its readers just before the most recent write when one of them
+  completes. Only operations that had been invoked by that point in the linearization can be inserted.
+- **Lookahead.** All values that no operation can still observe are treated as one value. A value is never overwritten
+  if it must still be observed and cannot be written again. Lookahead can make the search fail before it reaches the
+  violation, so the ``exact`` flag turns it off when the violation must be located.
+- **Dominance.** A state is dropped if another state allows every continuation that it does.
 """
 
 from __future__ import annotations
@@ -67,7 +54,7 @@ class Search(Moves):
         room = numbers(3 * codes + 4 * longest + 1)
         self.local = room[0:codes]  # global value id -> id within the current key
         self.codes = room[codes : 2 * codes]  # id within the current key -> global value id
-        # marks which entries of ``local`` are current: they have the stamp ``key + 1``
+        # ``local[v]`` is valid only if ``stamp[v] == key + 1``, so it need not be cleared between keys
         self.stamp = room[2 * codes : 3 * codes]
         at = 3 * codes
         self.needs = room[at : at + longest]
@@ -144,10 +131,13 @@ class Search(Moves):
         status: MutableSequence[int],
         position: MutableSequence[int],
     ) -> None:
-        """Check every key from index ``key`` on whose status is UNKNOWN, and fill in ``status`` and ``position``.
+        """Check registers for linearizability, starting at index ``key`` and skipping those that have a verdict.
 
-        If the budget callback raises, ``self.current`` is the interrupted key, and its history is linearizable up to
-        ``self.proved``.
+        ``status[k]`` changes from UNKNOWN to VALID or INVALID. For INVALID, ``position[k]`` receives a history index
+        by which the violation has occurred.
+
+        If the search is aborted for lack of time or memory, ``self.current`` is the unfinished register, and its
+        history is linearizable up to index ``self.proved``.
         """
         keys = len(start) - 1
         while key < keys:
@@ -184,9 +174,10 @@ class Search(Moves):
         return self.verdict == NONE
 
     def attempt(self, first: int, last: int, values: int, which: int, effort: int) -> bool:
-        """Run the search strategy ``which`` for at most ``effort`` states, and return whether it was conclusive.
+        """Run the search strategy ``which``, exploring at most ``effort`` states. Return whether it reached a
+        verdict.
 
-        If so, ``self.verdict`` is the position of the violation, or NONE if the key is linearizable.
+        If so, ``self.verdict`` is NONE for a linearizable history, or else the history index where the search failed.
         """
         width, thrift, endless = UNBOUNDED, False, False
         if which == THRIFTY:
@@ -211,9 +202,10 @@ class Search(Moves):
         return endless or not self.narrowed
 
     def first_impossible(self, first: int, last: int, values: int, effort: int) -> int:
-        """Return the position of the first failing completion in the non-linearizable operations ``first:last``.
+        """Locate the violation in operations ``first:last``, which are known not to be linearizable.
 
-        If the search exceeds ``effort`` states, returns the position of the last completion instead.
+        Returns the history index of the first completion that cannot be linearized. If finding it takes more than
+        ``effort`` search states, returns the index of the last completion as an upper bound.
         """
         self.limit = self.explored + effort
         try:

@@ -38,10 +38,9 @@ class EffortError(Exception):
 
 
 class Slots:
-    """The base class of the linearizability searches. It tracks each pending operation by a small index, its *slot*.
+    """The base class of the linearizability searches, which tracks pending operations and limits the work done.
 
-    A search state has bit sets of ``masks`` 64-bit integers, and ``room`` counters for operations with an unknown
-    outcome.
+    Each pending operation has a *slot*: a small, reusable index that serves as its bit number in bit sets.
 
     The budget callback ``look(states explored, bytes used)`` is called periodically. It returns how many states to
     explore before the next call, or raises to abort the search.
@@ -59,7 +58,8 @@ class Slots:
         self.narrowed = False
         self.denied = False
         self.thrift = False  # heuristic mode: use operations with an unknown outcome only when needed
-        self.allowance = 0  # how many unknown-outcome operations may be linearized at the current completion
+        # the maximum number of unknown-outcome operations that may be linearized to explain one operation's result
+        self.allowance = 0
         room = numbers(4 * SLOTS)
         self.kind = room[0:SLOTS]
         self.until = room[SLOTS : 2 * SLOTS]  # completion time of each pending operation
@@ -109,8 +109,9 @@ class Slots:
         self.free[self.slots - self.pending - 1] = slot
 
     def spend(self) -> int:
-        """Count one explored state, and call the budget callback if it is due. Raises EffortError beyond
-        ``limit``.
+        """Count one explored search state, and periodically call ``look`` to check the time and memory budget.
+
+        Raises EffortError once more than ``limit`` states have been explored.
         """
         self.explored += 1
         if self.explored > self.limit:

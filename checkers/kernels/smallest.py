@@ -1,8 +1,8 @@
 """Linearizability of priority queues with unique elements (Lee, Mathur, arXiv 2410.04581).
 
 The history is linearizable if, at some moment during each dequeue, the queue may have held no smaller element. A
-dequeue that returned nothing needs a moment at which the queue may have been empty. Time is divided into the *gaps*
-between events, and an element *covers* the gaps in which it was certainly in the queue.
+dequeue that returned nothing needs a moment at which the queue may have been empty. Time is divided into slots
+between consecutive events, and an element occupies the slots in which it was certainly in the queue.
 """
 
 from __future__ import annotations
@@ -26,14 +26,14 @@ def blocked(
     parent: MutableSequence[int],
     bad: MutableSequence[int],
 ) -> int:
-    """Find priority queue violations: dequeues that skipped a smaller element that was present the whole time.
+    """Find the dequeues during which a priority queue always held some element smaller than the one returned.
 
-    Marks them in ``bad`` and returns their count.
+    Marks these violations in ``bad`` and returns their count.
 
-    Entries are sorted by element, smallest first, followed by the dequeues that found the queue empty. Dequeue i
-    spans the time slots ``start[i]`` to ``stop[i]`` (-1 if the element was never dequeued), and its element is
-    present in ``cover_from[i]:cover_to[i]``. ``parent`` is a union-find array 0, 1, 2, ... with one more entry than
-    slots.
+    The i-th smallest element was certainly in the queue during the time slots ``cover_from[i]:cover_to[i]``. Its
+    dequeue ran from slot ``start[i]`` to ``stop[i]``, which is -1 if it was never dequeued. Dequeues that found the
+    queue empty come last in ``start`` and ``stop``. ``parent`` is scratch space for union-find, initialized to
+    ``range(number of slots + 1)``.
     """
     count = 0
     for take in range(len(start)):

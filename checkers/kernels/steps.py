@@ -12,7 +12,7 @@ HALF = 1 << 32
 GONE = -2
 WRITE, CAS = 1, 2
 SCANNED = 192
-"""with how many configurations of the same state a new one is compared"""
+"""the maximum number of search states that a new one is compared with for dominance"""
 
 
 class Steps(Pending):
@@ -44,10 +44,12 @@ class Steps(Pending):
         return 0
 
     def hop(self, base: int, depth: int, value: int) -> bool:
-        """Return whether a chain of compare-and-sets with unknown outcomes should be extended to ``value``.
+        """Return whether a chain of compare-and-sets may go on to the register value ``value`` without repeating
+        work.
 
-        Returns False if the chain, ``path[base:depth]``, already contains ``value``. When operations are reusable
-        (``self.endless``), also returns False if another chain with the same start has reached ``value``.
+        Returns False if the chain has already visited ``value`` (in ``path[base:depth]``). In ``endless`` mode, where
+        operations can be reused, the route to a value does not matter, so a visit by another chain from the same
+        starting point counts too.
         """
         for i in range(base, depth):
             if self.path[i] == value:
@@ -88,7 +90,7 @@ class Steps(Pending):
         return gained
 
     def glimpse(self, at: int, value: int) -> bool:
-        """Linearize the pending reads of ``value`` just before the most recent write.
+        """Linearize the pending reads of ``value`` retroactively, just before the most recent write overwrote it.
 
         Only reads that were invoked before that write took effect qualify. Returns whether there were any.
         """
@@ -138,10 +140,12 @@ class Steps(Pending):
         return False
 
     def take_crashed(self, at: int, place: int, shadow: bool) -> bool:
-        """Use up one operation with an unknown outcome, by decrementing the counter ``tmp[place]``.
+        """Linearize one of several identical operations with an unknown outcome; ``tmp[place]`` counts the unused
+        ones.
 
-        Returns False if none is available, or too many were already used for the current completion. If ``shadow`` is
-        true, only operations invoked before the most recent write are available.
+        Returns False if none is left, or if this search step has reached its limit of such operations
+        (``allowance``). If ``shadow`` is true, the operation is inserted before the most recent write, so it must
+        have been invoked before that write took effect.
         """
         unused = self.tmp[place]
         fresh = not shadow and unused >= HALF
@@ -157,11 +161,14 @@ class Steps(Pending):
         return True
 
     def change(self, at: int, which: int, state: int, shadow: bool) -> int:
-        """Apply a compare-and-set to the register value ``state``, in a copy of the search state at ``tmp[at]``.
+        """Push a copy of the search state at ``tmp[at]`` in which one more compare-and-set is linearized.
 
-        Returns the new value, or NONE if the operation does not apply or an identical one should go first. ``which``
-        selects a pending operation if below ``self.pending``, and otherwise one with an unknown outcome. If
-        ``shadow`` is true, the operation is inserted just before the most recent write.
+        ``which`` indexes the pending operations, followed by those with an unknown outcome. The operation takes
+        effect now or, if ``shadow`` is true, just before the most recent write. ``state`` is the register value that
+        it finds.
+
+        Returns the value that it writes, or NONE if it cannot be applied. To avoid redundant work, also returns NONE
+        if an identical operation that completes sooner can take its place.
         """
         masks = self.masks
         put = NONE
@@ -296,7 +303,8 @@ class Steps(Pending):
     def dominates(self, a: int, b: int) -> bool:
         """Return whether the search state at ``out[a]`` allows every continuation that the one at ``out[b]`` does.
 
-        Both must have the same register value.
+        Both must have the same register value. State a must have linearized the same compare-and-sets as b, at least
+        the same reads, and no extra writes, since an unused write may still be needed to explain a later read.
         """
         masks = self.masks
         for k in range(masks):

@@ -1,20 +1,20 @@
 """The linearizability search for arbitrary models, by just-in-time linearization (Lowe 2017).
 
-Model states are integer ids. Identical operations share an id, their *class*. The memoized ``step(state, class)``
-returns the next state, or NONE if the operation is illegal. A *crashed* operation has an unknown outcome.
+Model states are integer ids. Identical operations share an integer id, their *kind*. The memoized
+``step(state, kind)`` returns the next model state, or NONE if the operation is illegal.
 
-A search state ("configuration") holds the model state, a bit set of the pending operations already linearized, and
-the number of unused crashed operations per class. When an operation completes, each search state that has not yet
-linearized it must do so now. Every sequence of other pending operations that could come first is tried.
+A search state holds a model state, a bit set of the pending operations already linearized, and a count per kind of
+the unused operations with an unknown outcome. When an operation completes, each search state that has not yet
+linearized it must do so now. Every sequence of other operations that could come first is tried.
 
 These rules prune the search:
 
-- A read that matches the current state is linearized at once.
-- Identical pending operations are linearized in completion order.
-- If two search states are otherwise equal, the one with more unused crashed operations is kept.
-- A crashed operation is not used if it would leave the state unchanged.
+- A read that matches the model state is linearized at once.
+- Pending operations of the same kind are linearized in completion order.
+- If two search states are otherwise equal, the one that has used fewer operations with an unknown outcome is kept.
+- An operation with an unknown outcome is not used if it would leave the model state unchanged.
 
-The only lookahead is the completion order of pending operations, so the search fails at the earliest violation.
+No rule depends on future invocations, so the search fails exactly at the earliest violation.
 """
 
 from __future__ import annotations
@@ -32,9 +32,9 @@ ONE = 1
 VALID, INVALID, UNKNOWN = 0, 1, 2
 THRIFTY, FULL = 0, 1
 ALLOWANCE = 3
-"""in a limited search one completion may use at most this many crashed operations"""
+"""in a limited search one completion may use at most this many operations with an unknown outcome"""
 WIDTH = 32
-"""how many configurations a limited search keeps"""
+"""how many search states a limited search keeps"""
 
 
 class Table(Slots):
@@ -87,8 +87,10 @@ class Table(Slots):
         self.now.add(self.tmp, 0)
 
     def reshape(self, masks: int, room: int) -> None:
-        """Resize every search state to track ``64 * masks`` pending operations and ``room`` distinct operations with
-        an unknown outcome.
+        """Resize every search state to hold a bit for each of ``64 * masks`` pending operations, and ``room``
+        counters.
+
+        Each counter tracks one group of identical operations with an unknown outcome.
         """
         stride = 1 + masks + room
         old = self.stride
@@ -117,8 +119,9 @@ class Table(Slots):
         self.stride = stride
 
     def begins(self, kind: int, pure: bool, end: int) -> int:
-        """Register the invocation of the operation with id ``kind``, which completes at ``end`` and is read-only if
-        ``pure``. Return its index (slot) among the pending operations.
+        """Add a pending operation that completes at time ``end``, and return the index (slot) allocated to it.
+
+        ``kind`` is an id shared by all identical operations. ``pure`` says whether the operation is read-only.
         """
         if self.pending == self.slots:
             self.reshape(self.masks + 1, self.room)
@@ -195,9 +198,10 @@ class Table(Slots):
         return 0
 
     def arrive(self, word: int, bit: int, spent: int) -> int:
-        """Add the search state ``tmp`` to the results (``out``) if finished, or else to the work list (``seen``).
+        """Store the new search state ``tmp``, after linearizing the pending reads that it satisfies.
 
-        A state is finished once the completing operation is linearized, which ``tmp[word] & bit`` indicates.
+        The goal is to linearize the operation whose flag is ``tmp[word] & bit``. If that flag is set, the state goes
+        to the results (``out``). Otherwise it goes to the work list (``seen``) to be expanded further.
         """
         self.allow_reads()
         if self.tmp[word] & bit:
@@ -240,10 +244,10 @@ class Table(Slots):
     def follow(
         self, row: int, state: int, place: int, done: int, crashed: int, word: int, bit: int, spent: int
     ) -> int:
-        """Add a successor of search state ``row`` by linearizing one operation; ``state`` is the new model state.
+        """Add a successor of search state ``row`` in which one more operation has led to the model state ``state``.
 
-        If that operation is pending, the successor gets the bit ``done`` set in its entry ``place``. If its outcome
-        is unknown, the count of unused operations in entry ``crashed`` is decremented instead.
+        The successor is built in ``tmp``. A pending operation is marked as linearized by ``tmp[place] |= done``. For
+        an operation with an unknown outcome, ``tmp[crashed]`` counts the unused ones and is decremented instead.
         """
         stride = self.stride
         for k in range(stride):
@@ -301,10 +305,14 @@ class Table(Slots):
         status: MutableSequence[int],
         position: MutableSequence[int],
     ) -> None:
-        """Check every key from index ``key`` on, and fill in ``status`` and ``position``.
+        """Check each key's history for linearizability, starting with key number ``key``.
 
-        ``kinds`` holds each operation's id, and ``reads`` marks the read-only ids. If the budget callback raises,
-        ``self.current`` is the interrupted key, and its history is linearizable up to ``self.proved``.
+        Identical operations share one id in ``kinds``, and ``reads[id]`` says whether they are read-only.
+        ``status[k]`` receives VALID or INVALID. For INVALID, ``position[k]`` receives the history index of the first
+        completion that cannot be linearized.
+
+        If the search is aborted for lack of time or memory, ``self.current`` is the unfinished key, and its history
+        is linearizable up to index ``self.proved``.
         """
         self.reads = reads
         keys = len(start) - 1
@@ -334,10 +342,11 @@ class Table(Slots):
         thrift: bool,
         effort: int,
     ) -> bool:
-        """Check operations ``first:last`` within ``effort`` search states. Return whether a verdict was reached.
+        """Check operations ``first:last``, exploring at most ``effort`` search states. Return whether that was
+        enough.
 
-        If so, ``self.verdict`` is the position of the violation, or NONE if they are linearizable. ``thrift`` enables
-        a heuristic that uses operations with an unknown outcome sparingly.
+        If so, ``self.verdict`` is the history index of the violation, or NONE if there is none. ``thrift`` selects a
+        faster search that may be inconclusive: it keeps few states and uses few operations with an unknown outcome.
         """
         self.limit = UNBOUNDED if effort == UNBOUNDED else self.explored + effort
         self.thrift = thrift
@@ -355,7 +364,7 @@ class Table(Slots):
     ) -> int:
         """Search for a linearization of the operations ``first:last``, starting from model state 0.
 
-        Returns the position of the completion at which no search state survives, or NONE on success.
+        Returns NONE on success, or else the history index of the first completion that it could not linearize.
         """
         self.reset(0)
         i = first

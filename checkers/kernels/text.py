@@ -132,10 +132,10 @@ class Parser:
         starts: MutableSequence[int],
         arena: MutableSequence[int],
     ) -> None:
-        """Install new arrays for the string interning table, and rehash the existing strings into ``slots``.
+        """Switch the string interning table to new arrays, and rehash the existing strings into ``slots``.
 
-        ``slots`` must be 0 everywhere. Its length is a power of two, and at least twice that of ``hashes``. The other
-        arrays keep their contents.
+        The caller must have copied the old contents into ``hashes``, ``starts`` and ``arena``. ``slots`` must be all
+        zeros, and its length must be a power of two and at least ``2 * len(hashes)``.
         """
         self.slots = slots
         self.hashes = hashes

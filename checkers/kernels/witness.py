@@ -32,9 +32,9 @@ class Witness(Growth):
         return self.judge()
 
     def earliest(self, position: int) -> int:
-        """Return the position of the first completion that cannot be linearized, by binary search.
+        """Return the history index of the first completion that cannot be linearized, by binary search.
 
-        ``position`` is a hint: the answer is probably at or before it.
+        ``position`` is a guess at an upper bound, used only to speed up the search.
         """
         last = len(self.begin)
         ends = sorted([end for end in self.end if end != CRASHED])
@@ -105,9 +105,9 @@ class Witness(Growth):
     # ---- possible values before the violation
 
     def held(self, position: int, most: int) -> list[str]:
-        """Return up to ``most`` values that the string may have had just before the first violation, at ``position``.
+        """Return up to ``most`` values that a read could legally have returned at history index ``position``.
 
-        Each candidate consists of the writes completed by then, plus at most one pending append.
+        The list may be incomplete, because only a few orders of the unobserved appends are tried.
         """
         self.know(0, len(self.begin), position - 1)
         self.tried()
@@ -153,8 +153,8 @@ class Witness(Growth):
         return [self.text(each) for each in found]
 
     def deepest(self, block: int, node: int) -> int:
-        """Return the trie node of the longest string that was read from the put ``block`` and its subsequent appends.
+        """Return the trie node of the longest string among the reads that observed a given put.
 
-        Returns the default ``node`` if no read observed that put.
+        ``block`` is the put's operation index. If no read observed the put, returns ``node``.
         """
         return self.node[self.longest[block]] if self.met[block] == self.trial else node

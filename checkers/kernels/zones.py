@@ -1,25 +1,23 @@
 """Linear-time linearizability of registers with unique writes (Gibbons and Korach 1997, extended to compare-and-set).
 
-A *cluster* is a write or cas together with the reads of its value. The initial value counts as a write before the
-history. A cas must directly follow the cluster whose value it expects, so clusters form chains, called *blocks*, that
-must be linearized contiguously. A block's ``low`` is its earliest completion, and ``high`` its latest invocation.
+A *cluster* is a write or compare-and-set together with the reads of its value. The initial value counts as a write. A
+compare-and-set must directly follow the cluster whose value it expects, so clusters form chains, called *blocks*,
+that must be linearized without interruption.
 
-Block A must precede block B if and only if ``low(A) < high(B)``. The history is linearizable if and only if:
+Let ``low`` be a block's earliest completion and ``high`` its latest invocation; the interval between them is its
+*zone*. Block A must precede block B if ``low(A) < high(B)``. The history is linearizable if and only if:
 
-1. Each block is a simple chain, without branches or cycles, whose order agrees with real time. 2. No two blocks must
-each precede the other.
+- each block is a simple chain, without branches or cycles, whose order agrees with real time; and
+- no two blocks must each precede the other.
 
-Longer cycles need no check. Take B -> A -> C in a cycle where C has the smallest ``low``. Then
-``low(C) <= low(B) < high(A)``, so C -> A, and A and C already violate condition 2.
+For example, suppose x is written during [0, 2] and read during [8, 9], and y is written during [4, 5]. Then each of
+the two blocks must precede the other: x was overwritten before it was read.
 
-To check condition 2 in one sweep, each block gets a *forward zone* [low, high] if low < high, or else a *backward
-zone* [high, low]. Two blocks conflict if their forward zones overlap, or a forward zone contains a backward zone. For
-example, writing x during [0, 2] and reading it during [8, 9] gives the forward zone [2, 8]. Another write, of y
-during [4, 5], lies inside that zone, so x was overwritten before it was read.
+Longer cycles need no check. If a cycle contains B -> A -> C, where C has the smallest ``low``, then
+``low(C) <= low(B) < high(A)``, so A and C already form a cycle of two.
 
-An operation with an unknown outcome is included only if an included operation observed its value; it is treated as
-never completing. If a value has several writers, those invoked after all its observers completed get their own
-clusters. If several candidates remain, the key is DECLINED and left to the general search.
+A write with an unknown outcome counts only if its value was observed, and is treated as never completing. If an
+observed value could have come from several writes, the register is left to the general search.
 """
 
 from __future__ import annotations
@@ -160,8 +158,10 @@ def only(
     head: Sequence[int],
     following: Sequence[int],
 ) -> int:
-    """Return the only write that an observed ``value`` can have come from; -1 if there is none, SEVERAL if it is
-    ambiguous. The id ``beginning`` stands for the initial state.
+    """Return the write that produced the observed ``value``: -1 if there is no candidate, SEVERAL if more than one.
+
+    A write is a candidate if it was invoked before the value's last reader completed. The initial state counts as a
+    write with the id ``beginning``.
     """
     found = -1
     if value == initial:
@@ -192,11 +192,11 @@ def gather(
     witness: MutableSequence[int],
     key: int,
 ) -> int:
-    """Fill ``source`` with the write that produced each observed value of one key.
+    """Fill ``source`` with the write that produced each observed value of one register.
 
-    Returns DECLINED (this algorithm does not apply) if a value has several possible writers. Otherwise returns
-    INVALID if a value has no writer, or else VALID. This precedence ensures that if a prefix of a history is
-    declined, the full history is too.
+    Returns VALID if each value has exactly one possible writer, INVALID if a value has none, and DECLINED (this
+    algorithm does not apply) if a value has several. DECLINED takes precedence over INVALID, so that whenever the
+    algorithm applies to a history, it also applies to every prefix.
     """
     what = VALID
     doubtful = False
@@ -254,8 +254,8 @@ def gather(
                 break
             late[value] = CRASHED
             if head[value] >= 0:
-                # A cas with an unknown outcome can observe this value arbitrarily late, so reconsider all its
-                # writers.
+                # The cas that expects this value has an unknown outcome, so it may have run arbitrarily late. Writes
+                # that were ruled out as too late to supply the value become candidates again.
                 source[value] = SEVERAL
     return what
 
@@ -278,11 +278,13 @@ def cluster(
     witness: MutableSequence[int],
     key: int,
 ) -> int:
-    """Group each write with the reads of its value, and compute the group's earliest completion (``low``) and latest
-    invocation (``high``).
+    """Form a cluster from each write and the reads of its value.
 
-    ``child`` receives the cas that replaced the value, and ``block[i]`` is i if write i took effect, else -1. Returns
-    INVALID if a read precedes its write or two compare-and-sets replaced the same value, else VALID.
+    For write i, ``low[i]`` and ``high[i]`` receive the cluster's earliest completion and latest invocation, and
+    ``child[i]`` the compare-and-set that replaced the value. ``block[i]`` is set to i if the write is known to have
+    taken effect, or else to -1.
+
+    Returns INVALID if a read precedes its write or two compare-and-sets replaced the same value, else VALID.
     """
     low[beginning] = -1
     high[beginning] = -1
@@ -396,10 +398,11 @@ def draw(
     mark: MutableSequence[int],
     now: MutableSequence[int],
 ) -> None:
-    """Mark the start of each write's time interval on the timeline ``mark``, so that ``scan`` can find conflicts.
+    """Record where each block's time interval starts in ``mark``, so that ``scan`` can visit them without sorting.
 
-    For write i and the operations that depend on it, ``low[i]`` is the earliest completion and ``high[i]`` the latest
-    invocation. The interval lies between the two. Its mark is ``2 * (i + 1)``, plus 1 if ``high[i]`` is the earlier.
+    Block i consists of write i and the operations that depend on its value. Its interval lies between its earliest
+    completion, ``low[i]``, and its latest invocation, ``high[i]``. If ``low[i]`` comes first, ``mark[low[i]]`` is set
+    to ``2 * (i + 1)``. Otherwise ``mark[high[i]]`` is set to ``2 * (i + 1) + 1``.
     """
     if high[beginning] > low[beginning]:
         now[key] = beginning
@@ -420,9 +423,10 @@ def scan(
     status: MutableSequence[int],
     witness: MutableSequence[int],
 ) -> int:
-    """Sweep through time to find two writes that, with their reads, must each precede the other.
+    """Find pairs of blocks that cannot be ordered, because real time requires each to precede the other.
 
-    Marks their keys INVALID and returns the number of such keys.
+    A block is a write and the operations that depend on its value. Marks each key that has such a pair as INVALID,
+    and returns the number of these keys.
     """
     found = 0
     several = len(now) > 1
