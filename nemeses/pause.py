@@ -54,7 +54,7 @@ async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator
             **({"idle": unasked(paused, "paused")} if paused and not bit else {}),
         }
         # Do not resume nodes that restarted after being paused: the new process may be paused by another fault.
-        # Compare with ``during`` because a node may also have restarted just before the pause.
+        # ``during`` identifies the process that was paused; ``before`` may describe an earlier one.
         held = [n for n in held if after[n].incarnation == during[n].incarnation]
     finally:
         await each(port, held, port.resume)

@@ -142,8 +142,6 @@ class Membership(msgspec.Struct, frozen=True):
     """whether a new member joins the cluster by being started. If so, spares are down until they join. Otherwise
     spares run from the start, and their ``node_ids`` list the members only
     """
-    anew: bool = False
-    """whether a member that was removed needs an empty disk to join again"""
     settings: Callable[[tuple[str, ...]], dict[str, Any]] = lambda _: {}
     """``(members)``: settings that name the first members, for protocols whose ``node_ids`` include the spares"""
 

@@ -127,6 +127,7 @@ def workload(names: RequestNames, judging: dict[str, Any]) -> Workload:
 
 WORKLOADS = (
     workload(LOCK, {}),
-    # A partitioned leader may not know it was replaced, so allow overlapping leaders and check only terms.
+    # A partitioned leader may not know that it was replaced. With the option ``leases`` the checker allows such
+    # overlapping leaders, and checks only their terms.
     workload(ELECTION, {"leases": True}),
 )

@@ -54,8 +54,9 @@ class Element(NamedTuple):
 
 
 def lost(found: Findings, element: Element, lacking: list[Operation], having: list[Operation]) -> None:
-    """Explain a lost element. ``lacking`` and ``having`` are the final reads without and with the element. If
-    ``lacking`` is empty, the explanation quotes the last read without the element instead.
+    """Explain a lost element. ``lacking`` and ``having`` are the reads of the final phase that miss it and show it.
+
+    If ``lacking`` is empty, the explanation quotes the latest read of any phase that missed the element.
     """
     had: dict[str, Any] = {}
     if lacking:

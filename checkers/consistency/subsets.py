@@ -52,8 +52,8 @@ class Subsets:
                 continue
             seen.add(state)
             a, b, flows, of_a, of_b = levels[left - 1]
-            # Heuristic: prefer the flow that leaves each account's outstanding change closest to the middle of the
-            # range that the remaining transfers can produce.
+            # A flow is the net amount moved from account a to b. ``rest`` holds the changes of balance that are still
+            # unexplained. Prefer flows that leave those in the middle of what the remaining transfers can explain.
             choices = [
                 (_off_centre(rest[a] + flow, of_a) + _off_centre(rest[b] - flow, of_b), flow)
                 for flow in flows

@@ -90,8 +90,9 @@ class Steps(Pending):
         return gained
 
     def glimpse(self, at: int, value: int) -> bool:
-        """Linearize the pending reads of ``value`` retroactively, just before the most recent write overwrote it.
+        """Insert the pending reads of ``value`` into the linearization order, directly before its last write.
 
+        ``at`` is the offset of the search state in ``tmp``.
         Only reads that were invoked before that write took effect qualify. Returns whether there were any.
         """
         gained = False

@@ -27,8 +27,8 @@ Sources: Adya 1999 (PL-1 to PL-3, PL-2L, PL-2+, PL-CS, PL-MSR, PL-FCV, PL-SI, PL
 Cerone, Bernardi and Gotsman, CONCUR 2015 (read atomic to snapshot isolation by axioms); Cerone, Gotsman and Yang,
 DISC 2015 (parallel snapshot isolation has no cycle with fewer than two rw); Bouajjani et al., POPL 2017 (causality
 includes process order, so snapshot isolation alone does not imply causal consistency); Daudjee and Salem 2004 and
-2006 (strong session models). The implications between anomalies and between models are otherwise Elle's; models that
-differ only in predicates are left out.
+2006 (strong session models). Where these papers do not say which anomaly or model implies another, this module
+follows Elle. Models that differ only in predicate reads are left out.
 """
 
 from __future__ import annotations

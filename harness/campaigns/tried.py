@@ -8,7 +8,8 @@ import msgspec
 class Tried(msgspec.Struct, kw_only=True):
     """The coverage that ``splitbrain hunt`` achieved.
 
-    ``workloads`` counts conclusive runs per workload, and ``shapes`` effective faults per ``family:shape``.
+    ``workloads`` counts the runs with a verdict, per workload.
+    ``shapes`` counts the faults that had an observed effect, per variant of fault, such as ``kill:leader``.
     ``unreached`` describes what was never tested: one line for workloads and one per fault family.
     """
 
