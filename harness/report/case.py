@@ -41,6 +41,8 @@ class Case(msgspec.Struct, kw_only=True):
     notes: list[str]
     place: str = ""
     """the name of the run or history, and when it was made, as the top of the page shows them"""
+    spares: int = 0
+    """how many more nodes run outside the cluster, ready to join it"""
     trace: Path | None = None
     roles: Roles = LED
     """the roles that members of the system can have; by default those of Raft"""
@@ -69,8 +71,13 @@ class Case(msgspec.Struct, kw_only=True):
     def size(self) -> str:
         """Return the run's size, as in ``3 operations, 2 nodes and no fault``."""
         faults = words.count(len(self.schedule), "fault") if self.schedule else "no fault"
+        spares = f" (plus {words.count(self.spares, 'spare')})" if self.spares else ""
         return words.listing(
-            [words.count(len(self.operations), "operation"), words.count(len(self.nodes), "node"), faults]
+            [
+                words.count(len(self.operations), "operation"),
+                words.count(len(self.nodes), "node") + spares,
+                faults,
+            ]
         )
 
     @property

@@ -37,9 +37,8 @@ def effects(faults: Sequence[Fault], view: View, suspicion: Suspicion, run: Evid
         )
         if clause:
             clauses.append(clause)
-    if not clauses and run.case.is_shrunk and before:
-        seen = "; ".join(dict.fromkeys(fault.seen for fault in before))
-        return f"{sentence(seen)} The record shows no closer link to the failure."
+    if not clauses and run.case.is_shrunk:
+        clauses = list(dict.fromkeys(fault.seen for fault in before))
     return sentence("; ".join(clauses)) if clauses else ""
 
 

@@ -18,7 +18,7 @@ from harness.report.silence import SILENCES
 from harness.report.suspected_faults import suspects
 from harness.report.suspected_node import fallback_suspicion
 from harness.report.suspicion import Evidence, Suspicion
-from harness.report.wrong_answers import from_answer
+from harness.report.wrong_answers import from_answer, from_clock
 from harness.report.wrong_steps import first_wrong_step
 
 _KINDS = roles_.KINDS | {"vote"}
@@ -51,7 +51,7 @@ def findings(case: Case, notes: list[str]) -> Findings:
     if case.verdict != "invalid" or not views:
         return Findings(faults, roles, labels, views, Suspicion(), [], "")
     run, worst = Evidence(case, roles, labels, events, operations), views[0]
-    suspicion = _diagnose(views, run)
+    suspicion = _diagnose(views, faults, run)
     step = suspicion.step
     if step is not None and step.time < min(worst.start, worst.damaged) and worst.type not in SILENCES:
         # A protocol violation preceded the anomaly, so suspect the faults near the time of that violation.
@@ -70,8 +70,8 @@ def is_first(views: Sequence[View]) -> bool:
     return len(alike) > 1 and worst.damaged == min(view.damaged for view in alike)
 
 
-def _diagnose(views: Sequence[View], run: Evidence) -> Suspicion:
+def _diagnose(views: Sequence[View], faults: Sequence[Fault], run: Evidence) -> Suspicion:
     """Diagnose the worst anomaly from the trace, or else from the wrong response, or else by a generic rule."""
     worst = views[0]
-    found = first_wrong_step(worst, run) or from_answer(worst, run)
+    found = first_wrong_step(worst, run) or from_answer(worst, run) or from_clock(worst, faults, run)
     return found or fallback_suspicion(worst, run, is_first=is_first(views))

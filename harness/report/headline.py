@@ -73,7 +73,7 @@ def headline(case: Case, found: Findings) -> Headline | None:
     if case.verdict != "invalid" or not found.views:
         return None
     return Headline(
-        promise(worst_first(case.results)[0][0]),
+        promise(worst_first(case.results)[0][0], found.views[0].type),
         _describe_anomalies(case, found.views),
         _cause(case, found),
         found.suspicion,

@@ -19,13 +19,15 @@ def before(step: TraceEvent, run: Evidence, *kinds: str) -> Iterator[TraceEvent]
 
 def copies(
     index: int, term: int | None, step: TraceEvent, run: Evidence
-) -> tuple[list[str], list[TraceEvent]]:
+) -> tuple[list[str], list[TraceEvent], list[tuple[TraceEvent, TraceEvent]]]:
     """Find the replicas of the log entry (``index``, ``term``) just before the trace event ``step``.
 
-    Return the members that had synced the entry to disk, and the ``append`` events of those that had not. If the
-    trace has no sync events, as on real clusters, every replica counts as synced.
+    Return the members that had synced the entry to disk, the ``append`` events of those that had not, and the
+    (``append``, ``truncate``) events of those that had removed it again. If the trace has no sync events, as on real
+    clusters, every replica counts as synced.
     """
     appends: dict[str, TraceEvent] = {}
+    removed: dict[str, tuple[TraceEvent, TraceEvent]] = {}
     synced: dict[str, int] = {}
     for event in before(step, run, "append", "truncate", "started", "synced"):
         data = event.data
@@ -34,10 +36,12 @@ def copies(
         elif event.kind == "append":
             if 0 <= (at := index - data["index"]) < len(data["entries"]) and data["entries"][at][0] == term:
                 appends[event.node] = event
+                removed.pop(event.node, None)
         elif data.get("after", data.get("last_index", 0)) < index:
-            appends.pop(event.node, None)
+            if (append := appends.pop(event.node, None)) and event.kind == "truncate":
+                removed[event.node] = append, event
         # An entry that survived a restart must have been on disk.
         elif event.kind == "started" and synced:
             synced[event.node] = event.index
     unsynced = [e for node, e in sorted(appends.items()) if synced and synced.get(node, 0) <= e.index]
-    return sorted(appends.keys() - {event.node for event in unsynced}), unsynced
+    return sorted(appends.keys() - {event.node for event in unsynced}), unsynced, list(removed.values())

@@ -60,6 +60,7 @@ def _case(run: Run) -> Case:
         verdict=run.verdict,
         rows=_timeline_rows(run),
         nodes=run.nodes(),
+        spares=spares if isinstance(spares := run.spec.get("spares"), int) else 0,
         commands=commands(run),
         facts=facts(run, operations, means),
         notes=run.notes,

@@ -29,6 +29,8 @@ CHAR, TICK = 6.6, 90
 """approximate width of a letter, and of a time that is written at the axis"""
 BEFORE_NS, AFTER_NS = 1_500_000_000, 250_000_000
 AFTERMATH_NS = 10_000_000_000
+CAUSES_NS = 30_000_000_000
+"""The picture reaches back at most this far for the events and operations that the diagnosis names."""
 NODES_MAX, ARROWS_MAX, OPERATIONS_MAX = 9, 24, 12
 FAULTS_MAX, EVENTS_MAX = 3, 3
 """The maximum numbers of faults and of marked trace events in one node's row."""
@@ -97,7 +99,7 @@ class Scene(msgspec.Struct):
     arrows: list[Arrow]
     ticks: list[tuple[int, str]]
     moment: int
-    """The x coordinate of the dashed line that marks the anomaly or, for lost data, the acknowledgement."""
+    """The x coordinate of the dashed line at the wrong step, the anomaly, or a lost write's acknowledgement."""
     is_acknowledgement: bool
     said: list[str]
     """The kinds of messages drawn as arrows, for the legend."""
@@ -181,9 +183,11 @@ def scene(
     if step is not None and not start <= step.time <= stop:
         moment = step.time
         start, stop = max(0, moment - BEFORE_NS), min(moment + AFTER_NS, roles.end)
+    elif step is not None and not view.lacking:
+        moment = step.time
     causes = [event.time for event in suspicion.earlier]
     causes += [end_time(operations[index]) for index in suspicion.decisive if index in operations]
-    start = min([start, *(max(0, time - AFTER_NS) for time in causes if moment - time < AFTERMATH_NS)])
+    start = min([start, *(max(0, time - AFTER_NS) for time in causes if moment - time < CAUSES_NS)])
 
     def x_of(time: int) -> int:
         inside = min(max(time, start), stop)

@@ -68,6 +68,11 @@ class Evidence(msgspec.Struct):
         led = [node for node in nodes if self._span(node, moment, LOOKS.index("leader"))]
         return words.listing([self.with_role(node, moment) if node in led else node for node in nodes])
 
+    def term_at(self, node: str, time: int) -> int:
+        """Return the node's term at ``time``, or 0 if it is unknown."""
+        span = self._span(node, time)
+        return 0 if span is None else span.term
+
     def _span(self, node: str, time: int, *roles: int) -> Span | None:
         spans = self.roles.lanes.get(node, ())
         return next(

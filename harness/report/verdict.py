@@ -86,8 +86,17 @@ NOTHING_CHECKED = "nobody was judged"
 _RUN_QUALITY_CHECKERS = frozenset({"availability", "bite", "progress", "startup", "stats"})
 
 
-def promise(result: Result) -> str:
+_ANOMALY_PROMISES = dict.fromkeys(
+    ("hasty-leader", "isolated-leader", "stale-leader"),
+    "A leader's answers are up to date: they reflect all that was committed before the request.",
+)
+"""The guarantees, by anomaly type, that are narrower than the guarantee of the anomaly's checker."""
+
+
+def promise(result: Result, anomaly_type: str = "") -> str:
     """Describe the guarantee that the result's checker tests, such as the requested transaction isolation level."""
+    if anomaly_type in _ANOMALY_PROMISES:
+        return _ANOMALY_PROMISES[anomaly_type]
     model = result.coverage.get("model")
     if isinstance(model, str) and model in FORBIDDEN:
         name = model.replace("-", " ").capitalize()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Sequence
-from itertools import pairwise
+from itertools import pairwise, product
 from typing import Any
 
 import numpy as np
@@ -15,6 +15,7 @@ from checkers.record import TraceEvent
 from checkers.requests import deed
 from harness.report import folder, words
 from harness.report.anomalies import MISREADS, UNDATED, View
+from harness.report.faults import Fault
 from harness.report.operations import Operation
 from harness.report.roles import LOOKS
 from harness.report.rows import answered_by, end_time, steps_on
@@ -61,6 +62,42 @@ def from_answer(view: View, run: Evidence) -> Suspicion | None:
             decisive=decisive | {source.invoke.index},
         )
     return _diagnose_stale_read(view, wrong, missed, run, decisive)
+
+
+def from_clock(view: View, faults: Sequence[Fault], run: Evidence) -> Suspicion | None:
+    """Diagnose a write that won over a later one while a clock was wrong. Return None if there is no such write."""
+    clocks = [fault for fault in faults if fault.family == "clock"]
+    if not clocks or run.roles.leaders:  # a leader orders writes by its log
+        return None
+    cited = {o.invoke.index: o for index in view.ops if (o := run.operations.get(index))}.values()
+    for read, old in product(cited, cited):
+        value = _value_read(read)
+        if value is None or _value_written(old) != value:
+            continue
+        later = [o for o in cited if end_time(old) <= o.invoke.time and _replaces(o, value, read)]
+        for new in later:
+            ahead, behind = _clock_offset(old, clocks), -_clock_offset(new, clocks)
+            is_one_key = old.invoke.key == new.invoke.key == read.invoke.key
+            if not is_one_key or ahead + behind <= new.invoke.time - end_time(old):
+                continue
+            write, side = (old, "ahead") if ahead >= behind else (new, "behind")
+            node = answered_by(write) or write.invoke.node or ""
+            return Suspicion(
+                how=f"{node} took {deed(write.invoke)} while its clock was {words.duration(max(ahead, behind))} "
+                f"{side}; {deed(old.invoke)} won over {deed(new.invoke)}, which came later.",
+                who=node,
+                defect="Writes are ordered by the wall clock, so an older write can win over a newer one.",
+                nodes=frozenset({node}),
+                decisive=frozenset(o.invoke.index for o in (old, new, read)),
+            )
+    return None
+
+
+def _clock_offset(write: Operation, clocks: Sequence[Fault]) -> int:
+    """Return by how many ns these faults had set forward the clock of the node that took ``write``."""
+    node = answered_by(write) or write.invoke.node
+    active = [f for f in clocks if node in f.targets and f.active(write.invoke.time, end_time(write))]
+    return sum(offset for f in active if isinstance(offset := f.detail.get("offset_ns"), int))
 
 
 def _diagnose_balances(view: View, run: Evidence) -> Suspicion:

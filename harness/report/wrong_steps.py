@@ -138,7 +138,9 @@ def _not_durable(step: _Step, run: Evidence) -> Suspicion:
         how = f"{event.node} had acknowledged {entry}, and came back from its restart without it."
         defect = "An entry is acknowledged before it is safe on disk, or dropped when the log is read again."
         return _suspect(step, run, how, defect)
-    stored, unsynced = logs.copies(step.anomaly.data["index"], step.anomaly.data.get("term"), event, run)
+    stored, unsynced, removed = logs.copies(
+        step.anomaly.data["index"], step.anomaly.data.get("term"), event, run
+    )
     holders = f" (only {words.listing(stored)})" if stored else ""
     how = f"{event.node} committed {entry} when fewer than a majority of the members had it on disk{holders}."
     nodes = [append.node for append in unsynced]
@@ -154,6 +156,20 @@ def _not_durable(step: _Step, run: Evidence) -> Suspicion:
             defect="An entry is acknowledged, or counted by the leader, before it is synced to disk.",
             nodes=frozenset(suspects),
             earlier=unsynced,
+        )
+    # A member in another term may rightly have truncated its log for another leader.
+    removed = [
+        (put, cut) for put, cut in removed if run.term_at(cut.node, cut.time) == event.data.get("term")
+    ]
+    suspects = sorted(cut.node for _, cut in removed)
+    if removed and 2 * len(voters & {*stored, *suspects}) > len(voters):
+        return Suspicion(
+            how=f"{words.listing(suspects)} had stored {entry}, and then truncated it. {how}",
+            who=run.suspects(suspects, step.time),
+            defect="A member removes entries from its log that do not conflict with the leader's.",
+            nodes=frozenset(suspects),
+            step=removed[-1][1],
+            earlier=[*(put for put, _ in removed), event],
         )
     return _suspect(
         step, run, how, "The leader commits with too few copies, or counts copies that it must not."

@@ -151,3 +151,60 @@ def test_a_lost_write_is_blamed_on_the_kill_after_it_and_not_on_a_closer_one_bef
     read = run.does(9 * S, 10 * S, "n1", "read", None, [1])
     cause = run.write(tmp_path, invalid("set-full", Anomaly("lost", added + read)))[2]
     assert cause.startswith("At 2.001 s, before n0 was killed (kill, from 3.0 s")
+
+
+@pytest.mark.parametrize(("term", "suspect", "moment"), [(1, "n1", "1.900"), (2, "n0", "2.000")])
+def test_a_follower_is_blamed_for_truncating_in_the_term_of_the_commit(tmp_path, term, suspect, moment):
+    run = Run()
+    for node in NODES[:2]:
+        run.event(1 * S, node, "append", index=1, entries=[[1, "c0:1"]])
+    run.event(1900 * MS, "n1", "role", role="follower", term=term)
+    run.event(1900 * MS, "n1", "truncate", after=0)
+    commit = run.event(2 * S, "n0", "commit", index=1, term=1, entry_term=1)
+    write = run.does(1 * S, 2500 * MS, "n0", "write", 1)
+    found = Anomaly("CommittedIsDurable", write, [commit], data={"index": 1, "term": 1})
+    assert f"Suspect: {suspect}" in run.write(tmp_path, invalid("raft-invariants", found))
+    assert f"logs at {moment} s" in run_report(tmp_path).read_text("utf-8")
+
+
+@pytest.mark.parametrize(
+    ("node", "start", "offset", "is_blamed"),
+    [
+        ("n0", 1, 60, True),
+        ("n0", 15, -60, True),
+        ("n0", 1, -60, False),
+        ("n0", 1, 2, False),
+        ("n1", 1, 60, False),
+    ],
+)
+def test_a_clock_is_blamed_only_if_it_reverses_the_writes(tmp_path, node, start, offset, is_blamed):
+    run, cited = Run(), []
+    for time in (1, 15):
+        if time == start:
+            run.fault(0, time * S, "start", "clock", targets=[node], detail={"offset_ns": offset * S})
+        cited += run.does(time * S, time * S + MS, "n0", "write", time)
+        if time == start:
+            run.fault(0, time * S + MS, "stop", "clock", targets=[node])
+    cited += run.does(16 * S, 17 * S, "n0", "read", None, 1)
+    lines = run.write(tmp_path, invalid("sessions", Anomaly("read-your-writes", cited)))
+    assert ("Suspect: n0" in lines and "wall clock" in lines[-1]) is is_blamed
+
+
+@pytest.mark.parametrize(
+    ("kind", "promised"), [("hasty-leader", "up to date"), ("disturbed-leader", "disturbs")]
+)
+def test_the_promise_fits_the_anomaly(tmp_path, kind, promised):
+    run = Run()
+    found = Anomaly(kind, run.does(1 * S, 2 * S, "n0", "read", None, 1))
+    assert promised in run.write(tmp_path, invalid("leadership", found))[0]
+
+
+def test_the_size_of_a_run_counts_its_spares(tmp_path):
+    (tmp_path / "shrunk").mkdir()
+    (tmp_path / "shrunk/shrunk.json").write_text('{"sign": "", "tried": 9, "complete": true}')
+    run = Run()
+    found = Anomaly("odd", run.does(1 * S, 2 * S, "n0", "read", None, 1))
+    for folder in (tmp_path / "shrunk", tmp_path):
+        run.write(folder, invalid("mine", found))
+    (tmp_path / "shrunk/run.yaml").write_text("{nodes: 2, spares: 1}")
+    assert "2 nodes (plus 1 spare)" in run_report(tmp_path).read_text("utf-8")
