@@ -133,7 +133,7 @@ def test_a_campaign_on_real_processes(tmp_path: Path, number: signal.Signals) ->
     before = (folder / entries[0].folder / "history.jsonl").read_bytes()
     done = command(tmp_path, "run", "c.yaml", "--jobs", "1", "--resume")
     assert done.returncode == 0, done
-    assert "1 runs are done" in done.stdout
+    assert "1 run is done" in done.stdout
     state = read_state((tmp_path / "store" / "c" / "latest").resolve())
     assert state is not None
     assert (state.state, [e.verdict for e in state.runs]) == ("finished", ["valid"] * 3)
