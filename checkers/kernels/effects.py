@@ -149,7 +149,7 @@ def number(
 def set_apart(
     roles: Sequence[int], f: Sequence[int], need: MutableSequence[int], unlike: MutableSequence[int]
 ) -> None:
-    """For each failed compare-and-set, move its expected value from ``need`` (the register must hold it) to
+    """Move, for each failed compare-and-set, its expected value from ``need`` (the register must hold it) to
     ``unlike`` (the register must not hold it).
     """
     for i in range(len(f)):

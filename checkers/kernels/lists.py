@@ -306,7 +306,7 @@ def around(
     before: MutableSequence[int],
     after: MutableSequence[int],
 ) -> None:
-    """For each prefix of a key's list, find the last committed append inside it and the first one after it.
+    """Find, for each prefix of a key's list, the last committed append inside it and the first one after it.
 
     For the prefix of length n, they are stored at index ``offsets[key] + key + n`` of ``before`` and ``after``, with
     -1 for none. A read that returned this prefix must be ordered between these two appends.

@@ -19,7 +19,7 @@ def place(
     first: MutableSequence[int],
     twice: MutableSequence[int],
 ) -> None:
-    """For each set element, find the first and last reads that contained it, and the last read that did not.
+    """Find, for each set element, the first and last reads that contained it, and the last read that did not.
 
     Reads are sorted by invocation. Read r of the set ``read_key[r]`` returned ``items[start[r]:start[r + 1]]`` and
     completed at ``read_end[r]``. Element e belongs only to the set ``item_key[e]``.

@@ -176,7 +176,7 @@ def touch(
     first: MutableSequence[int],
     last: MutableSequence[int],
 ) -> None:
-    """For each key and each transaction that accessed it, record the ``first`` and ``last`` version accessed.
+    """Record, for each key and each transaction that accessed it, the ``first`` and ``last`` version accessed.
 
     The output is grouped by key; ``cursor`` initially holds each key's offset in it.
     """

@@ -17,7 +17,7 @@ _NO_CODES = np.zeros(0, np.int64)
 
 
 class Effects(NamedTuple):
-    """For each register operation, the value that it expects (``need``) and the value that it writes (``put``).
+    """The value that each register operation expects (``need``) and the value that it writes (``put``).
 
     Values are encoded as ids in ``range(size)``, shared by all keys; NONE means no precondition or no write.
     ``initial`` is the id of the initial value, and ``value(id)`` decodes an id.

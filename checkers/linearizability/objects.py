@@ -184,7 +184,7 @@ class Objects:
 
     @cached_property
     def role_of(self) -> NDArray[np.int8]:
-        """For each operation name in ``fs``, its meaning for a register: ``Role.READ``, ``Role.WRITE`` and so on."""
+        """The meaning for a register of each operation name in ``fs``: ``Role.READ``, ``Role.WRITE`` and so on."""
         known = self.model.roles or {}
         return np.array([known.get(f, Role.OTHER) for f in self.fs] or [Role.OTHER], np.int8)
 

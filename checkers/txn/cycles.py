@@ -215,7 +215,7 @@ class _Search:
         return bool(((lengths == 0) & (states & 1 != 0) & (part.have == 0)).any())
 
     def _any_cycle(self, level: Level, part: Part) -> None:
-        """As a fallback, find an arbitrary cycle in each component that has no anomaly yet, and classify it by its
+        """Find, as a fallback, an arbitrary cycle in each component that has no anomaly yet, and classify it by its
         edges.
         """
         skip = part.have != 0
@@ -345,7 +345,7 @@ class _Scratch:
 
 
 def _after(graph: Graph, part: Part) -> Int32:
-    """For each transaction, return the next one of the same process in the same strongly connected component, or
+    """Return, for each transaction, the next one of the same process in the same strongly connected component, or
     -1.
     """
     members = part.members[part.members < graph.txns]

@@ -98,7 +98,7 @@ def sources(options: Mapping[str, Any], forbidden: frozenset[str]) -> list[Sourc
 
 
 def touches(found: Registers) -> Touches:
-    """For each committed transaction and key, collect the first and the last version that it read or wrote.
+    """Collect, for each committed transaction and key, the first and the last version that it read or wrote.
 
     Aborted and intermediate writes are ignored, as are keys to which the same value was written twice.
     """

@@ -227,7 +227,7 @@ class NonCycleAnomalies:
 
     @cached_property
     def first(self) -> Int32:
-        """For each element of each list, the first read that returned it, or -1."""
+        """The first read that returned each element of each list, or -1."""
         found, micro = self.found, self.micro
         first = scratch(len(found.writers))
         kernel.earliest(

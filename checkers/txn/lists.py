@@ -84,8 +84,8 @@ class Lists(NamedTuple):
     elements: Int64
     """per entry of ``History.pool``: an integer code that equal elements share"""
     oddities: Int8
-    """For each strange read, in their order, bits: 1 if an element is there twice, 2 if nobody appended an element, 4
-    if the append of an element failed and the longest read lacks the element.
+    """In, for each strange read, their order, bits: 1 if an element is there twice, 2 if nobody appended an element,
+    4 if the append of an element failed and the longest read lacks the element.
     """
     met: Int32
     """for each append: a read that has its element and is no prefix of the longest read, or -1"""

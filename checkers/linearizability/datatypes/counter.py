@@ -96,7 +96,7 @@ def _windows(
 
 
 def _ends(timeline: Timeline, at: Int64) -> Int64:
-    """For each timeline position in ``at``, return the position of the last completion on the same key."""
+    """Return, for each timeline position in ``at``, the position of the last completion on the same key."""
     ends = timeline.end[~timeline.crashed]
     last = np.searchsorted(np.sort(ends), (timeline.keys_of(at) + 1) * timeline.span) - 1
     return np.sort(ends)[last]
