@@ -84,7 +84,7 @@ class Lists(NamedTuple):
     elements: Int64
     """per entry of ``History.pool``: an integer code that equal elements share"""
     oddities: Int8
-    """In, for each strange read, their order, bits: 1 if an element is there twice, 2 if nobody appended an element,
+    """Flags of each anomalous read, in order: 1 if an element is there twice, 2 if nobody appended an element,
     4 if the append of an element failed and the longest read lacks the element.
     """
     met: Int32
