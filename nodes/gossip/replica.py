@@ -337,6 +337,8 @@ class Replica:
             self._others = {}
             return
         have = [self.log.have if m in self._same else self._others.get(m, {}) for m in members]
+        if self._unsent:  # this member's own disk must have them too, even if no other member is alive
+            have.append({**self.log.have, self.origin: self._unsent[0][1].seq - 1})
         dropped, self._before = self.log.collect(have, self._before)
         for update in dropped:
             self._tell_forgotten(update)

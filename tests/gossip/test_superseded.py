@@ -121,3 +121,15 @@ def test_members_that_overwrite_one_key_together_tell_little():
     assert 0 < sum(len(m.updates) for m in news) <= 3 * 2 * 3
     few.timer("probe", 1000)
     assert {few.ask(node, type="read", key="k")["value"] for node in few.members} == {599}
+
+
+def test_a_member_that_is_alone_keeps_its_tombstones_until_its_slow_disk_has_them():
+    one = replica("n0")
+    for f, value in (("add", 1), ("remove", 1), ("add", 2)):
+        one.update(f, None, value, 1)
+    for _ in range(2):
+        one.collect(())
+    one.stored(one._out.token)
+    for _ in range(2):
+        one.collect(())
+    assert [(update.f, update.value) for update in one.log.missing({})] == [("add", 2)]
