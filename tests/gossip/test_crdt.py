@@ -147,6 +147,7 @@ def test_equal_updates_with_other_values_are_noticed_and_the_replaced_one_goes()
     tell(other, back)
     one.update("remove", None, "x", 2)
     one.update("add", None, "y", 3)
+    one.stored(one._out.token)
     tell(one, other)
     for _ in range(3):
         one.compared("n1", Compare(dict(other.log.have), answer=False))
@@ -188,6 +189,7 @@ def test_members_that_never_have_the_same_tell_each_other_what_was_replaced_all_
     for element in range(0, 500, 5):
         one.update("remove", None, element, 2)
     one.update("add", None, "x", 3)
+    one.stored(one._out.token)
     one.collect([])
     one.collect([])
     for step in range(6):
@@ -208,6 +210,7 @@ def test_only_the_last_total_of_a_member_counts_though_those_between_are_forgott
     tell(one, back)
     for _ in range(4):
         one.update("count", None, 1, 2)
+    one.stored(one._out.token)
     one.collect([])
     one.collect([])
     tell(one, back)
