@@ -49,6 +49,10 @@ find more than a few long ones in the same time
 """
 OPERATIONS_LIVE = ((300, 1), (1_000, 1), (2_000, 1))
 """``OPERATIONS`` for runs on real clusters, which take as long with few operations as with many"""
+ANSWER_BROADCASTS = 8
+"""Clients of a system that decides in batches wait at least this many broadcasts: four for the batch that is under
+way, and four for their own. With less, requests time out although nothing is wrong.
+"""
 LARGE = 6
 """simulated clusters of this size or more get the fewest operations, because each one costs many messages there"""
 BURSTS = ((1, 3), (8, 1), (20, 1))
@@ -60,7 +64,7 @@ def varied(spec: RunSpec, stated: Container[str] = ()) -> RunSpec:
     draws = Streams(spec.seed).stream("vary")
     system, foreign = described(spec), adapter(spec)
     options, latest_us = _machines(draws, simulated=spec.simulated)
-    recovery_s, served = spec.recovery_s, math.inf
+    recovery_s, served, answer_s = spec.recovery_s, math.inf, 0.0
     if system is not None:
         disk = options.get("disk", {"max_us": SYNC_LIVE_US})
         sync_us = disk["max_us"] + disk.get("slow_us", 0)
@@ -69,6 +73,7 @@ def varied(spec: RunSpec, stated: Container[str] = ()) -> RunSpec:
         options |= {"retries": draws.below(3) > 0, "burst": weighted(draws, BURSTS)}
         if system.serves is not None:
             served = system.serves(config, (latest_us + sync_us) // 1000)
+            answer_s = round(ANSWER_BROADCASTS * (latest_us + sync_us) / 1e6, 3)
         if system.recovery_s is not None:
             elected_s = system.recovery_s(config)
             # Recovery takes as long as an election or a node restart, whichever is slower.
@@ -78,6 +83,7 @@ def varied(spec: RunSpec, stated: Container[str] = ()) -> RunSpec:
     drawn: dict[str, Any] = {"nodes": weighted(draws, _sizes(spec, system))}
     if recovery_s is not None:
         clients = _clients(draws, recovery_s, served, drawn["nodes"], simulated=spec.simulated)
+        clients["op_timeout"] = max(clients["op_timeout"], answer_s)
         drawn |= {"recovery_s": recovery_s, **clients}
     return msgspec.structs.replace(
         spec,

@@ -132,3 +132,9 @@ def test_an_interrupted_hunt_says_so(call: Call, monkeypatch: pytest.MonkeyPatch
     assert (
         "interrupted after 1 run; until then nothing failed" in call("hunt", "--seed", "1", "--jobs", "1").out
     )
+
+
+def test_clients_of_tendermint_wait_for_the_batch_before_their_own() -> None:
+    space = search_space(RunSpec(system="bft"))
+    for run in (drawn(space, seed) for seed in range(1200, 1300)):
+        assert run.op_timeout >= 8 * run.options["disk"]["max_us"] / 1e6
