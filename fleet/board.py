@@ -38,7 +38,7 @@ def refusal(code: int, text: str, **more: Any) -> Body:
 
 
 class Board(Machine):
-    """One cluster member's copy of the notes, claims and tasks, to which Raft applies committed requests."""
+    """A cluster member's copy of the notes, claims and tasks, to which Raft applies committed requests."""
 
     def __init__(self) -> None:
         self._notes, self._claims, self._tasks = Records(Note), Records(Claim), Records(Task)

@@ -64,7 +64,7 @@ class SetFull:
 
 
 class _SetAnalysis:
-    """One run of the checker: it classifies each element (stable, lost, stale, ...) and reports anomalies."""
+    """A run of the checker: it classifies each element (stable, lost, stale, ...) and reports anomalies."""
 
     def __init__(self, sets: Sets, linearizable: bool) -> None:
         self._sets = sets

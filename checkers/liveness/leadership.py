@@ -53,7 +53,7 @@ UNTIMELY = frozenset({CLOCK, MOTION, PERHAPS_LIFE, TIMELY_MESSAGES})
 
 
 class _Reign(msgspec.Struct, gc=False):
-    """One node's period as leader of a term. ``committed``: when it first committed an entry of that term."""
+    """A node's period as leader of a term. ``committed``: when it first committed an entry of that term."""
 
     node: str
     term: int

@@ -62,7 +62,7 @@ class _Process(msgspec.Struct, gc=False):
 
 
 class _View(msgspec.Struct, gc=False):
-    """One member's view of another member's state.
+    """A member's view of another member's state.
 
     ``dead_incarnation`` is the highest incarnation in which the observed member was considered dead or departed.
     ``declared_dead`` holds the trace index and time at which that incarnation was first considered so.

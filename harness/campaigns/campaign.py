@@ -92,7 +92,7 @@ class Overrides(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Planned(msgspec.Struct, frozen=True):
-    """One planned run. ``number`` is its index in the plan, and ``cell`` identifies its combination of matrix
+    """A planned run. ``number`` is its index in the plan, and ``cell`` identifies its combination of matrix
     values.
 
     ``signs`` lists the ``checker:anomaly`` pairs that runs of this cell must produce for an expected bug to count

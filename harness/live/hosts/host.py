@@ -139,7 +139,7 @@ class RetryingRemote:
 
 
 class Machine:
-    """One remote host. Its methods raise RemoteError.
+    """A remote host. Its methods raise RemoteError.
 
     ``station`` is the connection as the ordinary user, ``remote`` wraps it with retries, and ``root`` is
     privileged enough to change packet filters. ``packages`` is the remote directory of the node software; it is
