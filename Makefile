@@ -37,10 +37,10 @@ $(STAMP): requirements.lock pyproject.toml setup.py $(wildcard checkers/kernels/
 	@touch $@
 
 demo: $(STAMP)
-	@$(BIN)/python -m harness.demo --seed '$(SEED)' --bug '$(BUG)'
+	@$(BIN)/python -m harness.demos.cluster --seed '$(SEED)' --bug '$(BUG)'
 
 fleet-demo: $(STAMP)
-	@$(BIN)/python -m harness.fleet_demo
+	@$(BIN)/python -m harness.demos.fleet_board
 
 test: $(STAMP)
 	$(BIN)/python -m pytest -n auto -m 'not nightly' $(TESTS)

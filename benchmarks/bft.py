@@ -40,10 +40,10 @@ from benchmarks.tcp_cluster import (
     show_shares,
     threads_cpu,
 )
-from harness.caller import Caller
+from harness.planning.random_streams import Streams
+from harness.planning.spec import RunSpec
+from harness.running.caller import Caller
 from harness.sim.cluster import SimCluster
-from harness.spec import RunSpec
-from harness.streams import Streams
 from nodes.bft.system import SYSTEM, sign
 
 MEMBERS = 4

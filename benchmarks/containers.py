@@ -27,8 +27,8 @@ from harness.live.cluster import LiveCluster
 from harness.live.containers import engine
 from harness.live.containers.environment import opened
 from harness.live.drive import run
-from harness.plan import looked_up
-from harness.spec import SECOND, RunSpec
+from harness.planning.plan import looked_up
+from harness.planning.spec import SECOND, RunSpec
 from nemeses.registry import FAMILIES
 
 NODES = 5

@@ -20,10 +20,10 @@ from typing import Any
 import msgspec
 
 from checkers.record import TraceEvent
-from harness.plan import make_plan
-from harness.run import execute
-from harness.spec import RunSpec
-from harness.streams import Streams
+from harness.planning.plan import make_plan
+from harness.planning.random_streams import Streams
+from harness.planning.spec import RunSpec
+from harness.running.run import execute
 from nemeses.schedule import Schedule, plan
 from nodes.systems import SYSTEMS
 

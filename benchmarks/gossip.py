@@ -25,7 +25,7 @@ from pathlib import Path
 from statistics import mean, stdev
 
 from harness.campaigns.limits import resident_mb
-from harness.streams import Stream, Streams
+from harness.planning.random_streams import Stream, Streams
 from nodes import kernel
 from nodes.gossip.config import GossipConfig
 from nodes.gossip.core import Gossip

@@ -30,8 +30,8 @@ from harness.live.members.connection import Connection
 from harness.live.remote.hosts_file import Hosts
 from harness.live.remote.ssh import connected
 from harness.live.runtime import LiveRuntime
-from harness.plan import looked_up
-from harness.spec import SECOND, RunSpec
+from harness.planning.plan import looked_up
+from harness.planning.spec import SECOND, RunSpec
 
 RULE = "iptables -A INPUT -s 203.0.113.9 -j DROP"  # RFC 5737: nobody
 UNDO = "iptables -D INPUT -s 203.0.113.9 -j DROP"
@@ -141,7 +141,7 @@ async def measure(spec: RunSpec, repeat: int) -> None:
 @contextlib.contextmanager
 def containers(count: int) -> Iterator[Path]:
     """Run containers with sshd, and yield their hosts file."""
-    from tests.live.sshd_containers import Boxes  # noqa: PLC0415  for this alone
+    from tests.harness.live.sshd_containers import Boxes  # noqa: PLC0415  for this alone
 
     with tempfile.TemporaryDirectory() as folder:
         client = docker.from_env()

@@ -13,9 +13,9 @@ import tracemalloc
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from harness.planning.random_streams import Streams
+from harness.planning.spec import RunSpec
 from harness.sim.cluster import SimCluster
-from harness.spec import RunSpec
-from harness.streams import Streams
 from nemeses.registry import get
 from nemeses.schedule import plan
 from nodes.description import System

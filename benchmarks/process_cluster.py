@@ -19,8 +19,8 @@ from pathlib import Path
 from harness.live.cluster import LiveCluster
 from harness.live.drive import run
 from harness.live.processes.environment import opened
-from harness.plan import looked_up
-from harness.spec import SECOND, RunSpec
+from harness.planning.plan import looked_up
+from harness.planning.spec import SECOND, RunSpec
 
 
 def node_cpu(cluster: LiveCluster) -> float:

@@ -21,9 +21,9 @@ from pathlib import Path
 
 import msgspec
 
-from harness.run import Outcome, execute
+from harness.planning.spec import RunSpec
+from harness.running.run import Outcome, execute
 from harness.shrinking.candidates import smallest
-from harness.spec import RunSpec
 from nemeses.schedule import Schedule, to_yaml
 
 BUGS = {"short-read-quorum": ["partition:majority"]}

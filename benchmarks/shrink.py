@@ -21,9 +21,9 @@ import msgspec
 
 from harness.campaigns.campaign import Overrides, Planned, load, plan
 from harness.cli.shrink import size
-from harness.failure_signs import signs
-from harness.replay import load_spec
-from harness.run import execute
+from harness.diagnosis.severity import signs
+from harness.running.replay import load_spec
+from harness.running.run import execute
 from harness.shrinking.search import shown, shrink
 
 MEDIAN_MAX = 2

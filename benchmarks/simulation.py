@@ -20,8 +20,8 @@ from heapq import heappop, heappush
 from pathlib import Path
 from statistics import median
 
-from harness.run import execute
-from harness.spec import RunSpec
+from harness.planning.spec import RunSpec
+from harness.running.run import execute
 
 ROOT = Path(__file__).resolve().parent.parent
 

@@ -1,44 +1,26 @@
 """The harness: plans a run, executes it in one of several environments, checks it, and reports the result.
 
-| module | what |
-|---|---|
-| `spec` | `RunSpec`, the specification of one run; the table of environments |
-| `options` | validates a run's `options` mapping |
-| `plan` | looks up the names in a specification, checks it, and plans its faults |
-| `subject` | a specification with its names resolved to objects |
-| `vary` | randomises network, disk, cluster and client settings from the seed |
-| `environment` | the interface that each environment implements |
-| `run` | one run, from its plan to its report |
-| `phases` | the phases of a run in their order: start, main phase, healing, final reads |
-| `requests` | the client requests of each phase |
-| `roster` | changes the members of a cluster while it runs |
-| `interpreter` | gives the operations of a generator to clients, and records them |
-| `caller` | one client's calls to nodes: time-outs, retries, errors |
-| `nemesis` | executes the fault schedule |
-| `runtime` | the interface by which the harness's coroutines wait and call nodes: in virtual time or by asyncio |
-| `recorder`, `history_npz` | write the history and its columnar cache |
-| `tracefile` | reads the trace |
-| `watch` | judges operations while the run goes on, and ends it at the first violation |
-| `judgement` | runs the checkers |
-| `leaders` | adds leadership changes to the explanations of lost or stale writes |
-| `untimed` | explains anomalies of histories without times |
-| `overload` | the results of a run that ended in a storm of messages |
-| `failure_signs` | ranks anomalies, the worst first |
-| `replay` | repeats a run and compares the output |
-| `store`, `provenance` | manage run directories; identify the build that produced a run |
-| `streams` | random numbers: a stream for each purpose, from one seed |
-| `decode`, `errors` | parse and validate user files; errors that have an exit code |
-| `demo` | `make demo` |
+Each entry may import only from those below it; import-linter checks this (``pyproject.toml``).
 
-| folder | what |
+| module | purpose |
 |---|---|
+| `demos/` | `make demo` and `make fleet-demo` |
 | `cli/` | the commands |
+| `hunting/`, `serving/` | the random search for failures; the store in a browser |
+| `comparing/` | two campaigns side by side |
 | `campaigns/` | batches of runs with pass/fail criteria |
-| `shrinking/` | minimises a failing run |
-| `report/` | the HTML pages |
-| `sim/`, `live/` | simulated and real clusters |
+| `shrinking/` | minimizes a failing run |
+| `sim/`, `live/` | the environments: simulated and real clusters |
+| `running/` | one run: clients, fault injection, recording, checking, replay |
+| `report/` | renders a run or a history as HTML |
+| `diagnosis/` | derives the damage, the suspect and the likely cause from anomalies and a trace |
+| `storage/` | the store, and the files of a run |
+| `planning/` | from a specification and a seed to a validated plan |
 | `systems/` | adapters for third-party systems |
-| `accounts/` | the harness checks its own work |
-
-`campaign`, `conduct`, `entry`, `gate`, `search`, `spent` and `twin` are backward-compatible module aliases.
+| `runtime`, `user_input` | the interface for waiting and calling nodes; parsing of users' YAML |
+| `errors`, `old_imports` | errors that have an exit code; the import paths of earlier releases |
 """
+
+from harness import old_imports
+
+old_imports.install()

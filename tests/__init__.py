@@ -1,1 +1,1 @@
-"""What the project is held to. Each folder says in its first line what it is for."""
+"""The tests. Directories mirror those of the source; ``docs/`` runs the examples in the manual."""

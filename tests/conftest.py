@@ -9,6 +9,10 @@ from typing import Any
 import pytest
 from hypothesis import HealthCheck, settings
 
+from tests.command_line import call
+
+__all__ = ["call"]
+
 # a busy machine is no defect, so Hypothesis sets no deadline
 settings.register_profile("house", deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("house")

@@ -7,8 +7,8 @@
 | objects | the operations that may have happened, key by key, in columns |
 | engines | the interface of engines, and their table |
 | zones | engine: registers whose observed values were each written once, in linear time |
-| search | engine: registers that reuse values; a compiled search |
-| table, states | engine: any model, by its step function; a compiled search |
+| register_search | engine: registers that reuse values; a compiled search |
+| general_search, states | engine: any model, by its step function; a compiled search |
 | datatypes | engines: queues, stacks, sets, counters, locks and lists, without a search |
 | effects | the values that a register's operations expect and write, as numbers |
 | smallest, earliest | a minimal counterexample, and the shortest non-linearizable prefix |

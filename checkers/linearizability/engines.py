@@ -118,7 +118,7 @@ class Engine:
 
 ENGINES: dict[str, str] = {
     "zones": "checkers.linearizability.zones:ENGINE",
-    "search": "checkers.linearizability.search:ENGINE",
+    "search": "checkers.linearizability.register_search:ENGINE",
     "queue": "checkers.linearizability.datatypes.containers:QUEUE",
     "unordered-queue": "checkers.linearizability.datatypes.containers:UNORDERED_QUEUE",
     "priority-queue": "checkers.linearizability.datatypes.containers:PRIORITY_QUEUE",
@@ -127,7 +127,7 @@ ENGINES: dict[str, str] = {
     "mutex": "checkers.linearizability.datatypes.mutex:ENGINE",
     "append": "checkers.linearizability.datatypes.appends:ENGINE",
     "set": "checkers.linearizability.datatypes.sets:ENGINE",
-    "table": "checkers.linearizability.table:ENGINE",
+    "table": "checkers.linearizability.general_search:ENGINE",
 }
 """name -> ``module:attribute``, imported on first use"""
 

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from checkers.columns import Int64
-from checkers.linearizability import registers, search, table
+from checkers.linearizability import general_search, register_search, registers
 from checkers.linearizability.budget import Budget, BudgetExceededError
 from checkers.linearizability.earliest import first_impossible
 from checkers.linearizability.engines import CRASHED, INVALID, Engine, Objects, Part
@@ -74,12 +74,12 @@ def smallest(objects: Objects, model: Model, engine: Engine, position: int, budg
         return Smallest(position, _nearby(objects, model, position), states, Extent.NEARBY)
     numbers = part.numbers.tolist()
     if model.roles is not None:
-        impossible, states = search.dissect(_around(objects, position, part.numbers), budget)
+        impossible, states = register_search.dissect(_around(objects, position, part.numbers), budget)
         return Smallest(position, numbers, list(map(thaw, states)), Extent.WHOLE, impossible)
     some = engine.states and engine.states(objects, position)
     if some is not None:
         return Smallest(position, numbers, list(map(thaw, some)), Extent.SOME)
-    found = table.decide(part.objects, model, budget.counted(EFFORT))
+    found = general_search.decide(part.objects, model, budget.counted(EFFORT))
     ended = part.objects.end[part.objects.end != CRASHED]
     position = int(found.position[0] if found.status[0] == INVALID else ended.max())
     return Smallest(position, numbers, _states(part.objects, model, position, budget), Extent.ELEMENTS)
@@ -179,7 +179,7 @@ def _nearby(objects: Objects, model: Model, position: int) -> list[int]:
 def _states(objects: Objects, model: Model, position: int, budget: Budget) -> list[Any]:
     """Return the object's possible states just before ``position``, or [] if the budget runs out."""
     try:
-        found = table.states_before(objects, model, position, budget.counted(EFFORT))
+        found = general_search.states_before(objects, model, position, budget.counted(EFFORT))
     except BudgetExceededError:
         return []
     return list(map(thaw, found))

@@ -3,15 +3,20 @@
 | module | what |
 |---|---|
 | `campaign` | parses a campaign file and expands it into a list of runs (the plan) |
-| `conduct` | executes the plan and resumes it after an interruption |
+| `runner` | executes the plan and resumes it after an interruption |
 | `jobs` | executes runs in parallel |
 | `processes`, `dask_cluster` | worker pools: local, or on a Dask cluster |
 | `limits` | time and memory limits for simulated runs |
 | `journal_entry` | one line of the journal `runs.jsonl` |
-| `known`, `recurrence` | earlier failures, and whether they still reproduce |
-| `odds` | confidence bounds on the failure rate |
-| `caught` | which planted bugs the runs caught |
+| `known_failures`, `recurrence` | earlier failures, and whether they still reproduce |
+| `failure_rate` | confidence bounds on the failure rate |
+| `expected_bugs` | which planted bugs the runs caught |
 | `gate` | the conditions under which a campaign passes |
-| `summary`, `junit` | the result as Markdown and as JUnit's XML |
+| `markdown_summary`, `junit` | the result as Markdown and as JUnit's XML |
+| `html_report` | the result as an HTML page |
+| `matrix_labels` | labels such as `nodes=3` for the cells of a parameter matrix |
+| `recovery_calibration` | measures how long a system takes to recover from a fault |
+| `tried` | which faults and workloads a hunt has covered |
+| `fleet_advice` | recommends a cluster for a fleet of agents, and builds the campaign that tests it |
 | `display` | the progress on a terminal |
 """

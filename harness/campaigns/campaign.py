@@ -16,11 +16,11 @@ import msgspec
 from checkers import registry as checkers
 from harness.campaigns.gate import LIMITS, Gate
 from harness.campaigns.limits import Limits
-from harness.campaigns.settings import settings
-from harness.decode import decode, load_yaml
+from harness.campaigns.matrix_labels import settings
 from harness.errors import UsageError, nearest
-from harness.spec import INTERVAL_S, EnvName, RunSpec, known
-from harness.vary import varied
+from harness.planning.random_settings import varied
+from harness.planning.spec import INTERVAL_S, EnvName, RunSpec, known
+from harness.user_input import decode, load_yaml
 from nemeses import registry as nemeses
 from nemeses.fault import Fault, Trigger
 from nodes.systems import SYSTEMS
@@ -72,7 +72,7 @@ class Campaign(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     signs: list[str] | None = None
     vary: bool = False
     """Whether to randomise unspecified network, disk, timeout, cluster and client settings per seed
-    (harness/vary.py).
+    (harness/planning/random_settings.py).
     """
     keep: Keep = "failing"
     baseline: bool = True
@@ -106,8 +106,7 @@ class Planned(msgspec.Struct, frozen=True):
     spec: RunSpec
     signs: list[str] = []
     setting: str = ""
-    """the settings in which the run's cell differs from the other cells of the matrix (harness/campaigns/settings.py)
-    """
+    """the settings in which the run's cell differs from the other cells of the matrix"""
 
 
 _SPEC_FIELDS = tuple(f for f in RunSpec.__struct_fields__ if f not in FIXED)

@@ -23,8 +23,8 @@ from harness.campaigns.jobs import DiedError, Failure, Job, guarded, make, write
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.processes import Processes
 from harness.errors import UsageError, one_line
-from harness.provenance import made_by, own_files
-from harness.store import DROPPED, RESULTS_FILE, RUN_FILE
+from harness.storage.provenance import made_by, own_files
+from harness.storage.store import DROPPED, RESULTS_FILE, RUN_FILE
 
 CONNECT_S = 10
 """how long the scheduler may take to answer, and then the first worker to come"""

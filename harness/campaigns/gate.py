@@ -7,7 +7,7 @@ from typing import Annotated
 
 import msgspec
 
-from harness.campaigns.caught import describe, hunts
+from harness.campaigns.expected_bugs import describe, hunts
 from harness.campaigns.journal_entry import Entry, Figures, figures
 from harness.campaigns.recurrence import Recurrence
 from harness.errors import FAILED, INVALID, OK, UNKNOWN, USAGE, VERDICT_CODES

@@ -17,12 +17,13 @@ from typing import Any, Protocol, Self
 import msgspec
 
 from harness.campaigns.campaign import Keep, Planned
-from harness.campaigns.journal_entry import Bite, Entry, convergence_s, recovery_s, why
+from harness.campaigns.journal_entry import Bite, Entry, convergence_s, recovery_s
 from harness.campaigns.limits import Limits, SpentError, within
+from harness.diagnosis.run_summary import why
+from harness.diagnosis.severity import signs
 from harness.errors import UsageError
-from harness.failure_signs import signs
-from harness.history_npz import TWIN
-from harness.store import DROPPED, RESULTS_FILE, write_sums
+from harness.storage.history_cache import TWIN
+from harness.storage.store import DROPPED, RESULTS_FILE, write_sums
 
 PATIENCE_S = 60.0
 TRIES = 3
@@ -53,7 +54,7 @@ class Failure(msgspec.Struct, frozen=True):
 
 def make(job: Job, folder: Path) -> Entry:
     """Execute one run in ``folder`` and return its journal entry."""
-    from harness.run import execute  # noqa: PLC0415 (what executes imports every environment)
+    from harness.running.run import execute  # noqa: PLC0415 (what executes imports every environment)
 
     folder.mkdir(parents=True, exist_ok=True)
     spec = job.planned.spec

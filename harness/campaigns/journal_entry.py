@@ -13,13 +13,11 @@ from typing import Any, Literal
 import msgspec
 
 from checkers.result import Result, Verdict
-from harness.failure_signs import worst_first
+from harness.diagnosis.run_summary import MORE, convergence
+from harness.diagnosis.run_summary import why as why  # noqa: PLC0414  programs import it from here
 from nemeses.words import count
 
-WHY_MAX = 2000
 BRIEF_MAX = 200
-MORE = " \u2026"
-"""marks where a text was cut"""
 
 
 class Bite(msgspec.Struct):
@@ -165,24 +163,6 @@ def figures(entries: Iterable[Entry], started: str = "") -> Figures:
     return total
 
 
-def why(results: Sequence[Result], verdict: Verdict) -> str:
-    """Explain a run's verdict briefly: by its worst anomaly, or else by the reason that a checker gave.
-
-    For a valid run, return either "" or a warning that the run tested no leader change.
-    """
-    from harness.report import words  # noqa: PLC0415 (it imports the pages)
-
-    if verdict == "invalid" and (found := worst_first(results)):
-        result, worst = found[0]
-        damage = words.meaning(str(worst.data.get("kind", ""))) or words.meaning(worst.type)
-        text = ". ".join(part for part in (damage, worst.explanation) if part) or result.why
-        return f"{result.checker}: {shorten(text, WHY_MAX, placeholder=MORE)}"
-    for result in results:
-        if result.verdict == verdict and (verdict != "valid" or result.checker == "takeover") and result.why:
-            return f"{result.checker}: {shorten(result.why, WHY_MAX, placeholder=MORE)}"
-    return ""
-
-
 def warnings(entries: Iterable[Entry]) -> list[str]:
     """Summarize the warnings from valid runs, one per line, merging those that differ only in their numbers."""
     kinds: dict[str, list[Entry]] = {}
@@ -193,12 +173,6 @@ def warnings(entries: Iterable[Entry]) -> list[str]:
         f"warning in {count(len(runs), 'valid run')}, first in {runs[0].folder}: {runs[0].why}"
         for runs in kinds.values()
     ]
-
-
-def convergence(results: Sequence[Result]) -> dict[str, Any]:
-    """Return quantiles of how long updates took to reach each member: ``lag_ms``, and ``lag_without_faults_ms``."""
-    found = next((r.coverage for r in results if r.checker == "spreading"), {})
-    return {name: lags for name in ("lag_ms", "lag_without_faults_ms") if (lags := found.get(name))}
 
 
 def convergence_s(results: Sequence[Result]) -> float | None:

@@ -8,11 +8,11 @@
 | `init`, `cluster` | commands that create an example project or a cluster for experiments |
 | `advise`, `fleet` | commands that size and operate a cluster for coordinating agents |
 | `catalogue` | the command `list` |
-| `judging` | selects and runs the checkers for `check` |
+| `check_request`, `checker_choice` | selects and runs the checkers for `check` |
 | `inference` | infers the workload or model of a history from its operations |
 | `aliases` | names of models and workloads in other tools |
 | `histories` | reads the history of a file or a run's folder |
-| `starter` | the files that `init` writes |
+| `init_templates` | the files that `init` writes |
 | `common` | shared options, and how a verdict is printed |
 | `plain_arguments` | parses simple command lines without typer, which starts slowly |
 
@@ -41,7 +41,7 @@ import typer
 
 from harness.cli.common import DEFAULT_STORE, say, say_error
 from harness.errors import FAILED, INTERRUPTED, USAGE, HarnessError, UsageError, one_line
-from harness.store import utc_now, write_atomic
+from harness.storage.store import utc_now, write_atomic
 
 # command -> its module, in the order in which help lists them
 COMMANDS = {
@@ -91,7 +91,7 @@ def app_of(argv: Sequence[str]) -> typer.Typer:
 
 def _say_version(asked: bool) -> None:
     if asked:
-        from harness.provenance import made_by  # noqa: PLC0415 (it reads all sources)
+        from harness.storage.provenance import made_by  # noqa: PLC0415 (it reads all sources)
 
         say(" ".join(f"{what} {which}" for what, which in made_by().items()))
         raise typer.Exit

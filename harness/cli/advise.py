@@ -8,11 +8,11 @@ from typing import Annotated
 import msgspec
 import typer
 
-from harness.advice import Requirements, campaign
-from harness.advice import advise as advised
+from harness.campaigns.fleet_advice import Requirements, campaign
+from harness.campaigns.fleet_advice import advise as advised
 from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say
 from harness.errors import UsageError
-from harness.store import write_atomic
+from harness.storage.store import write_atomic
 
 
 def register(app: typer.Typer) -> None:

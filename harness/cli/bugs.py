@@ -11,14 +11,14 @@ from typing import Annotated
 import typer
 
 from harness.campaigns.campaign import Overrides, load, plan
-from harness.campaigns.caught import Hunt, hunts
-from harness.campaigns.conduct import Conductor
 from harness.campaigns.display import progress
+from harness.campaigns.expected_bugs import Hunt, hunts
 from harness.campaigns.journal_entry import Entry
+from harness.campaigns.runner import Conductor
 from harness.cli.catalogue import columns
+from harness.cli.checker_choice import checkers_of
 from harness.cli.common import DEFAULT_STORE, StoreOption, console, open_store, say
 from harness.cli.histories import load as load_history
-from harness.cli.judging import checkers_of
 from harness.cli.run import check_plan
 from harness.errors import UsageError, nearest
 from nodes.description import System

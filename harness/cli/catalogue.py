@@ -11,7 +11,7 @@ import typer
 
 from harness.cli.common import say
 from harness.errors import FAILED, UsageError, nearest, refused_file
-from harness.store import write_atomic
+from harness.storage.store import write_atomic
 from workloads.options import Option
 
 Rows = list[tuple[str, ...]]
@@ -24,7 +24,7 @@ def register(app: typer.Typer) -> None:
 
 
 def _systems() -> Rows:
-    from harness.systems.registry import adapters  # noqa: PLC0415
+    from harness.planning.system_registry import adapters  # noqa: PLC0415
     from nodes.systems import SYSTEMS  # noqa: PLC0415 (imported lazily)
 
     served = {name: system.requests for name, system in SYSTEMS.items()}

@@ -6,7 +6,7 @@ import os
 import sys
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, NamedTuple
+from typing import Annotated
 
 import msgspec
 import typer
@@ -16,44 +16,10 @@ from checkers.kernels import COMPILED
 from checkers.memory import peak_mb
 from checkers.result import Result, merge
 from harness.cli.aliases import checker_of_model, named
+from harness.cli.check_request import Found, Request
 from harness.cli.common import say, say_results
 from harness.cli.histories import FORMATS
 from harness.errors import VERDICT_CODES, UsageError, nearest
-
-if TYPE_CHECKING:
-    from checkers.columns import History
-
-
-class Request(NamedTuple):
-    """The arguments of ``splitbrain check``."""
-
-    history: Path
-    model: str | None = None
-    workload: str | None = None
-    form: str = AUTO
-    trace: Path | None = None
-    engine: str | None = None
-    budget_s: float | None = None
-    budget_mb: float | None = None
-    option: list[str] | None = None
-    report: Path | None = None
-
-
-class Found(NamedTuple):
-    """The result of a check. ``path``: the file that was judged; ``operations``: the number of operations that
-    clients invoked.
-    """
-
-    path: Path
-    checkers: tuple[str, ...]
-    results: list[Result]
-    operations: int
-    load_s: float
-    check_s: float
-    notes: tuple[str, ...] = ()
-    """what was assumed or left out when the file was read"""
-    history: History | None = None
-    trace: Path | None = None
 
 
 def register(app: typer.Typer) -> None:
@@ -122,7 +88,7 @@ def check(
     if report is not None:
         check_report_path(report)
     request = Request(history, model, workload, format, trace, engine, budget_s, budget_mb, option, report)
-    from harness.cli.judging import judge  # noqa: PLC0415 (it needs numpy, which the other commands do not)
+    from harness.cli.checker_choice import judge  # noqa: PLC0415 (it needs numpy, which the other commands do not)
 
     found = judge(request)
     if json:

@@ -13,7 +13,7 @@ import typer
 
 from harness.cli.common import DEFAULT_STORE, StoreOption, console, say
 from harness.errors import UsageError, nearest, one_line
-from harness.store import slug
+from harness.storage.store import slug
 
 if TYPE_CHECKING:
     from rich.table import Table

@@ -12,7 +12,7 @@ import typer
 
 from checkers.result import Result, Verdict
 from harness.errors import UsageError
-from harness.store import Store
+from harness.storage.store import Store
 
 if TYPE_CHECKING:
     from rich.console import Console

@@ -47,8 +47,8 @@ def compare(
     from harness.cli.run import check_output  # noqa: PLC0415
     from harness.comparing import sentences  # noqa: PLC0415
     from harness.comparing.comparison import compare as compared  # noqa: PLC0415
+    from harness.comparing.html_report import comparison_report  # noqa: PLC0415
     from harness.comparing.sides import side  # noqa: PLC0415
-    from harness.report.comparison import comparison_report  # noqa: PLC0415
 
     if report is not None:
         check_output(report, "--report")

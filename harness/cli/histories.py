@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from checkers import formats
 from checkers.history import MalformedHistoryError
 from harness.errors import UsageError, refused_file
-from harness.history_npz import HISTORY, TWIN, read_run
+from harness.storage.history_cache import HISTORY, TWIN, read_run
 
 if TYPE_CHECKING:
     from checkers.columns import History

@@ -10,13 +10,13 @@ from typing import Annotated
 
 import typer
 
-from harness.campaigns.known import of_systems, remember
+from harness.campaigns.known_failures import of_systems, remember
 from harness.cli.common import DEFAULT_STORE, STYLES, StoreOption, console, open_store, say
-from harness.cli.places import DaskOption, place_of
+from harness.cli.dask_option import DaskOption, place_of
 from harness.cli.run import say_known
 from harness.cli.shrink import CAMPAIGN_S, say_failures, shrink_failures
 from harness.cli.test import one_of_envs, options, spec_of
-from harness.store import slug, utc_now
+from harness.storage.store import slug, utc_now
 from nemeses.words import count
 
 SHARE = 0.25
@@ -74,11 +74,11 @@ def hunt(
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
     """Run random tests, minimize the first failure of each kind, write a report, and return the exit code."""
+    from harness.campaigns.html_report import campaign_report  # noqa: PLC0415
     from harness.hunting.display import HuntProgress, lines  # noqa: PLC0415 (after the arguments)
     from harness.hunting.hunter import Bounds, Hunter  # noqa: PLC0415
     from harness.hunting.space import measured, search_space, without_unsupported  # noqa: PLC0415
-    from harness.report import campaign_report  # noqa: PLC0415
-    from harness.systems.registry import described  # noqa: PLC0415
+    from harness.planning.system_registry import described  # noqa: PLC0415
     from nodes.systems import SYSTEMS  # noqa: PLC0415
 
     simulated = binary is None and system in SYSTEMS

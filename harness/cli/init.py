@@ -8,8 +8,8 @@ from typing import Annotated
 import typer
 
 from harness.cli.common import say
+from harness.cli.init_templates import FILES, INSTALLED, OWN_WORKLOAD
 from harness.cli.installed import origin, wheel_command
-from harness.cli.starter import FILES, INSTALLED, OWN_WORKLOAD
 from harness.errors import UsageError, refused_file
 
 

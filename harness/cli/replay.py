@@ -10,14 +10,14 @@ from typing import Annotated, Any
 import typer
 
 from checkers.result import SEVERITY, Verdict
-from harness.campaigns.conduct import read_state
+from harness.campaigns.runner import read_state
 from harness.cli.common import DEFAULT_STORE, STYLES, StoreOption, open_store, say
 from harness.cli.test import one_of_envs
 from harness.errors import FAILED, VERDICT_CODES, UsageError
-from harness.replay import Difference, Replayed, changed_files, load_spec
-from harness.replay import replay as again
-from harness.spec import EnvName
-from harness.store import RUN_FILE, Store
+from harness.planning.spec import EnvName
+from harness.running.replay import Difference, Replayed, changed_files, load_spec
+from harness.running.replay import replay as again
+from harness.storage.store import RUN_FILE, Store
 
 TIMES_MAX = 1000
 SECOND = 1_000_000_000

@@ -9,7 +9,7 @@ import typer
 
 from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say
 from harness.errors import UsageError
-from harness.store import RUN_FILE
+from harness.storage.store import RUN_FILE
 
 
 def register(app: typer.Typer) -> None:
@@ -23,7 +23,8 @@ def report(
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
     """Regenerate the HTML report of a run or campaign, and print its path."""
-    from harness.report import campaign_report, run_report  # noqa: PLC0415
+    from harness.campaigns.html_report import campaign_report  # noqa: PLC0415
+    from harness.report import run_report  # noqa: PLC0415
 
     found = open_store(store).find(folder)
     if not (found / RUN_FILE).is_file():

@@ -13,21 +13,21 @@ import msgspec
 import typer
 
 from harness.campaigns.campaign import Overrides, Planned, load, plan
-from harness.campaigns.conduct import Conductor, State
 from harness.campaigns.display import progress
+from harness.campaigns.failure_rate import odds
 from harness.campaigns.gate import LIMITS, Judgement
 from harness.campaigns.journal_entry import warnings
-from harness.campaigns.known import of_systems, remember, tries
-from harness.campaigns.odds import odds
-from harness.campaigns.summary import bite_text
+from harness.campaigns.known_failures import of_systems, remember, tries
+from harness.campaigns.markdown_summary import bite_text
+from harness.campaigns.runner import Conductor, State
 from harness.cli.common import DEFAULT_STORE, STYLES, StoreOption, console, open_store, say, say_error
-from harness.cli.places import DaskOption, place_of
+from harness.cli.dask_option import DaskOption, place_of
 from harness.cli.shrink import say_failures, shrink_failures
 from harness.cli.test import one_of_envs
 from harness.errors import UsageError, one_line
-from harness.spec import EnvName
-from harness.store import utc_now, write_atomic
-from harness.subject import Subject
+from harness.planning.spec import EnvName
+from harness.planning.subject import Subject
+from harness.storage.store import utc_now, write_atomic
 from nemeses.words import count
 
 
@@ -177,8 +177,8 @@ def say_refused(state: State, campaign: Path) -> None:
 
 def check_plan(planned: list[Planned], source: str) -> None:
     """Raise UsageError if any planned run is misconfigured. Runs that differ only in seed are checked once."""
-    from harness.options import check_read  # noqa: PLC0415 (imports every system)
-    from harness.plan import checked  # noqa: PLC0415 (imports every environment)
+    from harness.planning.options import check_read  # noqa: PLC0415 (imports every system)
+    from harness.planning.plan import checked  # noqa: PLC0415 (imports every environment)
 
     done: dict[str, Subject] = {}
     for run in planned:
@@ -240,6 +240,6 @@ def _seeds(planned: list[Planned]) -> str:
 
 
 def _report(folder: Path) -> Path:
-    from harness.report import campaign_report  # noqa: PLC0415
+    from harness.campaigns.html_report import campaign_report  # noqa: PLC0415
 
     return campaign_report(folder)

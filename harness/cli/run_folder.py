@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from harness.store import RUN_FILE
+from harness.storage.store import RUN_FILE
 
 if TYPE_CHECKING:
     from workloads.port import Workload
@@ -17,7 +17,7 @@ def is_run(folder: Path) -> bool:
 
 def workload_of(folder: Path) -> Workload | None:
     """Return the workload of a run; None if it is not installed."""
-    from harness.replay import load_spec  # noqa: PLC0415 (imported lazily)
+    from harness.running.replay import load_spec  # noqa: PLC0415 (imported lazily)
     from workloads import registry as workloads  # noqa: PLC0415
 
     try:
@@ -28,7 +28,7 @@ def workload_of(folder: Path) -> Workload | None:
 
 def options_of(folder: Path) -> dict[str, Any]:
     """Return the options that the run gave to its checkers."""
-    from harness.replay import load_spec  # noqa: PLC0415
+    from harness.running.replay import load_spec  # noqa: PLC0415
 
     spec = load_spec(folder)[0]
     workload = workload_of(folder)
@@ -43,7 +43,7 @@ def options_of(folder: Path) -> dict[str, Any]:
 def _roles(system: str) -> dict[str, str]:
     """Return checker options giving the system's names for "leader" and "term". The default is Raft's terminology."""
     try:
-        from harness.subject import role_options  # noqa: PLC0415
+        from harness.planning.subject import role_options  # noqa: PLC0415
         from nodes.systems import SYSTEMS  # noqa: PLC0415
     except ImportError:  # a plug-in whose driver is not installed
         return {}

@@ -13,16 +13,16 @@ from typing import Annotated
 import typer
 
 from harness.campaigns.journal_entry import Entry
-from harness.campaigns.known import first_of_each_kind
+from harness.campaigns.known_failures import first_of_each_kind
 from harness.cli.common import DEFAULT_STORE, StoreOption, console, open_store, say
 from harness.cli.replay import run_folder
 from harness.errors import VERDICT_CODES, HarnessError, UsageError
-from harness.replay import load_spec
+from harness.planning.spec import RunSpec
 from harness.report import run_headline, run_report
+from harness.running.replay import load_spec
 from harness.shrinking.regression import FILE
 from harness.shrinking.search import REPEATS
 from harness.shrinking.search import shrink as make_small
-from harness.spec import RunSpec
 from nemeses.words import count
 
 

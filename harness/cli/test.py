@@ -13,10 +13,10 @@ import typer
 import yaml
 
 from harness.cli.common import DEFAULT_STORE, StoreOption, console, open_store, say, say_results
-from harness.decode import decode, in_words, read_text
 from harness.errors import VERDICT_CODES, UsageError, nearest, one_line
-from harness.spec import SECOND, EnvName, RunSpec, known
-from harness.store import slug
+from harness.planning.spec import SECOND, EnvName, RunSpec, known
+from harness.storage.store import slug
+from harness.user_input import decode, in_words, read_text
 from nemeses.schedule import Schedule, parse_yaml
 from nemeses.strict_yaml import StrictLoader
 
@@ -164,10 +164,10 @@ def one_run(
 
 def make_run(spec: RunSpec, store: Path) -> int:
     """Execute a run in a new folder under ``store``, print the outcome, and return the exit code."""
-    from harness.options import check_read  # noqa: PLC0415 (imports every system)
-    from harness.plan import make_plan  # noqa: PLC0415 (imports every environment)
+    from harness.planning.options import check_read  # noqa: PLC0415 (imports every system)
+    from harness.planning.plan import make_plan  # noqa: PLC0415 (imports every environment)
     from harness.report import run_headline  # noqa: PLC0415 (imported lazily)
-    from harness.run import execute  # noqa: PLC0415 (imports every environment)
+    from harness.running.run import execute  # noqa: PLC0415 (imports every environment)
 
     planned = make_plan(spec)
     check_read([planned])

@@ -6,4 +6,5 @@
 | `comparison` | the compared metrics, and the result for each |
 | `blocks` | the statistical test, which assumes no distribution |
 | `sentences` | the comparison in words |
+| `html_report` | the comparison as an HTML page |
 """

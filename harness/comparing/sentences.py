@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from harness.campaigns.odds import said
+from harness.campaigns.failure_rate import said
 from harness.comparing.comparison import Answer, Comparison
 from nemeses.words import count, listing
 

@@ -13,11 +13,11 @@ from typing import Any
 
 import msgspec
 
-from harness.campaigns.conduct import read_journal, read_state
 from harness.campaigns.journal_entry import Entry
-from harness.decode import load_yaml
+from harness.campaigns.runner import read_journal, read_state
 from harness.errors import UsageError, nearest
-from harness.store import CAMPAIGN_FILE, RUN_FILE, Store
+from harness.storage.store import CAMPAIGN_FILE, RUN_FILE, Store
+from harness.user_input import load_yaml
 
 _CHOICE = re.compile(r"(?P<campaign>.+?):(?P<field>[A-Za-z_][\w.-]*)=(?P<value>.*)", re.DOTALL)
 

@@ -11,8 +11,8 @@ from rich.live import Live
 from rich.text import Text
 
 from harness.campaigns.display import COLOURS, run_line, surprising
+from harness.campaigns.failure_rate import odds
 from harness.campaigns.journal_entry import Entry, figures, warnings
-from harness.campaigns.odds import odds
 from harness.campaigns.tried import Tried
 from harness.hunting.space import SearchSpace, tried
 from nemeses.words import count

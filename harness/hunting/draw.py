@@ -7,9 +7,9 @@ from collections.abc import Container
 import msgspec
 
 from harness.hunting.space import SearchSpace
-from harness.spec import RunSpec
-from harness.streams import Stream, Streams
-from harness.vary import varied
+from harness.planning.random_settings import varied
+from harness.planning.random_streams import Stream, Streams
+from harness.planning.spec import RunSpec
 from nemeses import registry as nemeses
 from nemeses.draws import weighted
 from nemeses.family import LIFE, MESSAGES, MOTION

@@ -8,15 +8,15 @@ from collections.abc import Container, Sequence
 import msgspec
 
 from harness.campaigns.campaign import Campaign, Planned
-from harness.campaigns.conduct import Conductor, Progress
 from harness.campaigns.gate import Gate, Judgement
 from harness.campaigns.jobs import Place
-from harness.campaigns.known import Failure, families, settings
+from harness.campaigns.known_failures import Failure, families, settings
+from harness.campaigns.runner import Conductor, Progress
 from harness.campaigns.tried import Tried
 from harness.hunting.draw import drawn
 from harness.hunting.space import SearchSpace, tried
-from harness.spec import RunSpec
-from harness.store import Store
+from harness.planning.spec import RunSpec
+from harness.storage.store import Store
 
 
 class Bounds(msgspec.Struct, frozen=True):

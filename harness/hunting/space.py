@@ -9,14 +9,14 @@ from pathlib import Path
 import msgspec
 
 from harness.campaigns.journal_entry import Entry, why
-from harness.campaigns.recovery import measured_s, recovery_s
+from harness.campaigns.recovery_calibration import measured_s, recovery_s
 from harness.campaigns.tried import Tried
 from harness.errors import HarnessError, UsageError, one_line
-from harness.judgement import UNREADABLE
-from harness.plan import checked, looked_up
-from harness.spec import RunSpec
-from harness.systems.registry import described
-from harness.vary import NODES_MAX
+from harness.planning.plan import checked, looked_up
+from harness.planning.random_settings import NODES_MAX
+from harness.planning.spec import RunSpec
+from harness.planning.system_registry import described
+from harness.running.checking import UNREADABLE
 from nemeses import registry as nemeses
 from workloads import registry as workloads
 
@@ -95,7 +95,7 @@ def without_unsupported(space: SearchSpace) -> SearchSpace:
     A trial is needed because request names are ambiguous: both counters and sets use ``add``, for example. If no
     trial reports a leader, faults triggered by leader elections are removed too.
     """
-    from harness.run import execute  # noqa: PLC0415 (imports every environment)
+    from harness.running.run import execute  # noqa: PLC0415 (imports every environment)
 
     fit, led, reason = [], False, ""
     for workload in space.workloads:

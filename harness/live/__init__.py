@@ -15,7 +15,7 @@ them.
 | `members/` | control of a single node, in any environment |
 | `links/` | network links between nodes, and their faults |
 | `processes/`, `containers/`, `hosts/` | the environments for built-in systems |
-| `foreign/` | the environments for third-party systems |
+| `third_party/` | the environments for third-party systems |
 | `faults/` | faults of real machines: disks, clocks, packet filters, memory, power |
 | `remote/` | other machines: run a script, copy a file, install what a node needs |
 """

@@ -12,7 +12,6 @@ from typing import Any
 
 import msgspec
 
-from harness.caller import expel, farewell
 from harness.errors import UsageError
 from harness.live import settings
 from harness.live.errors import OutOfReachError, StartError
@@ -31,10 +30,11 @@ from harness.live.members.services import services
 from harness.live.members.state import MemberState
 from harness.live.runtime import LiveRuntime
 from harness.live.trace import Event, Follower, Line
-from harness.roster import Roster
-from harness.spec import SECOND
-from harness.streams import Streams
-from harness.subject import Subject
+from harness.planning.random_streams import Streams
+from harness.planning.spec import SECOND
+from harness.planning.subject import Subject
+from harness.running.caller import expel, farewell
+from harness.running.membership_changes import Roster
 from harness.systems.port import UNANSWERED, UNSERVED
 from nemeses.disk import LOST
 from nemeses.port import Damage, DiskTrouble, Lie, Link, LinkCount, LinkRule, NodeState

@@ -11,10 +11,10 @@ from typing import Any, BinaryIO
 import msgspec
 
 from checkers.record import TraceEvent
-from harness.environment import Observer
 from harness.live.cluster import Hear, LiveCluster
 from harness.live.trace import Line, merged
-from harness.subject import Subject
+from harness.planning.environment import Observer
+from harness.planning.subject import Subject
 
 Open = Callable[[Subject, Path, Hear], AbstractAsyncContextManager[LiveCluster]]
 """makes a cluster for a run's folder, without starting its members; raises StartError, UsageError"""
@@ -69,7 +69,7 @@ def drive(
     """Run ``main`` on a real cluster, write the merged trace to ``trace``, and return the run's statistics.
 
     ``early`` receives events as they arrive. ``observers`` receive them in time order after the run. This function
-    implements ``harness.environment.Drive``.
+    implements ``harness.planning.environment.Drive``.
     """
 
     def hear(node: str, line: Line) -> None:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import msgspec
 
-from harness.decode import decode
 from harness.errors import UsageError
 from harness.live.links.stdio_network import Latency
-from harness.spec import RunSpec
+from harness.planning.spec import RunSpec
+from harness.user_input import decode
 
 INIT_TIMEOUT_S = 10.0
 

@@ -1,10 +1,8 @@
-"""The HTML report of a run or a campaign: one self-contained file that opens from disk without a network.
+"""The HTML report of a run or a history: one self-contained file that opens from disk without a network.
 
 | module | what |
 |---|---|
-| `run`, `campaign`, `history` | the report of a run, of a campaign, and of a standalone history |
-| `comparison` | the page of two campaigns side by side |
-| `store` | the pages for browsing stored results |
+| `run`, `history` | the report of a run, and of a standalone history |
 | `folder` | reads a run's folder, even if the harness was killed |
 | `case` | a report's input: history, checker results and run metadata |
 | `page` | renders that input as HTML |
@@ -19,7 +17,7 @@
 | `logs` | which members held an entry of the log, and had synced it |
 | `anomalies` | prepares anomalies for display |
 | `rows` | formats an anomaly's evidence as table rows |
-| `timeline` | the small timeline of an anomaly |
+| `anomaly_timeline` | the small timeline of an anomaly |
 | `cycle` | a cycle of transactions as a picture |
 | `scene` | a diagram of node activity at the time of a failure |
 | `suspected_node` | the node that gave the wrong answer, and its role at that time |
@@ -31,7 +29,6 @@
 | `operations` | the operations of a history, even a malformed one |
 | `columns` | operations as compact columns for the browser |
 | `usage` | what each node stored and sent |
-| `words` | values, times, numbers and anomaly types in words |
 | `assets` | puts templates, style and script into one file |
 
 Data from the system under test is untrusted: templates escape it, and JavaScript inserts it only as text.
@@ -40,8 +37,10 @@ The Content Security Policy allows only the bundled script, identified by its ha
 
 from __future__ import annotations
 
-from harness.report.campaign import campaign_report
+from harness import old_imports
 from harness.report.history import history_headline, history_report
 from harness.report.run import run_headline, run_report
 
-__all__ = ["campaign_report", "history_headline", "history_report", "run_headline", "run_report"]
+__all__ = ["history_headline", "history_report", "run_headline", "run_report"]
+
+__getattr__ = old_imports.attributes_of(__name__)

@@ -14,8 +14,9 @@ import msgspec
 from checkers.record import TraceEvent
 from checkers.requests import ENTRIES
 from checkers.result import Anomaly, Result
-from harness.failure_signs import worst_first
-from harness.report import words
+from harness.diagnosis import words
+from harness.diagnosis.severity import worst_first
+from harness.report.anomaly_timeline import Band, Tick, lay_out
 from harness.report.case import Case
 from harness.report.cycle import Ring, ring
 from harness.report.faults import Fault
@@ -31,7 +32,6 @@ from harness.report.rows import (
 )
 from harness.report.silence import SILENCES, silent_since
 from harness.report.suspected_faults import relevance_key, suspects
-from harness.report.timeline import Band, Tick, lay_out
 
 ROWS_MAX = 60
 ANOMALIES_MAX = 200
@@ -270,7 +270,7 @@ def _times(
 ) -> list[int]:
     """Return the start and end times of the operations, trace events and faults that the anomaly cites."""
     times = [time for o in ordered for time in (o.invoke.time, end_time(o))]
-    # Skip leader-change events that harness/leaders.py attached as context: they are not evidence.
+    # Skip leader-change events that harness/diagnosis/leader_changes.py attached as context: they are not evidence.
     times += [event.time for event in traced if not (ordered and "leaders" in anomaly.data)]
     return times + [time for f in cited_faults for time in (f.start, f.stop) if time is not None]
 

@@ -8,7 +8,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from harness.store import write_atomic
+from harness.storage.store import write_atomic
 
 if TYPE_CHECKING:
     from jinja2 import Environment

@@ -10,7 +10,7 @@ import msgspec
 
 from checkers.columns import NIL, History
 from checkers.result import Result
-from harness.report import words
+from harness.diagnosis import words
 from harness.report.operations import Operations, last_time
 from nodes.description import LED, Roles
 

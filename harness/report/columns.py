@@ -30,7 +30,7 @@ import msgspec
 import numpy as np
 
 from checkers.columns import NIL, OK, Column, History, Int64
-from harness.report import words
+from harness.diagnosis import words
 from harness.report.operations import Chosen, Operations
 
 VALUE_CHARS_OF_WITNESSES = 2000

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from harness.report import words
+from harness.diagnosis import words
 from harness.report.anomalies import View, sentence
 from harness.report.faults import Fault
 from harness.report.rows import answered_by, end_time, trace_words

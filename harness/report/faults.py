@@ -15,7 +15,7 @@ import msgspec
 import checkers.faults
 import checkers.runs.bite
 from checkers.result import Result
-from harness.report import words
+from harness.diagnosis import words
 from harness.report.case import Case
 from harness.report.operations import of_nemesis
 from nemeses import registry

@@ -16,8 +16,8 @@ from checkers.history import Op
 from checkers.record import TraceEvent
 from checkers.result import Result
 from harness.errors import UsageError
-from harness.history_npz import read_run
-from harness.spec import RunSpec
+from harness.planning.spec import RunSpec
+from harness.storage.history_cache import read_run
 
 
 class Run(msgspec.Struct):

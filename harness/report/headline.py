@@ -12,8 +12,8 @@ from collections.abc import Callable, Sequence
 import msgspec
 
 from checkers.result import Result
-from harness.failure_signs import signs, worst_first
-from harness.report import words
+from harness.diagnosis import words
+from harness.diagnosis.severity import signs, worst_first
 from harness.report.anomalies import UNDATED, View, count_of_type, sentence, sentences
 from harness.report.case import Case
 from harness.report.faults import Fault

@@ -11,8 +11,8 @@ import numpy as np
 from checkers.columns import NEMESIS, History
 from checkers.faults import PHASE, faults
 from checkers.result import Result, merge
-from harness import untimed
-from harness.report import assets, page, words
+from harness.diagnosis import untimed, words
+from harness.report import assets, page
 from harness.report.case import Case
 from harness.report.folder import nodes_in
 from harness.report.operations import Operations, last_time, of_nemesis, rows

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from harness.report import words
+from harness.diagnosis import words
 from harness.report.anomalies import View
 from harness.report.roles import LOOKS
 from harness.report.suspicion import Evidence, Suspicion

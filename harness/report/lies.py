@@ -10,7 +10,7 @@ import msgspec
 from checkers.byzantine.evidence import Guilty
 from checkers.byzantine.statement import KINDS, Kind
 from checkers.result import Result
-from harness.report import words
+from harness.diagnosis import words
 
 ROWS_MAX = 120
 """The maximum number of rows in the table of votes for one block height."""

@@ -8,7 +8,8 @@ from typing import Any
 import msgspec
 
 from checkers.result import Result
-from harness.report import anomalies, assets, columns, folder, usage, verdict, words
+from harness.diagnosis import words
+from harness.report import anomalies, assets, columns, folder, usage, verdict
 from harness.report import roles as roles_
 from harness.report import scene as scenes
 from harness.report.case import Case
@@ -24,7 +25,7 @@ MS = 1_000_000
 
 # Bytes of encoded history per report. This leaves room for HTML, CSS and scripts within the file size limit.
 _DATA_BUDGET = 3_600_000
-_SCRIPTS = ("decode.js", "view.js", "draw.js", "charts.js", "table.js", "main.js")
+_SCRIPTS = ("decode.js", "view.js", "timeline.js", "charts.js", "table.js", "main.js")
 
 
 def first_lines(case: Case) -> list[str]:

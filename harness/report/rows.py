@@ -10,7 +10,7 @@ import msgspec
 
 from checkers.record import TraceEvent
 from checkers.requests import SETUP_CLIENT, ordinal, parse
-from harness.report import words
+from harness.diagnosis import words
 from harness.report.faults import Fault
 from harness.report.operations import Operation
 

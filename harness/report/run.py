@@ -12,13 +12,14 @@ import msgspec
 import numpy as np
 
 from checkers.columns import NEMESIS
-from harness.report import assets, folder, page, words
+from harness.diagnosis import words
+from harness.planning.spec import RunSpec
+from harness.report import assets, folder, page
 from harness.report.case import Case, Smallest
 from harness.report.faults import family_words
 from harness.report.folder import Run
 from harness.report.operations import Operations, last_time
-from harness.shrinking.shrunk import FOLDER, read_shrunk
-from harness.spec import RunSpec
+from harness.storage.shrunk import FOLDER, read_shrunk
 from nemeses.words import mapping
 from nodes.description import LED, Roles
 from nodes.systems import SYSTEMS, System

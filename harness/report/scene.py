@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from checkers.record import TraceEvent
-from harness.report import words
+from harness.diagnosis import words
 from harness.report.anomalies import UNDATED, View
 from harness.report.faults import Fault
 from harness.report.findings import Findings

@@ -8,7 +8,7 @@ import numpy as np
 
 from checkers.columns import INVOKE, NEMESIS, OK, History
 from checkers.result import Anomaly
-from harness.report import words
+from harness.diagnosis import words
 from harness.report.faults import Fault
 from harness.report.operations import Operations
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from harness.report import words
+from harness.diagnosis import words
 from harness.report.faults import Fault
 from harness.report.roles import Roles
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from harness.report import words
+from harness.diagnosis import words
 from harness.report.anomalies import View
 from harness.report.leadership import from_leadership
 from harness.report.roles import LOOKS

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 import msgspec
 
 from checkers.record import TraceEvent
-from harness.report import words
+from harness.diagnosis import words
 from harness.report.case import Case
 from harness.report.operations import Operation
 from harness.report.roles import LOOKS, Roles, Span

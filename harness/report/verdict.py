@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from checkers.result import Result
 from checkers.txn.isolation import FORBIDDEN
-from harness.report import words
+from harness.diagnosis import words
 from harness.report.case import Case
 from harness.report.faults import Fault
 from harness.report.lies import lies

@@ -13,7 +13,8 @@ import numpy as np
 from checkers.columns import INVOKE
 from checkers.record import TraceEvent
 from checkers.requests import deed
-from harness.report import folder, words
+from harness.diagnosis import words
+from harness.report import folder
 from harness.report.anomalies import MISREADS, UNDATED, View
 from harness.report.faults import Fault
 from harness.report.operations import Operation

@@ -12,8 +12,9 @@ import msgspec
 from checkers.record import TraceEvent
 from checkers.requests import ENTRIES
 from checkers.result import Anomaly
-from harness.failure_signs import worst_first
-from harness.report import folder, logs, words
+from harness.diagnosis import words
+from harness.diagnosis.severity import worst_first
+from harness.report import folder, logs
 from harness.report.anomalies import View
 from harness.report.suspicion import Evidence, Suspicion
 

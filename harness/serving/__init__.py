@@ -6,6 +6,7 @@
 | `rows` | the index entry of one run, from a campaign's journal or from its own folder |
 | `search` | finds runs by words, verdict, system, fault and time |
 | `files` | opens files and folders of the store, and nothing outside of it |
+| `pages` | renders the index and directory listings |
 | `server` | the HTTP server |
 
 harness/report renders the pages.

@@ -16,11 +16,11 @@ from typing import Literal
 
 import msgspec
 
-from harness.campaigns.conduct import JOURNAL_FILE
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.recurrence import Recurrence
+from harness.campaigns.runner import JOURNAL_FILE
 from harness.serving.rows import Row, of_entry, of_folder
-from harness.store import CAMPAIGN_FILE, RUN_FILE, utc_now
+from harness.storage.store import CAMPAIGN_FILE, RUN_FILE, utc_now
 
 PATIENCE_S = 0.5
 """How long a request waits for a rescan before it is served from the previous index."""

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import BinaryIO, Protocol
 
-from harness.store import CAMPAIGN_FILE, RUN_FILE
+from harness.storage.store import CAMPAIGN_FILE, RUN_FILE
 
 BLOCK = 1 << 18
 PAGE = "report.html"

@@ -11,10 +11,11 @@ import msgspec
 import yaml
 
 from checkers.result import Result, Verdict
-from harness.campaigns.journal_entry import BRIEF_MAX, MORE, Entry, why
-from harness.failure_signs import signs
-from harness.report import words
-from harness.store import RUN_FILE
+from harness.campaigns.journal_entry import BRIEF_MAX, Entry
+from harness.diagnosis import words
+from harness.diagnosis.run_summary import MORE, why
+from harness.diagnosis.severity import signs
+from harness.storage.store import RUN_FILE
 
 _FIELD = re.compile(r"^(\w+):", re.MULTILINE)
 _WANTED = ("system", "bin", "bug", "workload", "nemesis", "faults", "env", "seed")

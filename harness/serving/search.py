@@ -10,7 +10,7 @@ import msgspec
 
 from harness.serving.catalogue import STAMP, View
 from harness.serving.rows import Row
-from harness.store import utc_now
+from harness.storage.store import utc_now
 
 _TIMES = re.compile(r"\b(today|yesterday|(?:this|last) (?:week|month))\b")
 _ENDINGS = re.compile(r"(?<=\w{5})(?:ences?|ing|ed|es?|s)$")

@@ -21,11 +21,10 @@ from urllib.parse import parse_qsl, quote, unquote, urlsplit
 import msgspec
 
 from harness.errors import UsageError
-from harness.report import store as pages
-from harness.serving import files
+from harness.serving import files, pages
 from harness.serving.catalogue import Catalogue
 from harness.serving.search import Query, search
-from harness.store import Store
+from harness.storage.store import Store
 
 ADDRESS = "127.0.0.1"
 NAMES = frozenset({"127.0.0.1", "localhost", "[::1]"})
@@ -205,8 +204,8 @@ class Handler(BaseHTTPRequestHandler):
 
     def _compare(self, values: dict[str, str]) -> None:
         from harness.comparing.comparison import compare  # noqa: PLC0415 (it imports numpy)
+        from harness.comparing.html_report import comparison_page  # noqa: PLC0415
         from harness.comparing.sides import side  # noqa: PLC0415
-        from harness.report.comparison import comparison_page  # noqa: PLC0415
 
         names = [values.get(name, "").partition(":") for name in ("first", "second")]
         places = [files.inside(self._root, name) for name, _, _ in names]

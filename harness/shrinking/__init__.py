@@ -4,6 +4,5 @@
 |---|---|
 | `search` | tries smaller runs in parallel and keeps the smallest that fails |
 | `candidates` | proposes smaller runs |
-| `shrunk` | the format of the result file, `shrunk.json` |
 | `regression` | writes the test |
 """

@@ -17,7 +17,7 @@ import msgspec
 from checkers.faults import FINAL, PHASE, faults
 from checkers.history import NEMESIS, Op
 from checkers.result import Anomaly
-from harness.spec import RunSpec
+from harness.planning.spec import RunSpec
 from nemeses.fault import Fault
 from nemeses.registry import get
 from nemeses.schedule import Schedule

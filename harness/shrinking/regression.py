@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from harness.spec import RunSpec
+from harness.planning.spec import RunSpec
 
 FILE = "test_shrunk.py"
 

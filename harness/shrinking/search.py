@@ -22,16 +22,16 @@ import msgspec
 from checkers.faults import PHASE
 from checkers.history import Op, read
 from checkers.result import Anomaly, Result
+from harness.diagnosis.severity import signs, worst_first
 from harness.errors import HarnessError, UsageError
-from harness.failure_signs import signs, worst_first
-from harness.replay import SCHEDULE_FILE, load_spec
+from harness.planning.spec import RunSpec
 from harness.report import run_report
+from harness.running.replay import SCHEDULE_FILE, load_spec
 from harness.shrinking.candidates import FEW_FAULTS, fewer_faults, focused, pinned, reseeded, shrunk
 from harness.shrinking.regression import FILE, regression
-from harness.shrinking.shrunk import FOLDER, SHRUNK_FILE, Shrunk
-from harness.spec import RunSpec
-from harness.store import RESULTS_FILE, write_atomic
-from harness.tracefile import TraceFile
+from harness.storage.shrunk import FOLDER, SHRUNK_FILE, Shrunk
+from harness.storage.store import RESULTS_FILE, write_atomic
+from harness.storage.trace_file import TraceFile
 from nemeses.schedule import Schedule
 from nodes.systems import SYSTEMS
 
@@ -47,7 +47,7 @@ def shown(run: RunSpec | Mapping[str, Any], repeats: int = 1) -> list[str]:
     """Execute ``run`` ``repeats`` times in temporary folders. Return the anomalies found, as ``checker:type``
     strings.
     """
-    from harness.run import execute  # noqa: PLC0415 (imports every environment)
+    from harness.running.run import execute  # noqa: PLC0415 (imports every environment)
 
     spec = run if isinstance(run, RunSpec) else msgspec.convert(run, RunSpec)
     found: list[str] = []
@@ -63,7 +63,7 @@ def fails(sign: str, kept: Path | None, spec: RunSpec) -> bool:
     If ``spec`` enables a deliberate bug, the anomaly counts only if it does not occur without that bug. When the
     result is True, the run's files are copied to the folder ``kept``, if given, replacing its contents.
     """
-    from harness.run import execute  # noqa: PLC0415 (imports every environment)
+    from harness.running.run import execute  # noqa: PLC0415 (imports every environment)
 
     try:
         with tempfile.TemporaryDirectory(prefix="splitbrain-shrink-") as scratch:
@@ -186,7 +186,7 @@ def shrink(
 
     Raises UsageError if the run itself did not fail.
     """
-    from harness.run import execute  # noqa: PLC0415 (imports every environment)
+    from harness.running.run import execute  # noqa: PLC0415 (imports every environment)
 
     spec, _ = load_spec(folder)
     sign = next(iter(signs(_results(folder))), None)
@@ -228,7 +228,7 @@ class _Record(msgspec.Struct):
 
 
 def _record(spec: RunSpec, sign: str) -> _Record:
-    from harness.run import execute  # noqa: PLC0415 (imports every environment)
+    from harness.running.run import execute  # noqa: PLC0415 (imports every environment)
 
     with tempfile.TemporaryDirectory(prefix="splitbrain-shrink-") as scratch:
         again = Path(scratch)

@@ -8,10 +8,12 @@ from typing import Any, BinaryIO
 
 from msgspec.structs import astuple
 
-from harness.caller import expel, farewell
-from harness.decode import decode
 from harness.errors import HarnessError, UsageError
-from harness.roster import Roster
+from harness.planning.random_streams import Streams
+from harness.planning.spec import RunSpec
+from harness.planning.subject import MEMBERSHIP
+from harness.running.caller import expel, farewell
+from harness.running.membership_changes import Roster
 from harness.runtime import Believe, Mailbox
 from harness.sim.frame_balance import balance, leaked
 from harness.sim.network import ActiveFaults, Latency, SimLink
@@ -20,9 +22,7 @@ from harness.sim.pace import Pace, limit
 from harness.sim.storage import DiskLatency
 from harness.sim.tasks import EXPIRED, SimMailbox, Task, Tasks, Wake, wait
 from harness.sim.world import Observer, World
-from harness.spec import RunSpec
-from harness.streams import Streams
-from harness.subject import MEMBERSHIP
+from harness.user_input import decode
 from nemeses.family import one_by_one
 from nemeses.links import Links
 from nemeses.port import ANY, EACH_MAX, Damage, DiskTrouble, Lie, Link, LinkCount, LinkRule, NodeState

@@ -12,7 +12,7 @@ from __future__ import annotations
 import errno
 import os
 
-from harness.streams import Stream
+from harness.planning.random_streams import Stream
 from nemeses.disk import LOST
 from nemeses.port import Damage
 

@@ -6,10 +6,10 @@ from collections.abc import Callable, Coroutine, Sequence
 from pathlib import Path
 from typing import Any, BinaryIO
 
-from harness.environment import Cluster, Environment, Observer
 from harness.errors import UsageError
+from harness.planning.environment import Cluster, Environment, Observer
+from harness.planning.subject import Subject
 from harness.sim.cluster import CAPABILITIES, SimCluster, check_options
-from harness.subject import Subject
 
 
 def check(subject: Subject) -> None:
@@ -32,7 +32,7 @@ def drive(
     early: Observer,
     main: Callable[[Cluster], Coroutine[Any, Any, None]],
 ) -> dict[str, Any]:
-    """Run ``main`` in a simulated cluster (``harness.environment.Drive``). Observers see events as they happen."""
+    """Run ``main`` in a simulated cluster (``Drive``). Observers see events as they happen."""
     del folder
     assert subject.system is not None
     cluster = SimCluster(subject.spec, subject.system, subject.streams, trace, [*observers, early])

@@ -14,8 +14,8 @@ from typing import Any
 
 import msgspec
 
+from harness.planning.random_streams import Stream, mix
 from harness.sim.world import World
-from harness.streams import Stream, mix
 from nemeses.port import Link, LinkCount, LinkRule
 
 US = 1_000

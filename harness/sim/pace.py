@@ -12,7 +12,7 @@ from typing import Any
 
 import msgspec
 
-from harness.spec import SECOND, RunSpec
+from harness.planning.spec import SECOND, RunSpec
 from nodes.kernel import Event, Receive, Request, Timer
 
 EVENTS = 10_000

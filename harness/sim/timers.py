@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from harness.planning.random_streams import Stream
 from harness.sim.skew import SimClock
 from harness.sim.world import World
-from harness.streams import Stream
 from nodes.kernel import CancelTimer, SetTimer
 
 

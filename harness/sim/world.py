@@ -14,7 +14,7 @@ from typing import Any, BinaryIO, Protocol
 import msgspec
 
 from checkers.record import TraceEvent
-from harness.streams import MASK, Streams
+from harness.planning.random_streams import MASK, Streams
 
 HASH_FACTOR = 1_000_003
 FLUSH_LINES = 4096

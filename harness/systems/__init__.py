@@ -5,8 +5,7 @@ An adapter is a file of a page or two. It knows nothing of faults, histories or 
 | file | what |
 |---|---|
 | port.py | what an adapter is: ``Adapter``, ``Client``, ``Place`` |
-| registry.py | the adapters by name, by entry point, or by file |
-| streams.py | a connection pool |
+| connections.py | a connection pool |
 | http.py, resp.py, jute.py, json_lines.py | protocols: JSON over HTTP, Redis's, ZooKeeper's, and JSON lines |
 | etcd.py, nats.py, pysyncobj.py, redis.py, zookeeper.py | one system each |
 | user_file.py | builds an adapter from a user's short Python file |

@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 
-from harness.systems.streams import Connections
+from harness.systems.connections import Connections
 
 HTTP_OK = 200
 

@@ -6,8 +6,8 @@ from typing import Any
 
 import msgspec
 
+from harness.systems.connections import Connections
 from harness.systems.port import RefusedError, UnknownError
-from harness.systems.streams import Connections
 
 DEFINITE = frozenset({1, 10, 11, 12, 14, 20, 21, 22, 30})
 

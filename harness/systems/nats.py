@@ -19,6 +19,7 @@ from typing import Any
 
 import msgspec
 
+from harness.systems.connections import Connections, Streams
 from harness.systems.http import Http, HttpError
 from harness.systems.port import (
     NOT_SUPPORTED,
@@ -32,7 +33,6 @@ from harness.systems.port import (
     led,
     role,
 )
-from harness.systems.streams import Connections, Streams
 
 PORT, PEER_PORT, MONITOR_PORT = 4222, 6222, 8222
 PROGRAM = "nats-server"

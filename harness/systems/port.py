@@ -51,7 +51,7 @@ def blame(what: str, error: BaseException) -> str:
 
 
 class RefusedError(Exception):
-    """A request that certainly had no effect. ``code`` is one of Maelstrom's definite codes (harness/caller.py)."""
+    """A request that certainly had no effect. ``code`` is one of Maelstrom's definite error codes."""
 
     def __init__(self, code: int, text: str) -> None:
         super().__init__(text)

@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
+from harness.systems.connections import Connections
 from harness.systems.port import UnknownError
-from harness.systems.streams import Connections
 
 
 class RespError(Exception):

@@ -47,7 +47,7 @@ def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
         "status_ms": step_ms * draws.choice((4, 10)),
         "batch_max": draws.choice((4, 16, 64)),
     }
-    # Limit queueing to half the recovery time, the shortest client timeout that harness/vary.py chooses. An
+    # Limit queueing to half the recovery time, the shortest client timeout that the harness chooses. An
     # overloaded cluster then rejects requests before clients time out.
     patient_ms = max(1, int(500 * recovery_s(settings)))
     return {**settings, "wait_ms": patient_ms, "snapshot_heights": settings["batch_max"] // 4}

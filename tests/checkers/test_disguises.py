@@ -21,8 +21,8 @@ from tests.checkers import disguises
 from tests.checkers.disguises import elements, logs, micro
 from tests.checkers.histories import types
 from tests.checkers.scrambles import Draw, scramble
-from tests.checkers.test_txn_twins import scrambled
 from tests.checkers.traces import judge
+from tests.checkers.txn.test_txn_twins import scrambled
 
 pytestmark = pytest.mark.nightly
 

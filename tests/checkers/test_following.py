@@ -17,7 +17,7 @@ from checkers.result import Result
 from tests.checkers.histories import History as Made
 from tests.checkers.linearizability.steps import history, simulated
 from tests.checkers.scrambles import scramble
-from tests.checkers.test_txn_twins import scrambled
+from tests.checkers.txn.test_txn_twins import scrambled
 
 
 def registers(seed: int) -> list[Op]:

@@ -1,4 +1,4 @@
-"""docs/checkers.md is true: its table is that of the registry. Its worked example: tests/examples/test_checker.py."""
+"""docs/checkers.md is true: its table is that of the registry. Its worked example: tests/docs/test_checker.py."""
 
 from __future__ import annotations
 

@@ -88,7 +88,7 @@ def test_every_prefix_gets_the_verdict_of_the_whole_record(name: str, drawn: lis
             online.observe(step)
         else:
             if name == "raft-invariants" and step.kind == "apply":
-                continue  # a log of its own is asked for: tests/checkers/test_raft_invariants.py
+                continue  # a log of its own is asked for: tests/checkers/replicas/test_raft_invariants.py
             online.observe_trace(step)
         whole = record(
             [s for s in made[:upto] if name != "raft-invariants" or isinstance(s, Op) or s.kind != "apply"]

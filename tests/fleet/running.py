@@ -6,7 +6,7 @@ import json
 from contextlib import contextmanager
 
 from harness.live.ports import free_ports
-from tests.nodes.test_tcp_node import Node
+from tests.nodes.tcp.test_node import Node
 
 KEY = "secret"
 

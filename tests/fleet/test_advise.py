@@ -7,10 +7,10 @@ import json
 import msgspec
 import pytest
 
-from harness.advice import Requirements, advise, campaign
 from harness.campaigns.campaign import Campaign, Overrides, plan
+from harness.campaigns.fleet_advice import Requirements, advise, campaign
 from harness.cli.run import check_plan
-from tests.cli.conftest import Call, refused
+from tests.command_line import Call, refused
 
 
 @pytest.mark.parametrize(

@@ -19,7 +19,7 @@ from fleet.client import Fleet
 from fleet.errors import Refused
 from fleet.local import Local, free_port
 from nodes.daemon import start_time
-from tests.cli.conftest import Call, refused
+from tests.command_line import Call, refused
 
 ROOT = Path(__file__).parents[2]
 COMMAND = [sys.executable, "-m", "harness.cli", "fleet"]

@@ -1,4 +1,4 @@
-"""Golden conversations with members of the board (tests/interaction/driver.py)."""
+"""Golden conversations with members of the board (tests/nodes/raft/interaction/driver.py)."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 
 from fleet.bugs import BUGS
 from fleet.system import SYSTEM
-from tests.interaction.driver import Script
+from tests.nodes.raft.interaction.driver import Script
 
 SCRIPTS = [
     Script(path, SYSTEM.build) for path in sorted((Path(__file__).parent / "conversations").glob("*.txt"))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from harness.fleet_demo import work
+from harness.demos.fleet_board import work
 
 
 @pytest.mark.nightly

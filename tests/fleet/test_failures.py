@@ -11,7 +11,7 @@ import pytest
 
 from fleet.client import AsyncFleet, Fleet
 from tests.fleet.running import running
-from tests.nodes.test_tcp_node import leader
+from tests.nodes.tcp.test_node import leader
 
 
 @pytest.fixture

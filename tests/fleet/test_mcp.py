@@ -15,7 +15,7 @@ from fleet.agent import TOOLS
 from fleet.client import Fleet
 from fleet.mcp import VERSIONS
 from tests.fleet.running import running
-from tests.nodes.test_tcp_node import ENVIRONMENT, PATIENCE_S, metric
+from tests.nodes.tcp.test_node import ENVIRONMENT, PATIENCE_S, metric
 
 ROOT = Path(__file__).parents[2]
 

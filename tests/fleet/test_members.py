@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from fleet.system import SYSTEM
-from tests.interaction.driver import Conversation
+from tests.nodes.raft.interaction.driver import Conversation
 
 
 def cluster(*commands):

@@ -5,8 +5,8 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from harness.run import execute
-from harness.spec import RunSpec
+from harness.planning.spec import RunSpec
+from harness.running.run import execute
 
 SPEC = {"system": "fleet", "nodes": 3, "time_limit": 4.0, "interval": 1.0, "seed": 3}
 

@@ -1,1 +1,1 @@
-"""The harness judged by itself: defects planted in it are noticed."""
+"""Tests of ``harness/``."""

@@ -8,7 +8,7 @@ from checkers.faults import faults
 from checkers.history import Op
 from checkers.runs import earlier
 from checkers.runs.bite import outcome
-from harness.streams import Streams
+from harness.planning.random_streams import Streams
 from nemeses.family import Effect, Shape, Slot
 from nemeses.fault import Fault, Trigger
 from nemeses.registry import FAMILIES, get

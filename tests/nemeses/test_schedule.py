@@ -9,7 +9,7 @@ import yaml
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from harness.streams import Streams
+from harness.planning.random_streams import Streams
 from nemeses import registry
 from nemeses.fault import Fault, Trigger
 from nemeses.registry import FAMILIES, UnknownNameError, get, parse

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from harness.streams import Streams
+from harness.planning.random_streams import Streams
 from nemeses.targets import LEADERS, NAMES, check, resolve
 from tests.nemeses.fake import FakePort, run
 

@@ -6,7 +6,7 @@ from itertools import pairwise
 
 import pytest
 
-from harness.streams import Streams
+from harness.planning.random_streams import Streams
 from nemeses.fault import Fault
 from nemeses.schedule import plan
 

@@ -12,7 +12,7 @@ from nodes.kernel import Effect, Event, Lie, Now, Persist, Receive, Reply, Reque
 from nodes.liar import Liar, shelled, unlucky
 from nodes.raft.messages import Append, Entry, Vote
 from nodes.systems import SYSTEMS
-from tests.kernel.toys import Gossip, Sealer, Signed, SignedEcho, seal
+from tests.nodes.toys import Gossip, Sealer, Signed, SignedEcho, seal
 
 NOW = Now(0, 0)
 LUCKY, UNLUCKY = (next(c for c in map("c{}".format, range(99)) if unlucky(c) == so) for so in (False, True))

@@ -8,9 +8,9 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from harness.run import execute
-from harness.spec import RunSpec
-from harness.tracefile import load_trace
+from harness.planning.spec import RunSpec
+from harness.running.run import execute
+from harness.storage.trace_file import load_trace
 from nodes.usage import data_bytes
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from checkers.history import Op
-from harness.streams import Streams
+from harness.planning.random_streams import Streams
 from workloads.generators import PENDING, Context, Gen
 
 Oracle = Callable[[Op], tuple[int, str, object]]

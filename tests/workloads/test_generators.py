@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from checkers.history import NEMESIS, Op
-from harness.streams import Streams
+from harness.planning.random_streams import Streams
 from tests.workloads.drive import drive, instantly, invoked, values
 from workloads import generators as g
 from workloads.invocation import Invocation

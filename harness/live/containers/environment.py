@@ -27,7 +27,6 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from harness.environment import Environment
 from harness.errors import UsageError
 from harness.live.cluster import Hear, LiveCluster
 from harness.live.containers import context, engine, hosts
@@ -48,9 +47,10 @@ from harness.live.remote.container import namespaces
 from harness.live.remote.local import LocalRemote
 from harness.live.remote.port import Remote, RemoteError
 from harness.live.settings import latency
-from harness.options import WAYS
-from harness.streams import Streams
-from harness.subject import Subject
+from harness.planning.environment import Environment
+from harness.planning.options import WAYS
+from harness.planning.random_streams import Streams
+from harness.planning.subject import Subject
 
 GATEWAY_NAME = "host.docker.internal"
 SIGNING_KEYS = "signing-keys"

@@ -1,4 +1,4 @@
-"""Treats containers on a remote Docker engine as the hosts of a run (harness/live/hosts/fleet.py).
+"""Treats containers on a remote Docker engine as the hosts of a run (harness/live/hosts/host_group.py).
 
 A remote engine shares no files or clock with this machine, and its published ports may be unreachable. Each container
 therefore idles, and the harness uses ``docker exec`` to start, monitor and talk to the node inside. Partitions use
@@ -24,13 +24,13 @@ from harness.live.containers.engine import FIRST_ADDRESS, TROUBLE, Engine, one_l
 from harness.live.containers.image import BASE, PACKAGES, USER, ensure
 from harness.live.containers.node import PEER
 from harness.live.hosts.feed import LOST_S, ahead_ns
-from harness.live.hosts.fleet import Found, clustered, everywhere
 from harness.live.hosts.host import Machine
+from harness.live.hosts.host_group import Found, clustered, everywhere
 from harness.live.remote.container import ContainerRemote
 from harness.live.remote.hosts_file import Host
-from harness.spec import RunSpec
-from harness.streams import Streams
-from harness.subject import Subject
+from harness.planning.random_streams import Streams
+from harness.planning.spec import RunSpec
+from harness.planning.subject import Subject
 
 FOLDER = "/node"
 SLEEP = ["sleep", "1000000000"]

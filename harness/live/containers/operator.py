@@ -10,9 +10,9 @@ from typing import Any
 
 import msgspec
 
-from harness.caller import DEFINITE, RETRIED
 from harness.errors import UsageError
 from harness.live.containers.playground import POLL_S, READY_S, Play, PlayNode, look
+from harness.running.caller import DEFINITE, RETRIED
 from nodes.description import Membership
 from nodes.systems import SYSTEMS
 from nodes.tcp.ask import answers

@@ -31,7 +31,7 @@ import mfusepy
 import msgspec
 
 from harness.live.faults.unsynced import Disk
-from harness.streams import Streams
+from harness.planning.random_streams import Streams
 
 CACHE_S = 3600
 """How long the kernel may cache names and attributes. This may be long, as nobody changes them except through the

@@ -3,7 +3,7 @@
 | module | what |
 |---|---|
 | `environment` | the environment `ssh`: what it can do, and how it drives a run |
-| `fleet` | the hosts of one run: leases them, installs what nodes need, cleans up |
+| `host_group` | the hosts of one run: leases them, installs what nodes need, cleans up |
 | `host` | operations on one host |
 | `node` | one node on its host |
 | `supervisor` | the parent process of a node, on its host |

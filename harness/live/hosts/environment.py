@@ -10,20 +10,20 @@ from pathlib import Path
 
 import msgspec
 
-from harness.environment import Environment
 from harness.errors import UsageError
 from harness.live.cluster import Hear, LiveCluster
 from harness.live.drive import drive
 from harness.live.hosts.feed import BOOT
-from harness.live.hosts.fleet import Found, clustered, everywhere
 from harness.live.hosts.host import Facts, Machine
+from harness.live.hosts.host_group import Found, clustered, everywhere
 from harness.live.leftovers import sweep_files
 from harness.live.remote.hosts_file import Access, Host, Hosts, read_hosts
 from harness.live.remote.port import RemoteError
 from harness.live.remote.ssh import SshRemote
 from harness.live.settings import latency
-from harness.spec import RunSpec
-from harness.subject import Subject
+from harness.planning.environment import Environment
+from harness.planning.spec import RunSpec
+from harness.planning.subject import Subject
 
 FAULTS = frozenset(
     {"partition", "link", "kill", "pause", "clock", "power-loss", "disk", "resource", "byzantine"}

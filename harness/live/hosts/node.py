@@ -18,7 +18,7 @@ from harness.live.members.connection import Connection
 from harness.live.members.member import OnExit, OnLine
 from harness.live.processes.tcp import last_reason
 from harness.live.remote.port import RemoteError
-from harness.streams import Stream
+from harness.planning.random_streams import Stream
 from nemeses.port import Damage
 
 T = TypeVar("T")

@@ -25,7 +25,7 @@ import msgspec
 
 from harness.live.links.stdio_network import Latency
 from harness.live.links.tcp_proxies import HOST, LinkProxies, NearEnd
-from harness.streams import Streams
+from harness.planning.random_streams import Streams
 from nemeses.port import LinkCount, LinkRule
 
 LINE_MAX = 1 << 20

@@ -21,7 +21,7 @@ from harness.live.links.stdio_network import Latency
 from harness.live.links.tcp_proxies import Address
 from harness.live.links.wires import Wires
 from harness.live.remote.port import Channel, RemoteError
-from harness.streams import Streams
+from harness.planning.random_streams import Streams
 from nemeses.port import LinkCount, LinkRule
 
 PAUSE_S = 0.2

@@ -19,7 +19,7 @@ from typing import Final
 
 from harness.live.links.tcp_proxies import FarEnd, LinkProxies, NearEnd
 from harness.live.links.wires import Wire
-from harness.streams import Streams
+from harness.planning.random_streams import Streams
 from nemeses.port import Link
 from nodes.tcp.outgoing import give_up_unacknowledged
 

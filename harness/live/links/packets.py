@@ -23,7 +23,7 @@ from harness.errors import UsageError
 from harness.live.links.namespace_proxy import inside
 from harness.live.links.stdio_network import Latency
 from harness.live.links.wires import US, Wire, Wires, apply_rules
-from harness.streams import Streams
+from harness.planning.random_streams import Streams
 
 DEVICE = "splitbrain0"
 TUN = Path("/dev/net/tun")

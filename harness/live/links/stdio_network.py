@@ -14,7 +14,7 @@ from typing import Literal
 import msgspec
 
 from harness.live.links.wires import US, Wire, Wires, apply_rules
-from harness.streams import Stream, Streams
+from harness.planning.random_streams import Stream, Streams
 
 
 class Latency(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

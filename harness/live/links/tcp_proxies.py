@@ -18,7 +18,7 @@ from typing import cast
 
 from harness.live.links.stdio_network import Latency
 from harness.live.links.wires import US, Wire, Wires, apply_rules
-from harness.streams import Streams
+from harness.planning.random_streams import Streams
 from nemeses.port import Link
 from nodes.tcp.frames import FrameError, FrameParser, frame
 

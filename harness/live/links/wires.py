@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple, Protocol
 
-from harness.streams import Stream, Streams
+from harness.planning.random_streams import Stream, Streams
 from nemeses.port import Link, LinkCount, LinkRule
 
 US = 1_000_000

@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 
 from harness.live.faults import disk
 from harness.live.remote.local import LocalRemote
-from harness.streams import Stream
+from harness.planning.random_streams import Stream
 from nemeses.port import Damage
 from nodes.power import lose_power
 

@@ -13,7 +13,7 @@ import msgspec
 
 from harness.errors import UsageError
 from harness.live.runtime import line
-from harness.streams import Stream
+from harness.planning.random_streams import Stream
 from nemeses.port import Lie
 from nodes import kernel
 from nodes.kernel import (

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Protocol, runtime_checkable
 
-from harness.streams import Stream
+from harness.planning.random_streams import Stream
 from nemeses.port import Damage
 
 OnLine = Callable[[str, bytes], None]

@@ -21,7 +21,7 @@ from typing import Any, Protocol
 
 import msgspec
 
-from harness.streams import Stream, Streams
+from harness.planning.random_streams import Stream, Streams
 
 MISSING = object()
 

@@ -7,7 +7,6 @@ from contextlib import asynccontextmanager
 from functools import partial
 from pathlib import Path
 
-from harness.environment import Environment
 from harness.errors import UsageError
 from harness.live.cluster import Hear, LiveCluster
 from harness.live.drive import drive
@@ -18,8 +17,9 @@ from harness.live.processes.process import StdioMember, find_binary
 from harness.live.processes.tcp import TcpMember
 from harness.live.reaper import Reaper
 from harness.live.settings import latency
-from harness.spec import RunSpec
-from harness.subject import Subject
+from harness.planning.environment import Environment
+from harness.planning.spec import RunSpec
+from harness.planning.subject import Subject
 
 ANY = frozenset({"partition", "link", "kill", "pause", "resource", "byzantine"})
 """faults that any process can have"""

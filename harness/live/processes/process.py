@@ -23,7 +23,7 @@ from harness.live.faults.resources import limit_own_memory
 from harness.live.members.data import LocalData
 from harness.live.members.member import OnExit, OnLine, last_line
 from harness.live.reaper import Reaper, state
-from harness.spec import RunSpec
+from harness.planning.spec import RunSpec
 from nodes.channel import Channel
 
 PR_SET_PDEATHSIG = 1

@@ -16,7 +16,7 @@ from harness.live.members.connection import Connection
 from harness.live.members.member import OnExit, OnLine, last_line
 from harness.live.processes.process import PYTHONPATH, ProcessMember, own_command
 from harness.live.reaper import Reaper
-from harness.spec import RunSpec
+from harness.planning.spec import RunSpec
 
 POLL_S = 0.005
 LISTEN_S = 20.0

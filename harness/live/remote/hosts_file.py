@@ -16,8 +16,8 @@ from typing import Annotated, Any
 
 import msgspec
 
-from harness.decode import decode, load_yaml
 from harness.errors import UsageError
+from harness.user_input import decode, load_yaml
 
 WHAT = "a hosts file (a list under hosts:)"
 Port = Annotated[int, msgspec.Meta(ge=1, le=65535)]

@@ -40,7 +40,7 @@ _WHEELS = {"gnu": "manylinux2014", "musl": "musllinux_1_2"}
 """C library, as Python names it in a platform -> the tag of wheels (binary packages) for it"""
 
 BESIDE = (
-    "harness/streams.py",
+    "harness/planning/random_streams.py",
     *(f"harness/live/links/{name}.py" for name in ("stdio_network", "tcp_proxies", "wires")),
     *(f"harness/live/hosts/{name}.py" for name in ("relay", "supervisor")),
 )

@@ -10,7 +10,7 @@ from pathlib import Path
 from checkers import formats
 from checkers.columns import History
 from checkers.history import Op
-from harness.streams import Streams
+from harness.planning.random_streams import Streams
 from tests.checkers.formats.reports import sound
 
 LOG = """INFO  jepsen.core - Worker 0 starting

@@ -10,7 +10,7 @@ import pytest
 from checkers import check, formats
 from checkers.history import MalformedHistoryError, Op
 from tests.checkers.formats.reports import pair, put, sound
-from tests.cli.conftest import Call, call, refused
+from tests.command_line import Call, call, refused
 
 __all__ = ["call"]
 

@@ -16,7 +16,7 @@ from checkers.columns import DEPTH_MAX
 from checkers.formats import _input, jsonl
 from checkers.formats._forms import eased
 from checkers.history import MalformedHistoryError, Op
-from harness.streams import Stream, Streams
+from harness.planning.random_streams import Stream, Streams
 from tests.checkers.formats.samples import Mutator
 from tests.checkers.test_columns import OPS
 

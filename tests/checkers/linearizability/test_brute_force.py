@@ -9,7 +9,7 @@ import pytest
 
 from checkers.linearizability.checker import check
 from checkers.models import CAS_REGISTER, Model
-from tests.checkers.acts import impossible
+from tests.checkers.linearizability.acts import impossible
 from tests.checkers.linearizability.steps import (
     history,
     intervals,

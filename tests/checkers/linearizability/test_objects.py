@@ -15,7 +15,7 @@ from checkers.linearizability import effects as values_of
 from checkers.linearizability import objects as by_key
 from checkers.linearizability.objects import CRASHED, NONE, Objects, grouped
 from checkers.models import ANY, KEEP, MODELS, Model, ModelError, effect, freeze
-from harness.streams import Streams
+from harness.planning.random_streams import Streams
 from tests.kernels import uncompiled
 
 KEYS = [None, "x", 3, [1, "x"], [1, "x"], True]

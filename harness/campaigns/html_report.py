@@ -1,0 +1,372 @@
+"""The HTML report of a campaign: whether it passed, and a table of its runs.
+
+The input is ``campaign.json``. Missing fields are tolerated, to support unfinished campaigns and older files.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from collections.abc import Set as AbstractSet
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+from urllib.parse import quote
+
+import msgspec
+
+from harness.campaigns.failure_rate import said
+from harness.campaigns.recurrence import Recurrence
+from harness.diagnosis import words
+from harness.errors import UsageError
+from harness.report import assets
+from harness.storage.shrunk import FOLDER as SHRUNK
+
+ROWS_MAX = 3000
+TREND_MAX = 200
+VERDICTS = ("valid", "invalid", "unknown")
+
+
+class Row(msgspec.Struct):
+    """One run in the campaign's table. ``expected`` is True if its verdict is the one the campaign expects."""
+
+    link: str
+    seed: str
+    system: str
+    bug: str
+    workload: str
+    nemesis: str
+    env: str
+    verdict: str
+    expected: bool
+    why: str
+    anomalies: str
+    operations: int
+    ok: str
+    bite: str
+    elapsed: str
+    replay: str
+
+
+def campaign_report(folder: Path) -> Path:
+    """Write the ``report.html`` of the campaign in ``folder``, and return its path.
+
+    Raises UsageError if there is no campaign.
+    """
+    state = _read(folder / "campaign.json")
+    runs = [run for run in _list(state.get("runs")) if isinstance(run, dict)]
+    gate = state.get("gate") if isinstance(state.get("gate"), dict) else {}
+    assert isinstance(gate, dict)
+    baseline = state.get("baseline")
+    hunted = [hunt for hunt in _list(state.get("hunts")) if isinstance(hunt, dict)]
+    caught = {hunt.get("cell") for hunt in hunted if hunt.get("caught") is True}
+    rows = [_row(run, folder, caught) for run in runs]
+    kept, dropped = _limit_rows(rows)
+    passed = gate.get("passed") is True and state.get("state") != "running"
+    text = assets.render(
+        "campaign.html.j2",
+        ("campaign.js",),
+        title=f"{'Passed' if passed else 'Not passed'}: {state.get('name', folder.name)}",
+        name=str(state.get("name", folder.name)),
+        started=str(state.get("started", "not known")),
+        seeds=str(state.get("seeds") or ""),
+        passed=passed,
+        running=state.get("state") == "running",
+        sentence=sentence(runs, hunted),
+        failures=_failures(runs, folder, caught),
+        known=_tracked_failures(state.get("known"), folder),
+        often=_failure_rate(runs),
+        lines=[str(line) for line in _list(gate.get("lines"))],
+        cells=_cells(runs, caught),
+        hunts=_hunts(hunted),
+        families=_families(runs),
+        tried=_coverage(state.get("tried")),
+        rows=kept,
+        dropped=dropped,
+        total=len(rows),
+        baseline=[_row(run, folder, frozenset()) for run in _list(baseline) if isinstance(run, dict)],
+        trend=_trend(state.get("trend")),
+        bars=bars(state.get("trend")),
+    )
+    return assets.write(folder / "report.html", text)
+
+
+def _read(path: Path) -> dict[str, Any]:
+    try:
+        found = msgspec.json.decode(path.read_bytes())
+    except (FileNotFoundError, NotADirectoryError) as e:
+        raise UsageError(f"{path.parent}: not a campaign's folder: it holds no campaign.json") from e
+    except msgspec.MsgspecError as e:
+        raise UsageError(f"{path}: not a campaign: {e}") from e
+    if not isinstance(found, dict):
+        raise UsageError(f"{path}: not a campaign: expected an object with name, gate and runs")
+    return found
+
+
+def _list(v: Any) -> list[Any]:
+    if isinstance(v, dict):
+        return [v]
+    return v if isinstance(v, list) else []
+
+
+def _expected(run: dict[str, Any], caught: AbstractSet[Any]) -> bool:
+    """Return whether a run had the expected verdict.
+
+    ``caught`` holds the cells (configurations run with several seeds) in which some seed detected the planted bug.
+    All runs of such a cell count as expected.
+    """
+    if run.get("failed"):
+        return False
+    return run.get("cell") in caught if run.get("expect") == "invalid" else run.get("verdict") == "valid"
+
+
+def sentence(runs: Sequence[dict[str, Any]], hunted: Sequence[dict[str, Any]]) -> str:
+    """Summarize the campaign's runs in one sentence, which the page prints after "Passed:" or "Not passed:"."""
+    if not runs:
+        return "no run has ended yet."
+    counts = {verdict: sum(run.get("verdict") == verdict for run in runs) for verdict in VERDICTS}
+    parts = [f"{n:,} {verdict}" for verdict, n in counts.items() if n]
+    operations = sum(_int(run.get("operations")) for run in runs)
+    ok = sum(_int(run.get("ok")) for run in runs)
+    share = f", {100 * ok / operations:.1f} % of them ok" if operations else ""
+    caught = sum(hunt.get("caught") is True for hunt in hunted)
+    bugs = "planted bug" if all(hunt.get("bug") for hunt in hunted) else "broken system"
+    hunting = f"; {caught} of {words.count(len(hunted), bugs)} caught" if hunted else ""
+    failed = sum(bool(run.get("failed")) for run in runs)
+    harness_errors = f"; the harness itself failed in {failed}" if failed else ""
+    head = f"{words.count(len(runs), 'run')}: {words.listing(parts)}"
+    return f"{head}; {words.count(operations, 'operation')}{share}{hunting}{harness_errors}."
+
+
+def _int(v: Any) -> int:
+    return v if isinstance(v, int) else 0
+
+
+def _row(run: dict[str, Any], folder: Path, caught: AbstractSet[Any]) -> Row:
+    operations, ok = _int(run.get("operations")), _int(run.get("ok"))
+    path = str(run.get("folder", ""))
+    has_report = bool(path) and (folder / path / "report.html").is_file()
+    bite = run.get("bite") if isinstance(run.get("bite"), dict) else {}
+    assert isinstance(bite, dict)
+    elapsed = run.get("elapsed_s")
+    return Row(
+        link=f"{quote(path)}/report.html" if has_report else "",
+        seed=str(run.get("seed", "")),
+        system=str(run.get("system", "")),
+        bug=str(run.get("bug") or ""),
+        workload=_workload_label(run),
+        nemesis=_nemesis(run),
+        env=str(run.get("env", "")),
+        verdict=str(run.get("verdict", "unknown")),
+        expected=_expected(run, caught),
+        why=words.shorten(str(run.get("why") or ""), 400),
+        anomalies=""
+        if run.get("verdict") == "valid"
+        else ", ".join(str(a) for a in _list(run.get("anomalies"))),
+        operations=operations,
+        ok=f"{100 * ok / operations:.1f} %" if operations else "",
+        bite=", ".join(_effect_count(family, bite[family]) for family in sorted(bite)),
+        elapsed=f"{elapsed:.1f}" if isinstance(elapsed, int | float) else "",
+        replay=str(run.get("replay") or ""),
+    )
+
+
+def _workload_label(run: dict[str, Any]) -> str:
+    setting = f" ({run['setting']})" if run.get("setting") else ""
+    return f"{run.get('workload', '')}{setting}"
+
+
+def _nemesis(run: dict[str, Any]) -> str:
+    return ", ".join(str(name) for name in _list(run.get("nemesis"))) or "none"
+
+
+def _effect_count(family: str, counts: Any) -> str:
+    counts = counts if isinstance(counts, dict) else {}
+    return f"{family} {_int(counts.get('bit'))} of {sum(_int(n) for n in counts.values())}"
+
+
+def _limit_rows(rows: list[Row]) -> tuple[list[Row], int]:
+    """Return at most ``ROWS_MAX`` rows, unexpected verdicts first, and the number of rows omitted."""
+    ordered = sorted(rows, key=lambda row: (row.expected, row.verdict != "invalid"))
+    return ordered[:ROWS_MAX], max(len(rows) - ROWS_MAX, 0)
+
+
+def _cell(run: dict[str, Any]) -> tuple[str, str, str, str]:
+    """Return the combination that a run tests: system with its bug, workload, nemesis, environment."""
+    bug = f", bug {run['bug']}" if run.get("bug") else ""
+    system = f"{run.get('system', '')}{bug}"
+    return system, _workload_label(run), _nemesis(run), str(run.get("env", ""))
+
+
+def _cells(
+    runs: Sequence[dict[str, Any]], caught: AbstractSet[Any]
+) -> list[tuple[str, str, str, str, dict[str, int], bool]]:
+    """Return a table row per tested configuration.
+
+    A row is (system, workload, nemesis, environment, run count per verdict, whether the verdicts were as expected).
+    """
+    cells: dict[tuple[str, str, str, str], list[dict[str, Any]]] = {}
+    for run in runs:
+        cells.setdefault(_cell(run), []).append(run)
+    return [
+        (
+            *key,
+            {verdict: sum(run.get("verdict") == verdict for run in cells[key]) for verdict in VERDICTS},
+            all(_expected(run, caught) for run in cells[key]),
+        )
+        for key in sorted(cells)
+    ]
+
+
+def _failures(runs: Sequence[dict[str, Any]], folder: Path, caught: AbstractSet[Any]) -> list[dict[str, str]]:
+    """Group unexpected failures by anomaly type, and return a table row for each group."""
+    kinds: dict[str, list[dict[str, Any]]] = {}
+    for run in runs:
+        if run.get("verdict") == "invalid" and not _expected(run, caught):
+            sign = run.get("sign") or next(iter(_list(run.get("anomalies"))), "")
+            kinds.setdefault(str(sign), []).append(run)
+    found = []
+    for sign, alike in kinds.items():
+        first = alike[0]
+        row, smallest = _row(first, folder, caught), f"{first.get('folder')}/{SHRUNK}"
+        found.append(
+            {
+                "sign": sign,
+                "meaning": words.meaning(sign.partition(":")[2])
+                or words.shorten(str(first.get("why") or sign), 200),
+                "runs": words.count(len(alike), "run"),
+                "what": f"{row.workload} under {row.nemesis}",
+                "seed": row.seed,
+                "link": row.link,
+                "smallest": quote(smallest) if (folder / smallest / "report.html").is_file() else "",
+            }
+        )
+    return found
+
+
+def _tracked_failures(known: Any, folder: Path) -> list[tuple[str, str]]:
+    """Return (status text, report URL) for each failure that is tracked from one execution of the campaign to the
+    next.
+    """
+    found = []
+    for item in _list(known):
+        with suppress(msgspec.ValidationError):
+            one = msgspec.convert(item, Recurrence)
+            has_report = bool(one.folder) and (folder / one.folder / "report.html").is_file()
+            found.append((one.line, f"{quote(one.folder)}/report.html" if has_report else ""))
+    return found
+
+
+def _failure_rate(runs: Sequence[dict[str, Any]]) -> str:
+    """Describe the failure rate, with its confidence bound, of the runs that were expected to be valid."""
+    judged = [
+        run.get("verdict") == "invalid"
+        for run in runs
+        if run.get("expect") != "invalid" and run.get("verdict") in ("valid", "invalid")
+    ]
+    return said(sum(judged), len(judged)) if judged else ""
+
+
+def _hunts(hunted: Sequence[dict[str, Any]]) -> list[tuple[str, list[tuple[str, str]], int, bool]]:
+    """Return a table row for each configuration that is expected to fail.
+
+    A row is (name, [(expected anomaly, first seed that showed it or "")], number of runs, whether it was caught).
+    """
+    out = []
+    for hunt in hunted:
+        seeds = hunt.get("seeds")
+        signs = [
+            (str(sign).replace(":", ": "), "" if seed is None else str(seed))
+            for sign, seed in (seeds.items() if isinstance(seeds, dict) else ())
+        ]
+        out.append((str(hunt.get("name", "")), signs, _int(hunt.get("runs")), hunt.get("caught") is True))
+    return out
+
+
+def _coverage(found: Any) -> dict[str, Any] | None:
+    """Return template values for a hunt's coverage: how often each workload and each kind of fault was exercised."""
+    if not isinstance(found, dict):
+        return None
+
+    def rows(name: str) -> list[tuple[str, int]]:
+        counts = found.get(name)
+        return sorted(counts.items(), key=lambda row: (row[1], row[0])) if isinstance(counts, dict) else []
+
+    workloads, shapes = rows("workloads"), rows("shapes")
+    judged, bit = (sum(count > 0 for _, count in counted) for counted in (workloads, shapes))
+    changes = _int(found.get("leader_changes"))
+    done = (
+        f"{judged} of {words.count(len(workloads), 'workload')} had a run that could be judged",
+        f"{bit} of {words.count(len(shapes), 'kind')} of faults had an effect",
+        *([f"another member took the lead {words.count(changes, 'time')}"] if changes else []),
+    )
+    return {
+        "workloads": workloads,
+        "shapes": shapes,
+        "done": f"{words.listing(done)}.",
+        "unreached": [str(line) for line in _list(found.get("unreached"))],
+    }
+
+
+def _families(runs: Sequence[dict[str, Any]]) -> list[tuple[str, int, int, int, str]]:
+    """Return fault counts per family: (family, effective, ineffective, never triggered, percentage effective)."""
+    sums: dict[str, dict[str, int]] = {}
+    for run in runs:
+        bite = run.get("bite")
+        for family, counts in bite.items() if isinstance(bite, dict) else ():
+            row = sums.setdefault(str(family), {"bit": 0, "did_not_bite": 0, "unfired": 0})
+            for name in row:
+                row[name] += _int(counts.get(name)) if isinstance(counts, dict) else 0
+    out = []
+    for family in sorted(sums):
+        row = sums[family]
+        applied = row["bit"] + row["did_not_bite"]
+        share = f"{100 * row['bit'] / applied:.1f} %" if applied else "none applied"
+        out.append((family, row["bit"], row["did_not_bite"], row["unfired"], share))
+    return out
+
+
+def _trend(trend: Any) -> list[dict[str, str]]:
+    """Format the statistics of past executions of this campaign as table rows, oldest first."""
+    rows = [row for row in _list(trend) if isinstance(row, dict)][-TREND_MAX:]
+    out = []
+    for row in rows:
+        fraction, recovery = row.get("ok_fraction"), row.get("max_recovery_s")
+        convergence = row.get("max_convergence_s")
+        out.append(
+            {
+                "started": str(row.get("started", "")),
+                "runs": f"{_int(row.get('runs')):,}",
+                "invalid": f"{_int(row.get('invalid')):,}",
+                "unknown": f"{_int(row.get('unknown')):,}",
+                "operations": f"{_int(row.get('operations')):,}",
+                "ok": f"{100 * fraction:.1f} %" if isinstance(fraction, int | float) else "",
+                "recovery": f"{recovery:.2f} s" if isinstance(recovery, int | float) else "",
+                "convergence": f"{convergence:.2f} s" if isinstance(convergence, int | float) else "",
+            }
+        )
+    return out
+
+
+def bars(trend: Any) -> list[tuple[float, float, float, float, float]]:
+    """Return the stacked bars of the trend chart, one per execution of the campaign.
+
+    A bar is (left, width, valid height, invalid height, unknown height), in percent of the chart.
+    """
+    rows = [row for row in _list(trend) if isinstance(row, dict)][-60:]
+    if len(rows) < 2:
+        return []
+    width = 100 / len(rows)
+    out = []
+    for n, row in enumerate(rows):
+        runs = max(_int(row.get("runs")), 1)
+        bad, unsure = (100 * _int(row.get(name)) / runs for name in ("invalid", "unknown"))
+        out.append(
+            (
+                round(n * width, 2),
+                round(width * 0.8, 2),
+                round(100 - bad - unsure, 2),
+                round(bad, 2),
+                round(unsure, 2),
+            )
+        )
+    return out

@@ -1,0 +1,241 @@
+"""Stores the failures found by earlier campaigns, each with a minimal reproducer that later campaigns run first.
+
+Each failure has a folder ``store/known/<system>/<anomaly signature>/`` containing ``run.yaml``, ``schedule.yaml``,
+``test_shrunk.py`` and ``known.json``.
+"""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Literal
+
+import msgspec
+
+from harness.campaigns.campaign import Planned
+from harness.campaigns.journal_entry import Entry
+from harness.campaigns.recurrence import Recurrence
+from harness.errors import UsageError, nearest
+from harness.planning.spec import RunSpec
+from harness.running.replay import SCHEDULE_FILE, load_spec
+from harness.shrinking.regression import FILE as TEST_FILE
+from harness.shrinking.regression import regression
+from harness.shrinking.search import REPEATS, as_played
+from harness.storage.shrunk import FOLDER, read_shrunk
+from harness.storage.store import RUN_FILE, Store, slug, write_atomic
+
+PLACE = "known"
+KNOWN_FILE = "known.json"
+FIRST = -1_000_000
+"""The number of the first run that tries a known failure. The next ones count downwards: -1,000,001 and so on."""
+KNOWN_MAX = 20
+"""how many failures of one system are kept; those that no longer show are dropped first, then the oldest"""
+
+
+class Known(msgspec.Struct, kw_only=True):
+    """The content of ``known.json``, which describes a known failure.
+
+    ``repeats`` is the number of attempts to reproduce it (more than one on real clusters). ``found`` is when it
+    was first seen. ``gone`` is when it stopped reproducing, or empty if it still does.
+    """
+
+    format: Literal[1] = 1
+    sign: str
+    found: str
+    gone: str = ""
+    repeats: int = 1
+
+
+class Failure(msgspec.Struct, kw_only=True):
+    """A failure from an earlier campaign. ``spec`` reproduces it; ``name`` is its path under ``store/known/``."""
+
+    name: str
+    known: Known
+    spec: RunSpec
+
+
+def _title(spec: RunSpec) -> str:
+    return _named(spec.bin or spec.system, spec.bug)
+
+
+def _named(system: str, bug: str | None) -> str:
+    return f"{Path(system).name} with {bug}" if bug else Path(system).name
+
+
+def _folder(store: Store, spec: RunSpec, sign: str) -> Path:
+    return store.root / PLACE / slug(_title(spec)) / slug(sign)
+
+
+def failures(store: Store) -> Iterator[Failure]:
+    """Yield the failures that earlier campaigns saved in ``store``, skipping unreadable ones."""
+    root = store.root / PLACE
+    for path in sorted(root.glob(f"*/*/{KNOWN_FILE}")):
+        with suppress(OSError, msgspec.MsgspecError, UsageError):
+            known = msgspec.json.decode(path.read_bytes(), type=Known)
+            spec, _ = load_spec(path.parent)
+            yield Failure(name=path.parent.relative_to(root).as_posix(), known=known, spec=spec)
+
+
+def drop(store: Store, name: str) -> None:
+    """Forget a known failure. Raises UsageError if there is none of that name."""
+    names = [failure.name for failure in failures(store)]
+    if name not in names:
+        raise UsageError(f"known: no failure is called {name!r}{nearest(name, names)}")
+    shutil.rmtree(store.root / PLACE / name)
+
+
+def same_system(one: RunSpec, other: RunSpec) -> bool:
+    return (one.system, one.bin, one.args, one.bug) == (other.system, other.bin, other.args, other.bug)
+
+
+def asks(spec: RunSpec, failure: RunSpec) -> bool:
+    """Return whether ``spec`` tests everything that the run ``failure`` tested.
+
+    It must have the same system and workload, and a superset of the fault families, checkers and options.
+    """
+    return (
+        same_system(spec, failure)
+        and spec.workload == failure.workload
+        and families(failure) <= families(spec)
+        and set(failure.checkers) <= set(spec.checkers)
+        and set(settings(failure)) <= set(settings(spec))
+    )
+
+
+def families(spec: RunSpec) -> set[str]:
+    return {name.partition(":")[0] for name in spec.disturbances()}
+
+
+def settings(spec: RunSpec) -> Iterator[str]:
+    """Yield the run's options as ``name=value`` strings, with dotted names for nested options."""
+    for name, value in spec.options.items():
+        if isinstance(value, dict):
+            yield from (f"{name}.{key}={inner!r}" for key, inner in value.items())
+        else:
+            yield f"{name}={value!r}"
+
+
+def of_systems(store: Store, specs: Iterable[RunSpec]) -> list[Failure]:
+    """Return the known failures of the systems that ``specs`` test.
+
+    A failure found on a real cluster is included only if the system is tested in the same environment.
+    """
+    known = list(failures(store))
+    if not known:
+        return []
+    places = {(s.system, s.bin, tuple(s.args), s.bug, s.env): s for s in specs}.values()
+    return [
+        failure
+        for failure in known
+        if any(
+            same_system(spec, failure.spec) and (failure.spec.simulated or failure.spec.env == spec.env)
+            for spec in places
+        )
+    ]
+
+
+def _attempts(spec: RunSpec) -> int:
+    """Return how many times to try to reproduce a failure: once in simulation, several times on a real cluster."""
+    return 1 if spec.simulated else REPEATS
+
+
+def tries(known: Sequence[Failure]) -> list[Planned]:
+    """Plan the runs that try to reproduce known failures. Once a failure reproduces, its remaining attempts are
+    skipped.
+    """
+    return [
+        Planned(FIRST - REPEATS * number - repeat, -1 - number, PLACE, "invalid", one.spec, [one.known.sign])
+        for number, one in enumerate(known)
+        for repeat in range(_attempts(one.spec))
+    ]
+
+
+def recurrences(
+    known: Sequence[Failure],
+    entries: Iterable[Entry],
+    runs: Iterable[Entry],
+    asked: Callable[[RunSpec], bool],
+    now: str,
+) -> list[Recurrence]:
+    """Return the status of each known failure, followed by the new failures found in ``runs``.
+
+    ``entries`` are the attempts to reproduce the known failures.
+    """
+    tried: dict[int, list[Entry]] = {}
+    for entry in entries:
+        tried.setdefault(-1 - entry.cell, []).append(entry)
+    kinds = {(run.sign, _named(run.system, run.bug)): run for run in reversed(first_of_each_kind(runs))}
+    found = []
+    for number, one in enumerate(known):
+        made = tried.get(number, [])
+        own = next((entry for entry in made if entry.caught), None)
+        shown = kinds.pop((one.known.sign, _title(one.spec)), None)
+        outcome = Recurrence(
+            state="again",
+            sign=one.known.sign,
+            system=_title(one.spec),
+            workload=one.spec.workload,
+            since=one.known.found,
+            counts=asked(one.spec),
+            folder=next((run.folder for run in (own, shown) if run is not None), ""),
+        )
+        if not outcome.folder:
+            judged = any(not (entry.failed or entry.refused) for entry in made)
+            outcome.state = "gone" if judged else "untried"
+            outcome.since = one.known.gone or now
+        found.append(outcome)
+    new = [
+        Recurrence(state="new", sign=sign, system=system, workload=run.workload, folder=run.folder)
+        for (sign, system), run in reversed(kinds.items())
+    ]
+    return [*found, *new]
+
+
+def first_of_each_kind(runs: Iterable[Entry]) -> list[Entry]:
+    """Return the first unexpectedly invalid run for each system and ``checker:anomaly`` signature."""
+    kinds: dict[tuple[str, str | None, str], Entry] = {}
+    for run in runs:
+        if run.verdict == "invalid" and run.expect == "valid":
+            kinds.setdefault((run.system, run.bug, run.sign), run)
+    return list(kinds.values())
+
+
+def remember(
+    store: Store, campaign: Path, runs: Sequence[Entry], outcomes: Sequence[Recurrence], now: str
+) -> None:
+    """Save a campaign's new failures (minimised, if available), and record whether each known one still
+    reproduces.
+    """
+    seen = {(one.sign, one.system): one for one in outcomes if one.state != "new"}
+    for failure in failures(store):
+        one = seen.get((failure.known.sign, _title(failure.spec)))
+        if one is not None and one.state != "untried":
+            showed = one.state == "again" and one.folder.startswith(f"{PLACE}/")
+            failure.known.gone = "" if showed else one.since if one.state == "gone" else now
+            write_atomic(store.root / PLACE / failure.name / KNOWN_FILE, msgspec.json.encode(failure.known))
+    for run in first_of_each_kind(runs):
+        with suppress(OSError, UsageError):  # skip runs whose files were deleted
+            _keep(store, campaign / run.folder, run.sign, now)
+
+
+def _keep(store: Store, run: Path, sign: str, now: str) -> None:
+    shrunk = read_shrunk(run / FOLDER)
+    source = run if shrunk is None else run / FOLDER
+    spec = as_played(load_spec(source)[0], source)
+    folder = _folder(store, spec, sign)
+    old = next((f for f in failures(store) if store.root / PLACE / f.name == folder), None)
+    if old is not None and not old.known.gone:
+        return
+    repeats = _attempts(spec)
+    found = now if old is None else old.known.found
+    folder.mkdir(parents=True, exist_ok=True)
+    write_atomic(folder / RUN_FILE, msgspec.yaml.encode(spec))
+    shutil.copyfile(source / SCHEDULE_FILE, folder / SCHEDULE_FILE)
+    write_atomic(folder / TEST_FILE, regression(spec, sign, repeats))
+    write_atomic(folder / KNOWN_FILE, msgspec.json.encode(Known(sign=sign, found=found, repeats=repeats)))
+    kept = [f for f in failures(store) if same_system(f.spec, spec)]
+    kept.sort(key=lambda f: (not f.known.gone, f.known.found))
+    for failure in kept[: max(0, len(kept) - KNOWN_MAX)]:
+        shutil.rmtree(store.root / PLACE / failure.name)

@@ -1,0 +1,140 @@
+"""Renders a campaign's results as a Markdown summary for pull requests."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from harness.campaigns.failure_rate import odds
+from harness.campaigns.gate import Judgement
+from harness.campaigns.journal_entry import Entry, Figures, figures, warnings
+from harness.campaigns.recurrence import Recurrence
+
+FAILURES_MAX = 20
+TREND_MAX = 10
+
+VERDICTS = "valid / invalid / unknown"
+KINDS = ("group", "system", "workload", "nemesis", "env", "runs", VERDICTS, "ok", "faults bit")
+FAILURES = ("verdict", "group", "workload", "seed", "why", "replay")
+BASELINE = ("system", "workload", "env", "verdict", "operations", "ok")
+TREND = ("started", "runs", VERDICTS, "operations", "ok", "recovery s", "convergence s", "faults bit")
+
+
+def _cell(text: str) -> str:
+    return " ".join(text.split()).replace("\\", "\\\\").replace("|", "\\|").replace("<", "&lt;")
+
+
+def _table(head: Sequence[str], rows: Sequence[Sequence[str]]) -> list[str]:
+    lines = [f"| {' | '.join(head)} |", f"|{'---|' * len(head)}"]
+    return [*lines, *(f"| {' | '.join(_cell(c) for c in row)} |" for row in rows), ""]
+
+
+def bite_text(total: Figures) -> str:
+    """Format the share of faults that had an effect, per family: ``partition 96 % of 120, kill 100 % of 40``."""
+    parts = []
+    for family, counts in total.bite.items():
+        rate = total.bite_rate(family)
+        applied = counts.bit + counts.did_not_bite
+        parts.append(
+            f"{family} {100 * rate:.0f} % of {applied}" if rate is not None else f"{family}: none applied"
+        )
+    return ", ".join(parts)
+
+
+def _kind(entry: Entry) -> tuple[str, ...]:
+    return (
+        entry.group,
+        f"{entry.system} ({entry.bug})" if entry.bug else entry.system,
+        entry.task,
+        ", ".join(entry.nemesis) or "none",
+        entry.env,
+    )
+
+
+def kind_rows(entries: Sequence[Entry]) -> list[list[str]]:
+    """Return table rows of run totals, grouped by system, workload, faults and environment."""
+    kinds: dict[tuple[str, ...], list[Entry]] = {}
+    for entry in entries:
+        kinds.setdefault(_kind(entry), []).append(entry)
+    rows = []
+    for kind, members in kinds.items():
+        part = figures(members)
+        verdicts = f"{part.valid} / {part.invalid} / {part.unknown}"
+        rows.append([*kind, str(part.runs), verdicts, f"{part.ok_fraction:.3f}", bite_text(part)])
+    return rows
+
+
+def baseline_rows(baseline: Sequence[Entry]) -> list[list[str]]:
+    """Return table rows for the fault-free baseline runs."""
+    return [
+        [e.system, e.workload, e.env, e.verdict, f"{e.operations:,}", f"{e.ok / max(1, e.operations):.3f}"]
+        for e in baseline
+    ]
+
+
+def trend_rows(trend: Sequence[Figures]) -> list[list[str]]:
+    """Return a table row for each recent execution of a campaign, oldest first. ``TREND`` has the headings."""
+    return [
+        [
+            t.started,
+            str(t.runs),
+            f"{t.valid} / {t.invalid} / {t.unknown}",
+            f"{t.operations:,}",
+            f"{t.ok_fraction:.3f}",
+            "" if t.max_recovery_s is None else f"{t.max_recovery_s:.3f}",
+            "" if t.max_convergence_s is None else f"{t.max_convergence_s:.3f}",
+            bite_text(t),
+        ]
+        for t in trend[-TREND_MAX:]
+    ]
+
+
+def summary(
+    name: str,
+    entries: Sequence[Entry],
+    baseline: Sequence[Entry],
+    trend: Sequence[Figures],
+    judgement: Judgement,
+    known: Sequence[Recurrence] = (),
+) -> str:
+    """Return the Markdown summary of a campaign."""
+    total = figures(entries)
+    lines = [f"# {name}: {'passed' if judgement.passed else 'NOT passed'}", ""]
+    lines += [
+        (
+            f"{total.verdicts}; "
+            f"{total.operations:,} operations, {100 * total.ok_fraction:.1f} % of them succeeded."
+        ),
+        *([f"{said}."] if (said := odds(entries)) else []),
+        *(
+            [f"Without a fault updates reached every member within {total.max_convergence_s:.3f} s."]
+            if total.max_convergence_s is not None
+            else []
+        ),
+        "",
+        *(f"- {line}" for line in judgement.lines),
+        *(f"- {_cell(line)}" for line in warnings(entries)),
+        "",
+    ]
+    if known:
+        lines += ["## Failures", "", *(f"- {_cell(one.line)}" for one in known), ""]
+    lines += _table(KINDS, kind_rows(entries))
+    bad = [e for e in entries if e.failed or (e.expect == "valid" and e.verdict != "valid")]
+    if bad:
+        lines += [f"## Runs to look at ({len(bad)})", ""]
+        shown = [
+            [
+                e.verdict,
+                e.group,
+                e.task,
+                str(e.seed),
+                "; ".join(filter(None, (e.why, e.also))),
+                f"`{e.replay}`",
+            ]
+            for e in bad[:FAILURES_MAX]
+        ]
+        lines += _table(FAILURES, shown)
+    if baseline:
+        lines += ["## Without faults", "", *_table(BASELINE, baseline_rows(baseline))]
+    if trend:
+        lines += ["## Trend", "", *_table(TREND, trend_rows(trend))]
+    return "\n".join(lines)

@@ -1,0 +1,118 @@
+"""Determines how long a system takes to recover from a fault, from its declared value or a calibration run.
+
+Fault durations are scaled to this time (``recovery_s``). If failover takes three seconds, a one-second fault
+would end too early to expose bugs in it.
+"""
+
+from __future__ import annotations
+
+import tempfile
+from pathlib import Path
+
+import msgspec
+
+from checkers.result import Result
+from harness.errors import HarnessError, UsageError
+from harness.planning.environment import environment_of
+from harness.planning.plan import looked_up
+from harness.planning.spec import RunSpec
+from harness.planning.subject import Subject
+from nemeses.fault import Fault
+
+FAULT_MS = 8_000
+"""how long a leader stays killed or cut off; also how long all members may take to start again after they were
+killed together"""
+CALM_MS = 3_000
+MOMENT_MS = 200
+LEAST_S = 0.5
+"""The shortest recovery time to plan with. Real members need this long to start again, and a shorter fault would end
+before they serve."""
+
+Key = tuple[str, str | None, str, int, bytes]
+
+
+class Recoveries:
+    """A cache of the time that each system needs to recover from a fault, per environment and cluster size."""
+
+    def __init__(self) -> None:
+        self._known: dict[Key, float | None] = {}
+
+    def with_recovery_time(self, spec: RunSpec) -> RunSpec:
+        """Return ``spec`` with ``recovery_s`` set to the time that the system needs to recover from a fault.
+
+        This time determines the default fault interval and lease duration. ``spec`` is returned unchanged if it
+        already has a value, has no nemesis, or needs neither default. Measuring the time can take half a minute, so
+        the result is cached per system, environment, cluster size and configuration.
+        """
+        if (
+            spec.recovery_s is not None
+            or not spec.nemesis
+            or (spec.interval is not None and not _leases(spec))
+        ):
+            return spec
+        config = msgspec.json.encode(spec.options.get("config", {}))
+        key = (spec.system, spec.bin, spec.env, spec.nodes, config)
+        if key not in self._known:
+            self._known[key] = recovery_s(looked_up(spec))
+        return msgspec.structs.replace(spec, recovery_s=self._known[key])
+
+
+def _leases(spec: RunSpec) -> bool:
+    """Return whether the workload takes leases from a third-party system and ``spec`` leaves their duration
+    unset.
+    """
+    subject = looked_up(spec)
+    given = spec.options.get("workload", {})
+    return subject.system is None and any(
+        o.recoveries and o.name not in given for o in subject.workload.options
+    )
+
+
+def recovery_s(subject: Subject) -> float | None:
+    """Return the system's fault recovery time in seconds, measuring it if the system declares none.
+
+    Return None if the measurement fails.
+    """
+    if subject.system is not None:
+        return subject.system.recovery_s(subject.config) if subject.system.recovery_s else None
+    if subject.adapter is not None and subject.adapter.recovery_s is not None:
+        return subject.adapter.recovery_s
+    return measured_s(subject)
+
+
+def measured_s(subject: Subject) -> float | None:
+    """Measure recovery time as the longest outage, in seconds, in a calibration run. Return None on failure.
+
+    The run kills the leader (or a random node), then isolates the leader, then restarts all nodes at once.
+    """
+    from harness.running.run import execute  # noqa: PLC0415 (imports every environment)
+
+    able = environment_of(subject).faults(subject)
+    ways = [
+        ("kill", "leader", "leader", FAULT_MS),
+        ("partition", "isolated-leader", "leader", FAULT_MS),
+        ("kill", "all", "all", MOMENT_MS),
+    ]
+    faults = [
+        Fault(start_ms=start_ms, stop_ms=start_ms + lasts_ms, family=family, shape=shape, target=target)
+        for number, (family, shape, target, lasts_ms) in enumerate(way for way in ways if way[0] in able)
+        for start_ms in [CALM_MS + number * (FAULT_MS + CALM_MS)]
+    ]
+    if not faults:
+        return None
+    limit_s = (faults[-1].start_ms + FAULT_MS) / 1_000
+    spec = msgspec.structs.replace(subject.spec, nemesis=[], faults=faults, time_limit=limit_s, quiet=0.0)
+    with tempfile.TemporaryDirectory(prefix="splitbrain-recovery-") as scratch:
+        try:
+            results = execute(spec, Path(scratch), report=False).results
+        except (UsageError, HarnessError):
+            return None  # if the system does not even start, the campaign's own runs report that
+    return _longest_gap_s(results)
+
+
+def _longest_gap_s(results: list[Result]) -> float | None:
+    coverage = next((result.coverage for result in results if result.checker == "availability"), {})
+    if not coverage.get("answered"):
+        return None
+    gap_ms: float = coverage["longest_gap_ms"]
+    return round(max(LEAST_S, gap_ms / 1000), 3)

@@ -1,0 +1,44 @@
+"""The arguments and the result of ``splitbrain check``, as values."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING, NamedTuple
+
+from checkers.formats import AUTO
+from checkers.result import Result
+
+if TYPE_CHECKING:
+    from checkers.columns import History
+
+
+class Request(NamedTuple):
+    """The arguments of ``splitbrain check``."""
+
+    history: Path
+    model: str | None = None
+    workload: str | None = None
+    form: str = AUTO
+    trace: Path | None = None
+    engine: str | None = None
+    budget_s: float | None = None
+    budget_mb: float | None = None
+    option: list[str] | None = None
+    report: Path | None = None
+
+
+class Found(NamedTuple):
+    """The result of a check. ``path``: the file that was judged; ``operations``: the number of operations that
+    clients invoked.
+    """
+
+    path: Path
+    checkers: tuple[str, ...]
+    results: list[Result]
+    operations: int
+    load_s: float
+    check_s: float
+    notes: tuple[str, ...] = ()
+    """what was assumed or left out when the file was read"""
+    history: History | None = None
+    trace: Path | None = None

@@ -1,0 +1,239 @@
+"""Selects suitable checkers for a history file and runs them."""
+
+from __future__ import annotations
+
+import shlex
+import time
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from checkers import functions, registry
+from checkers import options as of_checkers
+from checkers.columns import History, columnar
+from checkers.formats import AUTO, Meant
+from checkers.lost_disks import excused
+from checkers.record import Checker, Record, TraceEvent
+from checkers.result import Result
+from checkers.stepwise import Stepwise
+from checkers.testimony import Testimony
+from harness.cli import inference, run_folder
+from harness.cli.aliases import MEASURES, checker_of_model
+from harness.cli.check_request import Found, Request
+from harness.cli.histories import load
+from harness.diagnosis import untimed
+from harness.errors import UsageError, refused_file
+from harness.storage.trace_file import load_trace
+
+RUN_CHECKERS = frozenset({"stats", "availability", "progress", "bite"})
+"""Checkers that judge how a run went, not whether answers were right. They are left out if there is only a
+history."""
+
+TRACE_FILE = "trace.jsonl"
+
+UNWRITTEN = (
+    "nothing in this history writes what was read, so it is of no register; --workload monotonic judges numbers that "
+    "only grow, --workload unique-ids those that must differ"
+)
+
+
+def judge(request: Request) -> Found:
+    """Check a history. Raises UsageError if it is unreadable or the requested check does not apply to it."""
+    started = time.perf_counter()
+    given = given_options(request.option or ())
+    meant = Meant(*(given.pop(name, None) for name in Meant._fields))
+    path, ops = load(request.history, request.form, meant)
+    loaded = time.perf_counter()
+    of_run = run_options(request.history)
+    if not of_run:
+        ops = inference.with_transactions(ops)
+    trace = request.trace or trace_beside(request.history)
+    model, names = choose_checkers(request, path, ops, traced=trace is not None)
+    check_options(request, given, names)
+    options = {**of_run, **given, **flag_options(request, model)}
+    if "pn-counter" in names and (marked := inference.final_from(path)) is not None:
+        options.setdefault("final_from", marked)
+    try:
+        judges = [registry.create(name) for name in names]
+        # A history from another tool may name its operations differently. Map them to the names the checkers expect.
+        if not of_run:
+            ops = functions.fitted(ops, judges, model, options, keys=meant.keys)
+        testimony = Testimony(_Trace(trace)) if trace is not None else ()
+        record = excused(Record(ops, testimony, tuple(options.get("nodes", ())), options))
+        results = [judge.check(_record_for(judge, record, names)) for judge in judges]
+        if request.model is None and model is not None and inference.is_unwritten(ops):
+            results = [Result("unknown", names[0], why=UNWRITTEN)]
+    except (ValueError, registry.UnknownCheckerError) as e:
+        raise UsageError(f"{path}: {' '.join(str(e).split())}") from e
+    checked = time.perf_counter()
+    if request.report is not None:
+        command = command_of(request._replace(model=model))
+        write_page(request.report, ops, results, history=request.history, command=command, trace=trace)
+    if not untimed.is_timed(ops):
+        results = [untimed.told(result) for result in results]
+    return Found(
+        path,
+        names,
+        results,
+        inference.operations(ops),
+        loaded - started,
+        checked - loaded,
+        (*ops.notes, *inference.caveats(ops, model)),
+        ops,
+        trace,
+    )
+
+
+def _record_for(judge: Checker, record: Record, names: Sequence[str]) -> Record:
+    """Return the input for the checker ``judge``, omitting ``watch`` operations if another checker handles them."""
+    if judge.name == inference.WATCH or inference.WATCH not in names:
+        return record
+    return msgspec.structs.replace(record, history=inference.without_watches(columnar(record.history)))
+
+
+def trace_beside(history: Path) -> Path | None:
+    """Find the trace in a run's folder."""
+    path = history / TRACE_FILE
+    return path if history.is_dir() and path.is_file() else None
+
+
+def choose_checkers(
+    request: Request, path: Path, ops: History, *, traced: bool
+) -> tuple[str | None, tuple[str, ...]]:
+    """Choose the model, if one is used, and the checkers: as requested, or else inferred from the history."""
+    model, workload = request.model, request.workload
+    is_known = run_folder.is_run(request.history) and run_folder.workload_of(request.history) is not None
+    if model is None and workload is None and not is_known:
+        model = inference.model_of(ops)
+    if model == "kv" and inference.absent_is_text(ops):
+        model = "append-kv"
+    if model is not None:
+        name = checker_of_model(model, inference.writes(ops))
+        watched = request.model is None and inference.WATCH in inference.functions(ops)
+        return model, (name, inference.WATCH) if watched else (name,)
+    if workload is None:
+        workload = workload_of(request.history, path, ops)
+    return None, checkers_of(workload, ops, traced=traced)
+
+
+def check_options(request: Request, given: dict[str, Any], names: Sequence[str]) -> None:
+    """Raise UsageError for an option that none of these checkers reads."""
+    if request.engine is not None and "linearizability" not in names:
+        raise UsageError(f"check: --engine: only linearizability has engines; asked here: {', '.join(names)}")
+    try:
+        of_checkers.check(given, names)
+        of_checkers.check_read(given, names)
+    except ValueError as e:
+        raise UsageError(f"check: --option {e}") from e
+
+
+def flag_options(request: Request, model: str | None) -> dict[str, Any]:
+    """Collect the checkers' options that the user gave by a flag, such as ``--engine``, and not by ``--option``."""
+    flags = {
+        "budget_s": request.budget_s,
+        "budget_mb": request.budget_mb,
+        "engine": request.engine,
+        "model": model,
+    }
+    return {name: value for name, value in flags.items() if value is not None}
+
+
+class _Trace:
+    """A trace that is read only when a checker iterates it: some need it only to explain anomalies."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+
+    def __iter__(self) -> Iterator[TraceEvent]:
+        return iter(load_trace(self._path))
+
+
+def write_page(
+    path: Path, ops: History, results: list[Result], *, history: Path, command: str, trace: Path | None
+) -> None:
+    """Write the HTML report of a history. Raises UsageError if the file cannot be written."""
+    from harness.report import history_report  # noqa: PLC0415 (slow to import)
+
+    try:
+        history_report(path, ops, results, name=str(history), command=command, trace=trace)
+    except OSError as e:
+        raise refused_file(path, e, "a file to write the page to") from e
+
+
+def command_of(request: Request) -> str:
+    """Return the command that judges the history in the same way again."""
+    words = ["splitbrain", "check", str(request.history)]
+    for name in ("model", "workload", "form", "trace", "engine", "budget_s", "budget_mb", "option"):
+        flag = "--" + {"form": "format"}.get(name, name).replace("_", "-")
+        given = getattr(request, name)
+        for one in given if isinstance(given, list) else [given]:
+            if one is not None and (flag, one) != ("--format", AUTO):
+                words += [flag, f"{one:g}" if isinstance(one, float) else str(one)]
+    return shlex.join(words)
+
+
+def workload_of(history: Path, path: Path, ops: History) -> str:
+    """Return the workload name recorded in the run folder, if any. Otherwise infer it from the operations."""
+    if run_folder.is_run(history) and (workload := run_folder.workload_of(history)) is not None:
+        return workload.name
+    return inference.workload_of(path, ops)
+
+
+def run_options(history: Path) -> dict[str, Any]:
+    """Return the checker options recorded in the run folder ``history``, or {} if it is not a run folder."""
+    folder = history if history.is_dir() else history.parent
+    return run_folder.options_of(folder) if run_folder.is_run(folder) else {}
+
+
+def given_options(given: Sequence[str]) -> dict[str, Any]:
+    """Parse options of checkers, each ``name=value``."""
+    found: dict[str, Any] = {}
+    for text in given:
+        name, equals, value = text.partition("=")
+        if not name or not equals:
+            raise UsageError(f"check: --option: expected NAME=VALUE, got {text!r}")
+        try:
+            found[name] = msgspec.json.decode(value)
+        except msgspec.DecodeError:
+            found[name] = value
+    return found
+
+
+def checkers_of(workload: str, ops: History, *, traced: bool = False) -> tuple[str, ...]:
+    """Return the names of the workload's checkers that apply to this history.
+
+    ``traced`` says whether a trace is available. The ``convergence`` checker applies only if the history marks its
+    final reads. If ``workload`` is itself a checker name, return just that name.
+    """
+    from workloads import own  # noqa: PLC0415
+    from workloads import registry as workloads  # noqa: PLC0415
+
+    try:
+        if own.judges_only(workload):
+            return (workload,)
+    except ValueError as e:
+        raise UsageError(f"check: --workload: {e}") from e
+    if workload not in workloads.names() and workload in registry.names() and workload not in MEASURES:
+        if is_traced(workload) and not traced:
+            raise UsageError(
+                f"check: --workload: {workload!r} looks at a trace; expected --trace FILE, or the folder of a run"
+            )
+        return (workload,)
+    try:
+        names = workloads.get(workload).checkers
+    except ValueError as e:
+        raise UsageError(f"check: --workload: {e}") from e
+    final = inference.has_final_reads(ops)
+    unfit = RUN_CHECKERS if final else RUN_CHECKERS | {"convergence"}
+    return tuple(name for name in names if name not in unfit and (traced or not is_traced(name)))
+
+
+def is_traced(name: str) -> bool:
+    """Return whether the checker needs a trace."""
+    try:
+        found = registry.create(name)
+    except registry.UnknownCheckerError:
+        return False  # its caller reports unknown checkers
+    return isinstance(found, Stepwise) and found.is_traced()

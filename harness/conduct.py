@@ -1,3 +1,0 @@
-"""Backward-compatible alias of ``harness.campaigns.conduct``."""
-
-from harness.campaigns.conduct import *  # noqa: F403

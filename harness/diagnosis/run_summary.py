@@ -1,0 +1,37 @@
+"""Summarizes a run's results for one-line displays: the reason for its verdict, and its replication lag."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from textwrap import shorten
+from typing import Any
+
+from checkers.result import Result, Verdict
+from harness.diagnosis import words
+from harness.diagnosis.severity import worst_first
+
+WHY_MAX = 2000
+MORE = " \u2026"
+"""marks where a text was cut"""
+
+
+def why(results: Sequence[Result], verdict: Verdict) -> str:
+    """Explain a run's verdict briefly: by its worst anomaly, or else by the reason that a checker gave.
+
+    For a valid run, return either "" or a warning that the run tested no leader change.
+    """
+    if verdict == "invalid" and (found := worst_first(results)):
+        result, worst = found[0]
+        damage = words.meaning(str(worst.data.get("kind", ""))) or words.meaning(worst.type)
+        text = ". ".join(part for part in (damage, worst.explanation) if part) or result.why
+        return f"{result.checker}: {shorten(text, WHY_MAX, placeholder=MORE)}"
+    for result in results:
+        if result.verdict == verdict and (verdict != "valid" or result.checker == "takeover") and result.why:
+            return f"{result.checker}: {shorten(result.why, WHY_MAX, placeholder=MORE)}"
+    return ""
+
+
+def convergence(results: Sequence[Result]) -> dict[str, Any]:
+    """Return quantiles of how long updates took to reach each member: ``lag_ms``, and ``lag_without_faults_ms``."""
+    found = next((r.coverage for r in results if r.checker == "spreading"), {})
+    return {name: lags for name in ("lag_ms", "lag_without_faults_ms") if (lags := found.get(name))}

@@ -1,3 +1,0 @@
-"""Backward-compatible alias of ``harness.campaigns.journal_entry``."""
-
-from harness.campaigns.journal_entry import *  # noqa: F403

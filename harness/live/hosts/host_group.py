@@ -1,0 +1,272 @@
+"""Manages the hosts of a run, one per node: SSH machines, or containers on a remote Docker engine.
+
+Nodes talk to each other directly. The harness reaches them through its connections to the hosts, so no extra
+ports need to be open. Most faults use packet filters and signals on the hosts; clock faults are applied inside
+the nodes.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+import tarfile
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import asynccontextmanager
+from functools import partial
+from pathlib import Path
+from typing import TypeVar
+
+import msgspec
+
+from harness.errors import UsageError
+from harness.live.cluster import Hear, LiveCluster
+from harness.live.faults.firewall import Firewall
+from harness.live.hosts.host import Facts, Lease, Machine
+from harness.live.hosts.node import LOOPBACK, HostMember
+from harness.live.hosts.relays import Relays
+from harness.live.leftovers import scratch
+from harness.live.members.member import Member, OnExit, OnLine
+from harness.live.processes.process import own_arguments
+from harness.live.processes.tcp import peers
+from harness.live.remote.packages import digest, libraries_of, vendor
+from harness.live.remote.port import RemoteError
+from harness.live.settings import latency
+from harness.planning.subject import Subject
+
+LOOK_S = 1.0
+
+T = TypeVar("T")
+
+
+class Found(msgspec.Struct, frozen=True):
+    """The hosts of a run and their probed properties, by node name.
+
+    ``no_filters`` is the reason why packet filters are unavailable, or empty. ``sweep`` is the cleanup command to
+    suggest to the user. ``gone`` is a blocking health check that returns an error message or "". It is provided only
+    for containers on one Docker engine, which can all become unreachable at once.
+    """
+
+    machines: Mapping[str, Machine]
+    facts: Mapping[str, Facts]
+    no_filters: str
+    sweep: str
+    gone: Callable[[], str] | None = None
+
+
+class Fleet:
+    """The hosts reserved for one run, with their firewall and link proxies. Created by ``reserved``."""
+
+    def __init__(self, subject: Subject, folder: Path, found: Found) -> None:
+        spec, streams = subject.spec, subject.streams
+        assert subject.system is not None
+        self._system = subject.system
+        self._spec = spec
+        self._folder = folder
+        self._streams = streams
+        self._found = found
+        self._machines = found.machines
+        self._book = {n: (m.host.at, m.host.peer_port) for n, m in self._machines.items()}
+        self._secret = f"{streams.stream('secret').bits():016x}"
+        self._held: list[str] = []
+        self._lost: dict[str, str] = {}
+        self._troubles: dict[str, str] = {}
+        """node -> the last error that was reported about its host"""
+        self.given_up = False
+        """whether all hosts are gone"""
+        self._deferred: list[str] = []
+        self.firewall: Firewall | None = None
+        self.means = {"partition": "relays" if found.no_filters else "packet filter"}
+        if not found.no_filters:
+            ports = {port for _, port in self._book.values()}
+            self.firewall = Firewall(
+                {n: m.root for n, m in self._machines.items()},
+                {n: address for n, (address, _) in self._book.items()},
+                ports.pop() if len(ports) == 1 else None,
+            )
+
+        self.proxies: Relays | None = None
+        relayed = ("link", "partition") if found.no_filters else ("link",)
+        if spec.options.get("latency") or any(map(subject.may_have, relayed)):
+            self.means["link"] = "relays"
+            self.proxies = Relays(
+                {n: partial(m.relay, n) for n, m in self._machines.items()},
+                self._book,
+                streams,
+                latency(spec),
+                self.troubled,
+            )
+
+    def open(self) -> None:
+        """Remove stale runs from the hosts, reserve them, and install the node software. Blocks; raises
+        RemoteError or UsageError.
+        """
+        machines = self._machines
+        everywhere(list(machines.values()), Machine.sweep)
+        lease = Lease.own(self._folder)
+        for name, machine in machines.items():
+            machine.hold(lease)
+            self._held.append(name)
+        with scratch() as folder:
+            packed = {
+                machine: _pack(self._found.facts[name], Path(folder), libraries_of(self._system))
+                for name, machine in machines.items()
+                if not machine.packages
+            }
+            everywhere(list(packed), lambda machine: machine.install(*packed[machine]))
+        everywhere(list(machines.values()), lambda machine: machine.share(self._secret))
+
+    def close(self) -> None:
+        """Fetch the nodes' data and clean up the hosts. Reports what fails. Blocking."""
+        if self.proxies is not None:
+            self.proxies.close()
+        if not self.given_up:
+            self._flush_warnings(len(self._deferred))
+        try:
+            for name in () if self.given_up else self._held:
+                machine = self._machines[name]
+                if name in self._lost:
+                    warn(f"{machine.name}: left as it is; {self._found.sweep}")
+                    continue
+                try:
+                    machine.collect(name, self._folder / "nodes" / name)
+                    machine.leave()
+                except (RemoteError, OSError) as e:
+                    warn(str(e))
+        finally:
+            for machine in self._machines.values():
+                machine.close()
+
+    def member(self, name: str, folder: Path, on_line: OnLine, on_exit: OnExit) -> Member:
+        return HostMember(name, folder, self._machines[name], self, on_line, on_exit)
+
+    # --- called by HostMember -------------------------------------------------------------------------------
+
+    def arguments(self, name: str, incarnation: int) -> list[str]:
+        machine = self._machines[name]
+        place = f"{machine.run}/{name}"
+        seed = self._streams.stream("time-outs", name).bits() >> 2
+        book = dict(self._book)
+        if self.proxies is not None:
+            book |= {peer: (LOOPBACK, port) for peer, port in self.proxies.ports(name).items()}
+        return [
+            *("python3", "-P", "-m", "nodes", *own_arguments(self._spec)),
+            *("--data", f"{place}/data", "--power", "--trace", f"{place}/trace-{incarnation}.jsonl"),
+            *("--seed", str((seed + incarnation) % (1 << 63)), "--replays"),
+            *("--tcp", "--node", name, "--peers", peers(book), "--bind", machine.host.listens_on),
+            *("--client-port", "0", "--metrics-port", "0", "--key-file", f"{machine.run}/key"),
+            *("--ports-file", f"{place}/ports-{incarnation}.json"),
+        ]
+
+    async def monitor(self) -> None:
+        """Watch the hosts while the cluster lives. Raises RemoteError when all of them are gone."""
+        while self._found.gone is not None:
+            count = len(self._deferred)
+            why = await asyncio.to_thread(self._found.gone)
+            if why:
+                self.given_up = True
+                raise RemoteError(
+                    f"{why}; the run is given up, and what it left there is for: {self._found.sweep}"
+                )
+            self._flush_warnings(count)
+            await asyncio.sleep(LOOK_S)
+
+    async def reached(self, name: str) -> None:
+        self._troubles.pop(name, None)
+        if self._lost.pop(name, None) is not None:
+            self._warn(f"{self._machines[name].name}: is back")
+            if self.firewall is not None:
+                await self.firewall.rebuilt(name)
+
+    def troubled(self, name: str, why: str) -> None:
+        if name not in self._lost and self._troubles.get(name) != why:
+            self._troubles[name] = why
+            self._warn(why)
+
+    def lost(self, name: str, why: str) -> None:
+        self._lost[name] = why
+        self._warn(f"node {name} counts as down, the run goes on: {why}")
+        if self.firewall is not None:
+            self.firewall.gone(name)
+
+    def _warn(self, line: str) -> None:
+        """Print an error about one host.
+
+        If the hosts are containers on one Docker engine, printing is deferred until ``monitor`` has checked the
+        engine, so that an engine failure produces one error instead of one per host.
+        """
+        if self._found.gone is None:
+            warn(line)
+        else:
+            self._deferred.append(line)
+
+    def _flush_warnings(self, count: int) -> None:
+        for line in self._deferred[:count]:
+            warn(line)
+        del self._deferred[:count]
+
+
+def _pack(facts: Facts, folder: Path, libraries: tuple[str, ...]) -> tuple[Path, str]:
+    """Build an archive of the node software for a host's platform. Return its path and content digest."""
+    known = digest(facts.python, facts.suffix, facts.machine, *libraries)
+    archive = folder / f"{known}.tar.gz"
+    if not archive.exists():
+        packages = folder / known
+        packages.mkdir()
+        try:
+            vendor(packages, facts.python, facts.suffix, libraries)
+        except ValueError as e:
+            raise UsageError(f"{facts.machine}: {e}") from e
+        with tarfile.open(archive, "w:gz", compresslevel=3) as tar:
+            tar.add(packages, ".")
+    return archive, known
+
+
+@asynccontextmanager
+async def reserved(subject: Subject, folder: Path, found: Found) -> AsyncIterator[Fleet]:
+    """Reserve and prepare the hosts for the duration of the block, then clean them up. Raises UsageError."""
+    # The default thread pool is too small to make blocking calls to all hosts concurrently.
+    asyncio.get_running_loop().set_default_executor(
+        ThreadPoolExecutor(4 * len(subject.spec.node_names()) + 4)
+    )
+    fleet = Fleet(subject, folder, found)
+    try:
+        await asyncio.to_thread(fleet.open)
+        if fleet.firewall is not None:
+            await fleet.firewall.open()
+        if fleet.proxies is not None:
+            await fleet.proxies.open()
+        yield fleet
+    finally:
+        if fleet.firewall is not None and not fleet.given_up:
+            try:
+                await fleet.firewall.close()
+            except RemoteError as e:
+                warn(str(e))
+        await asyncio.to_thread(fleet.close)
+
+
+@asynccontextmanager
+async def clustered(
+    subject: Subject, folder: Path, able: frozenset[str], hear: Hear, found: Found
+) -> AsyncIterator[LiveCluster]:
+    """Open a cluster with a member on each of these hosts."""
+    async with reserved(subject, folder, found) as fleet:
+        cluster = LiveCluster(subject, folder, able, fleet.member, hear, fleet.proxies, fleet.firewall)
+        cluster.means = fleet.means
+        cluster.spawn(fleet.monitor())
+        yield cluster
+
+
+def warn(line: str) -> None:
+    """Print one line on standard error."""
+    sys.stderr.write(f"splitbrain: {line}\n")
+    sys.stderr.flush()
+
+
+def everywhere(machines: Sequence[Machine], act: Callable[[Machine], T]) -> list[T]:
+    """Run ``act`` on all hosts in parallel and return the results. If any call fails, wait for the rest, then
+    raise.
+    """
+    with ThreadPoolExecutor(max(len(machines), 1)) as pool:
+        return [f.result() for f in [pool.submit(act, machine) for machine in machines]]

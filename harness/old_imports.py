@@ -1,0 +1,128 @@
+"""Keeps the import paths of earlier releases working after modules have moved.
+
+An old name yields the very module that the new name does, so classes compare equal and patches apply to both.
+The project's own code uses only the new names.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable
+from importlib import import_module
+from importlib.machinery import ModuleSpec
+from importlib.util import find_spec
+from types import CodeType, ModuleType
+from typing import Any
+
+MOVED = {
+    "harness.accounts": "harness.running.self_checks",
+    "harness.advice": "harness.campaigns.fleet_advice",
+    "harness.caller": "harness.running.caller",
+    "harness.campaign": "harness.campaigns.campaign",
+    "harness.campaigns.caught": "harness.campaigns.expected_bugs",
+    "harness.campaigns.conduct": "harness.campaigns.runner",
+    "harness.campaigns.known": "harness.campaigns.known_failures",
+    "harness.campaigns.odds": "harness.campaigns.failure_rate",
+    "harness.campaigns.recovery": "harness.campaigns.recovery_calibration",
+    "harness.campaigns.settings": "harness.campaigns.matrix_labels",
+    "harness.campaigns.summary": "harness.campaigns.markdown_summary",
+    "harness.cli.judging": "harness.cli.checker_choice",
+    "harness.cli.places": "harness.cli.dask_option",
+    "harness.cli.starter": "harness.cli.init_templates",
+    "harness.conduct": "harness.campaigns.runner",
+    "harness.decode": "harness.user_input",
+    "harness.demo": "harness.demos.cluster",
+    "harness.entry": "harness.campaigns.journal_entry",
+    "harness.environment": "harness.planning.environment",
+    "harness.failure_signs": "harness.diagnosis.severity",
+    "harness.fleet_demo": "harness.demos.fleet_board",
+    "harness.gate": "harness.campaigns.gate",
+    "harness.history_npz": "harness.storage.history_cache",
+    "harness.interpreter": "harness.running.interpreter",
+    "harness.judgement": "harness.running.checking",
+    "harness.leaders": "harness.diagnosis.leader_changes",
+    "harness.live.foreign": "harness.live.third_party",
+    "harness.live.hosts.fleet": "harness.live.hosts.host_group",
+    "harness.nemesis": "harness.running.nemesis_driver",
+    "harness.options": "harness.planning.options",
+    "harness.overload": "harness.running.storm_results",
+    "harness.phases": "harness.running.phases",
+    "harness.plan": "harness.planning.plan",
+    "harness.provenance": "harness.storage.provenance",
+    "harness.recorder": "harness.running.recorder",
+    "harness.replay": "harness.running.replay",
+    "harness.report.campaign": "harness.campaigns.html_report",
+    "harness.report.comparison": "harness.comparing.html_report",
+    "harness.report.store": "harness.serving.pages",
+    "harness.report.timeline": "harness.report.anomaly_timeline",
+    "harness.report.words": "harness.diagnosis.words",
+    "harness.report:campaign_report": "harness.campaigns.html_report",
+    "harness.requests": "harness.running.requests",
+    "harness.roster": "harness.running.membership_changes",
+    "harness.run": "harness.running.run",
+    "harness.search": "harness.shrinking.search",
+    "harness.shrinking.shrunk": "harness.storage.shrunk",
+    "harness.spec": "harness.planning.spec",
+    "harness.spent": "harness.campaigns.limits",
+    "harness.store": "harness.storage.store",
+    "harness.streams": "harness.planning.random_streams",
+    "harness.subject": "harness.planning.subject",
+    "harness.systems.registry": "harness.planning.system_registry",
+    "harness.systems.streams": "harness.systems.connections",
+    "harness.tracefile": "harness.storage.trace_file",
+    "harness.twin": "harness.storage.history_cache",
+    "harness.untimed": "harness.diagnosis.untimed",
+    "harness.vary": "harness.planning.random_settings",
+    "harness.watch": "harness.running.online_checking",
+}
+"""old module, package or ``module:attribute`` -> the module or package that has it now"""
+
+
+def new_name(name: str) -> str | None:
+    """Return the current name of a module that moved, alone or with its package; None for any other name."""
+    package, _, module = name.rpartition(".")
+    if name not in MOVED and package in MOVED:
+        return f"{MOVED[package]}.{module}"
+    return MOVED.get(name)
+
+
+class _Redirect:
+    """An import finder and loader for the old names."""
+
+    def find_spec(self, name: str, _path: object = None, _target: object = None) -> ModuleSpec | None:
+        new = new_name(name)
+        found = None if new is None else find_spec(new)
+        if found is None:
+            return None
+        return ModuleSpec(name, self, origin=found.origin, loader_state=found)  # type: ignore[arg-type]
+
+    def create_module(self, _spec: ModuleSpec) -> None:
+        return None
+
+    def exec_module(self, module: ModuleType) -> None:
+        assert module.__spec__ is not None
+        sys.modules[module.__name__] = import_module(module.__spec__.loader_state.name)
+
+    def get_code(self, name: str) -> CodeType:
+        """Support ``python -m OLD_NAME``."""
+        spec = self.find_spec(name)
+        assert spec is not None
+        code: CodeType = spec.loader_state.loader.get_code(spec.loader_state.name)
+        return code
+
+
+def install() -> None:
+    """Register the old names. The finder comes first, or a moved package's modules would be loaded a second time."""
+    if not any(isinstance(finder, _Redirect) for finder in sys.meta_path):
+        sys.meta_path.insert(0, _Redirect())
+
+
+def attributes_of(module: str) -> Callable[[str], Any]:
+    """Return a module-level ``__getattr__`` that finds the attributes which have moved out of ``module``."""
+
+    def lookup(name: str) -> Any:
+        if f"{module}:{name}" not in MOVED:
+            raise AttributeError(f"module {module!r} has no attribute {name!r}")
+        return getattr(import_module(MOVED[f"{module}:{name}"]), name)
+
+    return lookup

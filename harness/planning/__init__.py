@@ -1,0 +1,13 @@
+"""Planning: from a specification and a seed to a validated plan, before anything runs.
+
+| module | purpose |
+|---|---|
+| `spec` | `RunSpec`, the specification of one run; the table of environments |
+| `plan` | resolves the names in a specification, validates it, and generates its fault schedule |
+| `options` | validates a run's `options` mapping |
+| `subject` | a specification with its names resolved to objects |
+| `system_registry` | finds the system under test by name, entry point or file |
+| `environment` | the interface that each environment implements |
+| `random_streams` | random numbers: one stream for each purpose, all from one seed |
+| `random_settings` | randomizes network, disk, cluster and client settings from the seed |
+"""

@@ -1,0 +1,86 @@
+"""The interface of an environment: where nodes run, which faults it supports, and how it executes a run.
+
+Each environment is a module with an ``ENVIRONMENT`` constant, registered in ``harness.planning.spec.ENVIRONMENTS``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Coroutine, Mapping, Sequence
+from importlib import import_module
+from pathlib import Path
+from typing import Any, BinaryIO, Protocol
+
+import msgspec
+
+from harness.planning.spec import ENVIRONMENTS, RunSpec
+from harness.planning.subject import Subject
+from harness.runtime import Runtime
+from nemeses.port import FaultPort
+
+Observer = Callable[[int, int, str, str, dict[str, Any]], None]
+"""is called with each trace event: (index, time, node, kind, data)"""
+
+
+class Cluster(FaultPort, Runtime, Protocol):
+    """A running cluster. It provides fault injection (``FaultPort``), and time and client requests (``Runtime``)."""
+
+    async def start_all(self) -> None:
+        """Start every node and return when all of them answer."""
+        ...
+
+    async def tend(self) -> None:
+        """Perform any manual repairs that the system needs from its operator after the last fault is healed."""
+        ...
+
+    def last_words(self, node: str) -> str:
+        """Return the last non-blank line of the node's log, or "" if there is none."""
+        ...
+
+
+class Drive(Protocol):
+    """A function that starts a cluster, runs ``main`` on it to completion, and always cleans up.
+
+    ``observers`` receive all trace events in order, in some environments only after the run. ``early`` receives
+    the same events on arrival, possibly out of order. The trace is written to ``trace`` as JSON lines. The
+    function returns environment-specific statistics.
+    """
+
+    def __call__(
+        self,
+        subject: Subject,
+        folder: Path,
+        trace: BinaryIO,
+        observers: Sequence[Observer],
+        early: Observer,
+        main: Callable[[Cluster], Coroutine[Any, Any, None]],
+    ) -> dict[str, Any]: ...
+
+
+class Environment(msgspec.Struct, frozen=True):
+    """A backend that runs clusters: simulation, local processes, containers or SSH hosts."""
+
+    faults: Callable[[Subject], frozenset[str]]
+    """Returns the fault families that this environment supports for the run."""
+    check: Callable[[Subject], None]
+    """Raises UsageError if this environment cannot execute the run."""
+    drive: Drive
+    lacking: Callable[[Subject], Mapping[str, str]] = lambda _: {}
+    """Returns, for unsupported fault families, the reason why, where one is known."""
+    one_clock: Callable[[RunSpec], bool] = lambda _: True
+    """Returns whether all nodes' trace timestamps come from one clock and can therefore be compared."""
+
+
+def environment_of(subject: Subject) -> Environment:
+    """Look up the environment that a run's specification names."""
+    own, foreign = ENVIRONMENTS[subject.spec.env]
+    return _environment(own if subject.adapter is None else foreign)
+
+
+def one_clock(spec: RunSpec) -> bool:
+    """Return whether all nodes' trace timestamps in this run come from the same clock."""
+    return _environment(ENVIRONMENTS[spec.env][0]).one_clock(spec)
+
+
+def _environment(module: str) -> Environment:
+    found: Environment = import_module(module).ENVIRONMENT
+    return found

@@ -1,0 +1,288 @@
+"""Plans a run: resolves the names in its specification, validates it, and generates its fault schedule."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+
+from checkers import registry as checkers
+from harness.errors import UsageError, nearest
+from harness.planning.environment import Environment, environment_of
+from harness.planning.options import check_options
+from harness.planning.random_streams import Streams
+from harness.planning.spec import INTERVAL_S, RunSpec
+from harness.planning.subject import MEMBERSHIP, Subject
+from harness.planning.system_registry import adapter, adapters, described
+from harness.systems.port import Adapter
+from nemeses import registry as nemeses
+from nemeses.links import OTHERS
+from nemeses.schedule import Schedule, check_faults, plan
+from nemeses.targets import check as check_target
+from nodes.systems import SYSTEMS, System
+from workloads import registry as workloads
+from workloads.options import outlasting
+from workloads.port import Workload
+
+
+class Plan(Subject, kw_only=True):
+    """A checked specification with everything that can be derived from it before the run begins."""
+
+    environment: Environment
+    nemesis: list[str] = msgspec.field(default_factory=list)
+    """The fault families used in this run: all those in the specification, or a random subset with ``swarm``."""
+    schedule: Schedule = Schedule()
+
+
+SPARES = (1, 3)
+"""Range of the random number of spare nodes, used when a run has membership faults but does not set ``spares``."""
+
+
+def make_plan(spec: RunSpec, schedule: Schedule | None = None) -> Plan:
+    """Resolve and validate ``spec``, and generate its fault schedule unless ``schedule`` is given. Raises
+    UsageError.
+    """
+    planned = checked(spec)
+    if schedule is None and spec.faults:
+        schedule = Schedule(faults=spec.faults)
+    if schedule is not None:
+        check_schedule(planned, schedule)
+        planned.nemesis = sorted({fault.family for fault in schedule.faults})
+    else:
+        planned.nemesis, schedule = _planned_faults(planned, planned.streams, spec.swarm)
+    planned.schedule = schedule
+    planned.families = {fault.family: nemeses.get(fault.family) for fault in schedule.faults}
+    return planned
+
+
+def check_spec(spec: RunSpec) -> None:
+    """Raise UsageError if the specification is invalid."""
+    checked(spec)
+
+
+def checked(spec: RunSpec) -> Plan:
+    """Resolve and validate ``spec``, and return a plan with an empty fault schedule. Raises UsageError."""
+    planned = looked_up(spec)
+    spec = planned.spec
+    _check_spares(planned)
+    _check_system(planned)
+    _check_nemesis(planned)
+    if spec.faults:
+        _check_faults(planned)
+    _check_operations(spec)
+    _check_checkers(planned)
+    planned.environment.check(planned)
+    check_options(spec, planned.workload)
+    try:
+        _planned_faults(planned, Streams(spec.seed), swarm=0)
+    except ValueError as e:
+        raise UsageError(f"nemesis: {e}") from e
+    return planned
+
+
+def looked_up(spec: RunSpec) -> Plan:
+    """Resolve the workload, system and environment named in ``spec``. Raises UsageError for an unknown name."""
+    try:
+        workload = workloads.get(spec.workload)
+    except ValueError as e:
+        raise UsageError(f"workload: {e}") from e
+    system, foreign = described(spec), adapter(spec)
+    if spec.bin is None and system is None and foreign is None:
+        if spec.system == "mcp":
+            raise UsageError(
+                "system: which MCP server? expected the file that says how it starts and which tool is which "
+                "request: --system ./FILE.py --env process (docs/mcp.md)"
+            )
+        known = (*SYSTEMS, *adapters())
+        raise UsageError(f"system: unknown system {spec.system!r}{nearest(spec.system, known)}")
+    served_by = system or foreign
+    if served_by is not None and served_by.membership is not None:
+        spec = _with_spares(spec)
+    subject = Subject(
+        spec=spec,
+        streams=Streams(spec.seed, spec.overrides),
+        workload=workload,
+        workload_options=_workload_options(spec, workload, served_by),
+        system=system,
+        adapter=foreign,
+    )
+    return Plan(environment=environment_of(subject), **msgspec.structs.asdict(subject))
+
+
+def _with_spares(spec: RunSpec) -> RunSpec:
+    """Pick a seed-dependent number of spare nodes if ``spec`` has membership faults but does not set ``spares``."""
+    if spec.spares is not None or all(name.partition(":")[0] != MEMBERSHIP for name in spec.disturbances()):
+        return spec
+    return msgspec.structs.replace(spec, spares=Streams(spec.seed).stream("spares").between(*SPARES))
+
+
+def _check_spares(planned: Plan) -> None:
+    """Raise UsageError if ``spec.spares`` conflicts with the nemesis, the system or the environment."""
+    spec = planned.spec
+    if not spec.spares:
+        if spec.spares == 0 and any(name.partition(":")[0] == MEMBERSHIP for name in spec.nemesis):
+            raise UsageError(f"spares: 0; expected 1 at least for nemesis {MEMBERSHIP!r}")
+    elif planned.membership is None:
+        raise UsageError(f"spares: {spec.spares}; the members of {spec.bin or spec.system} cannot change")
+    elif MEMBERSHIP not in planned.environment.faults(planned):
+        raise UsageError(f"spares: {spec.spares}; they cannot be had in environment {spec.env!r}")
+
+
+def _check_system(subject: Subject) -> None:
+    """Raise UsageError if the system does not support the requested bug, workload or configuration."""
+    spec, system = subject.spec, subject.system
+    bugs = system.bugs if system is not None else {}
+    if spec.bug is not None and spec.bug not in bugs:
+        raise UsageError(f"bug: unknown bug {spec.bug!r}{nearest(spec.bug, bugs)}")
+    if spec.bin is not None:
+        return
+    asked = subject.workload_options
+    spared = {request for request, less in subject.workload.spare.items() if less.items() <= asked.items()}
+    missing = sorted(set(subject.workload.requests) - _served(subject) - spared)
+    if missing:
+        raise UsageError(
+            f"workload: {spec.workload!r} sends {', '.join(missing)}, which system {spec.system!r} does not answer; "
+            f"its requests are {', '.join(sorted(_served(subject)))}"
+        )
+    if system is None:
+        return
+    for name in system.monitors:
+        if name not in checkers.BUILT_IN and name not in checkers.names():
+            hint = nearest(name, checkers.names())
+            raise UsageError(f"system: {spec.system!r} is watched by {name!r}, which is no checker{hint}")
+    try:
+        system.core("n0", spec.member_names(), spec.node_names()[spec.nodes :], spec.bug, subject.config)
+    except ValueError as e:
+        raise UsageError(f"options.config: {e}") from e
+
+
+def _served(subject: Subject) -> frozenset[str]:
+    """Return the request types that the system under test supports."""
+    described_by = subject.adapter or subject.system
+    assert described_by is not None
+    return frozenset(described_by.requests)
+
+
+def _workload_options(
+    spec: RunSpec, workload: Workload, served_by: System | Adapter | None
+) -> dict[str, Any]:
+    """Return the workload options, with defaults adapted to the system.
+
+    Optional requests that the system does not support are disabled, and leases are made to outlast the system's
+    recovery time.
+    """
+    given = spec.options.get("workload", {})
+    if not isinstance(given, dict):
+        return {}  # ``check_options`` reports the error
+    stated_s = served_by.recovery_s if isinstance(served_by, Adapter) else None
+    less: dict[str, Any] = {**outlasting(workload.options, spec.recovery_s or stated_s or 0.0)}
+    for request, options in workload.spare.items():
+        if served_by is not None and request not in served_by.requests:
+            less |= options
+    return {**less, **given}
+
+
+def _check_nemesis(planned: Plan) -> None:
+    """Raise UsageError for a fault family that is unknown or unsupported in this environment."""
+    able = planned.environment.faults(planned)
+    for name in planned.spec.nemesis:
+        try:
+            found = nemeses.parse(name)[0]
+        except ValueError as e:
+            raise UsageError(f"nemesis: {e}") from e
+        family = found.name
+        if found.visits and planned.adapter is None:
+            raise UsageError(
+                f"nemesis: {name} calls members as their clients do, and {planned.spec.system} has no client file; "
+                "expected one, as system: ./client.py"
+            )
+        # Only built-in fault families are checked here; plug-ins do their own checking.
+        if family in nemeses.FAMILIES and family not in able:
+            why = planned.environment.lacking(planned).get(family, "")
+            raise UsageError(
+                f"nemesis: {family!r} cannot be done in environment {planned.spec.env!r}; "
+                f"it can do {', '.join(sorted(able))}" + (f" ({why})" if why else "")
+            )
+
+
+def _planned_faults(subject: Subject, streams: Streams, swarm: int) -> tuple[list[str], Schedule]:
+    """Choose the run's fault families and generate their schedule. Raises ValueError for an impossible fault
+    variant.
+    """
+    spec, system = subject.spec, subject.system
+    nemesis = spec.nemesis
+    if swarm:
+        draws = streams.stream("swarm")
+        nemesis = draws.shuffle(nemesis)[: 1 + draws.below(swarm)]
+    return nemesis, plan(
+        nemesis,
+        spec.member_names(),
+        int(spec.time_limit * 1000),
+        int((spec.interval or INTERVAL_S) * 1000),
+        streams.stream("schedule"),
+        scale_ms=int(spec.recovery_s * 1000) if spec.recovery_s and spec.interval is None else None,
+        liars=spec.liars or max(1, system.may_lie(spec.nodes) if system is not None else 0),
+        led=subject.roles.leader is not None,
+        may_fail=system.may_fail(spec.nodes) if system is not None else None,
+        bears=subject.bears,
+    )
+
+
+def _check_faults(planned: Plan) -> None:
+    """Raise UsageError if the explicit fault list ``spec.faults`` is invalid."""
+    spec = planned.spec
+    if spec.nemesis:
+        raise UsageError("faults: are given, so nothing is planned; expected no nemesis beside them")
+    try:
+        check_faults(spec.faults)
+    except ValueError as e:
+        raise UsageError(str(e)) from e
+    check_schedule(planned, Schedule(faults=spec.faults))
+
+
+def _check_checkers(planned: Plan) -> None:
+    """Raise UsageError for an unknown checker, or if ``spec.histories`` is set without a custom client to write the
+    history files that it names.
+    """
+    spec = planned.spec
+    if spec.histories and planned.adapter is None:
+        raise UsageError("histories: are written by a client file; expected one, as system: ./client.py")
+    places = {
+        "checkers": spec.checkers,
+        **{f"histories.{name}": [judge] for name, judge in spec.histories.items()},
+    }
+    for place, names in places.items():
+        for name in names:
+            try:
+                checkers.create(name)
+            except (LookupError, ValueError) as e:
+                raise UsageError(f"{place}: {e}") from e
+
+
+def _check_operations(spec: RunSpec) -> None:
+    """Raise UsageError if an entry of ``spec.operations`` refers to a nonexistent client or node."""
+    for number, asked in enumerate(spec.operations):
+        if asked.client >= spec.clients():
+            raise UsageError(
+                f"operations[{number}].client: {asked.client}; there are {spec.clients()}, from 0"
+            )
+        if asked.node is not None and asked.node not in spec.node_names():
+            raise UsageError(f"operations[{number}].node: no node {asked.node!r}")
+
+
+def check_schedule(planned: Plan, schedule: Schedule) -> None:
+    """Raise UsageError if a scheduled fault has an invalid target or is unsupported in this environment."""
+    able, spec = planned.environment.faults(planned), planned.spec
+    for number, fault in enumerate(schedule.faults):
+        try:
+            check_target(fault.target, spec.node_names())
+            if OTHERS in fault.parameters:
+                check_target(tuple(str(fault.parameters[OTHERS]).split()), spec.node_names())
+        except ValueError as e:
+            raise UsageError(f"faults[{number}]: {e}") from e
+        if fault.family in nemeses.FAMILIES and fault.family not in able:
+            why = planned.environment.lacking(planned).get(fault.family, "")
+            raise UsageError(
+                f"faults[{number}]: {fault.family!r} cannot be done in environment {spec.env!r}; "
+                f"it can do {', '.join(sorted(able))}" + (f" ({why})" if why else "")
+            )

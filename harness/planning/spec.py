@@ -1,0 +1,130 @@
+"""The specification of a run: all inputs that determine its plan. It is stored in ``run.yaml`` for replays."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Annotated, Any, Literal, get_args
+
+import msgspec
+
+from nemeses.fault import Fault
+from workloads.invocation import Invocation
+
+ENVIRONMENTS: dict[str, tuple[str, str]] = {
+    "sim": ("harness.sim.environment", "harness.sim.environment"),
+    "process": ("harness.live.processes.environment", "harness.live.third_party.processes"),
+    "docker": ("harness.live.containers.environment", "harness.live.third_party.containers"),
+    "ssh": ("harness.live.hosts.environment", "harness.live.hosts.environment"),
+}
+"""environment name -> (module for built-in systems and Maelstrom binaries, module for third-party systems)"""
+
+if TYPE_CHECKING:
+    EnvName = str
+else:
+    EnvName = Literal[tuple(ENVIRONMENTS)]
+Transport = Literal["stdio", "tcp"]
+
+INTERVAL_S = 1.0
+"""seconds between two faults of a family if the run gives no interval and the system no recovery time"""
+SECOND = 1_000_000_000
+MS = 1_000_000
+
+
+class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
+    """The specification of one run.
+
+    ``nemesis`` lists the faults to inject, such as ``partition`` or ``partition:halves``. ``concurrency`` is the
+    number of clients; ``"2n"`` means two per node, including spare nodes. ``rate`` is in operations per second.
+    ``options`` is described in docs/campaigns.md.
+    """
+
+    format: Literal[1] = 1
+    name: str = "run"
+    system: str = "raft"
+    bin: str | None = None
+    """path of a program that speaks Maelstrom's protocol; the system is then that program"""
+    args: list[str] = []
+    bug: str | None = None
+    workload: str = "register"
+    checkers: list[str] = []
+    """checkers beside those of the workload: names, or paths of files"""
+    histories: dict[str, str] = {}
+    """file that a client writes itself -> the checker that judges it"""
+    nemesis: list[str] = []
+    swarm: Annotated[int, msgspec.Meta(ge=0, le=100)] = 0
+    """The greatest number of names in ``nemesis`` that one run uses; each seed draws its own ones (swarm testing,
+    Groce et al., ISSTA 2012). 0: each run uses all of them
+    """
+    liars: Annotated[int, msgspec.Meta(ge=0, le=100)] = 0
+    """Number of Byzantine nodes under the ``byzantine`` nemesis. 0 means as many as the system tolerates, but at
+    least one.
+    """
+    interval: Annotated[float, msgspec.Meta(gt=0, le=3600)] | None = None
+    """mean seconds from the start of one fault to that of the next, for each family; None: about ``recovery_s``, or a
+    second if that is not known
+    """
+    recovery_s: Annotated[float, msgspec.Meta(gt=0, le=3600)] | None = None
+    """Seconds that the system needs to serve again after losing a node, measured or declared; None if unknown.
+    Fault durations and checker timeouts are scaled to it.
+    """
+    faults: list[Fault] = []
+    """a schedule written by hand, as in ``schedule.yaml``, in place of one that the seed draws from ``nemesis``"""
+    operations: list[Invocation] = []
+    """operations of clients written by hand, in place of those that the workload draws"""
+    nodes: Annotated[int, msgspec.Meta(ge=1, le=10_000)] = 5
+    spares: Annotated[int, msgspec.Meta(ge=0, le=100)] | None = None
+    """Number of extra nodes that can join later. None means a random number if there are membership faults, else
+    zero.
+    """
+    time_limit: Annotated[float, msgspec.Meta(gt=0, le=86400)] = 10.0
+    """seconds of the main phase; healing, quiet period and final reads come after it"""
+    quiet: Annotated[float, msgspec.Meta(ge=0, le=600)] = 2.0
+    """seconds between the last heal and the final reads; more if the system's description requires it"""
+    concurrency: (
+        Annotated[str, msgspec.Meta(pattern=r"^[1-9][0-9]*n?$")] | Annotated[int, msgspec.Meta(ge=1)]
+    ) = "2n"
+    rate: Annotated[float, msgspec.Meta(gt=0, le=1e6)] = 200.0
+    op_timeout: Annotated[float, msgspec.Meta(gt=0, le=600)] = 1.0
+    stop_on_violation: bool = False
+    """whether to end the main phase at the first violation that a checker sees while the run goes on"""
+    seed: Annotated[int, msgspec.Meta(ge=0, le=(1 << 63) - 1)] = 1
+    env: EnvName = "sim"
+    transport: Transport = "stdio"
+    """how nodes that are processes reach each other: through the harness's pipes, or over TCP links of their own"""
+    hosts: str | None = None
+    """the file that lists the hosts, for env ssh"""
+    options: dict[str, Any] = {}
+    overrides: dict[str, dict[int, int]] = {}
+    """Random values to override: stream name -> position in the stream -> 64-bit value."""
+
+    @property
+    def simulated(self) -> bool:
+        """Whether the run uses the deterministic simulator rather than a real cluster."""
+        return self.env == "sim"
+
+    def clients(self) -> int:
+        """Return the number of client threads."""
+        text = str(self.concurrency)
+        return int(text[:-1]) * len(self.node_names()) if text.endswith("n") else int(text)
+
+    def disturbances(self) -> list[str]:
+        """Return the run's fault types: ``nemesis``, or else the distinct ``family:shape`` names in ``faults``."""
+        return self.nemesis or list(dict.fromkeys(f"{f.family}:{f.shape}" for f in self.faults))
+
+    def node_names(self) -> tuple[str, ...]:
+        """Return all node names (n0, n1, ...): the initial cluster members, followed by the spare nodes."""
+        return tuple(f"n{i}" for i in range(self.nodes + (self.spares or 0)))
+
+    def member_names(self) -> tuple[str, ...]:
+        """Return the names of the members that the cluster starts with."""
+        return self.node_names()[: self.nodes]
+
+
+_CHOICES = {"env": get_args(EnvName), "transport": get_args(Transport), "format": ("1",)}
+
+
+def known(place: str) -> tuple[str, ...]:
+    """Return candidates for a "did you mean" hint about the ``RunSpec`` field ``place``.
+
+    For an enum field these are its allowed values; otherwise they are all field names.
+    """
+    return _CHOICES.get(place, RunSpec.__struct_fields__)

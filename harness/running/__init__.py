@@ -1,0 +1,18 @@
+"""Running: executes one plan in any environment, records what happens, and checks the record.
+
+| module | purpose |
+|---|---|
+| `run` | one run, from its plan to its report |
+| `phases` | the phases in order: startup, main phase, healing, final reads |
+| `requests` | the client requests of each phase |
+| `interpreter` | hands a generator's operations to clients, and records them |
+| `caller` | one client's calls to nodes: timeouts, retries, errors |
+| `nemesis_driver` | executes the fault schedule |
+| `membership_changes` | adds and removes nodes as an operator would |
+| `recorder` | writes the history |
+| `online_checking` | checks operations during the run, and ends it at the first violation |
+| `checking` | configures and runs the checkers |
+| `storm_results` | the results of a run that ended in a message storm |
+| `replay` | repeats a run and compares the output |
+| `self_checks/` | the harness verifies its own work before it gives a verdict |
+"""

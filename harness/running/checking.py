@@ -1,0 +1,159 @@
+"""Selects and configures the checkers for a run, runs them, and converts their errors into results."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from checkers import check
+from checkers import options as of_checkers
+from checkers import registry as checkers
+from checkers.history import Op
+from checkers.liveness.elections import SETTLE_S
+from checkers.record import Checker, Record, TraceEvent
+from checkers.requests import resolved
+from checkers.result import Result
+from checkers.stepwise import Stepwise
+from checkers.testimony import Witnesses
+from harness.errors import HarnessError, one_line
+from harness.planning.plan import Plan
+from harness.planning.spec import RunSpec
+from harness.planning.subject import role_options
+from harness.running.phases import PATIENCE, settle_s
+from harness.running.self_checks.audit import vacuous
+from harness.systems.port import HISTORIES
+from nodes.systems import System
+
+SILENT_S = 1e6
+"""An effectively infinite ``startup`` deadline for third-party systems, which write no trace of their startup.
+The ``progress`` checker covers them instead.
+"""
+SUPERVISED = 1_000_000
+CATCH_UP_S = 10.0
+"""Seconds that a node of a third-party system may make no progress before it is reported as lagging."""
+OWN_CATCH_UP_S = 2.0
+"""The same for the project's own nodes, however short the quiet period is: followers always lag by a heartbeat."""
+
+
+def options_of(planned: Plan) -> dict[str, Any]:
+    """Build the options of this run's checkers."""
+    spec, system = planned.spec, planned.system
+    patience_s = PATIENCE * (spec.recovery_s or 0.0)
+    return {
+        "nodes": spec.member_names(),
+        "nemesis": planned.nemesis,
+        "concurrency": spec.clients(),
+        "workload": spec.workload,
+        "settle_s": settle_s(planned) or max(min(SETTLE_S, spec.quiet), patience_s),
+        "patience_s": patience_s,
+        "standstill_s": _standstill_s(planned),
+        "one_clock": planned.environment.one_clock(spec),
+        **role_options(planned.roles),
+        "asks_all": system is not None and system.answers(spec.nodes) > 1,
+        "answers": system is None or not system.sessions,
+        "catch_up_s": CATCH_UP_S if system is None else OWN_CATCH_UP_S,
+        **({"startup_s": SILENT_S} if system is None else {}),
+        # Allow any number of panics if a supervisor restarts crashed nodes. A node that is still down at the end of
+        # the run is reported regardless.
+        **({"panics_max": SUPERVISED} if planned.adapter and planned.adapter.restart_s is not None else {}),
+        **({"lease_s": system.lease_s(planned.config)} if system is not None and system.lease_s else {}),
+        **planned.workload.judging,
+        **spec.options.get("checker", {}),
+    }
+
+
+def _standstill_s(planned: Plan) -> float:
+    """Return how many seconds a node can be paused without falsely declaring its peers dead when it resumes.
+
+    The result is 0 if the system gives no such guarantee.
+    """
+    promised = planned.system.standstill_s if planned.system is not None else None
+    return promised(planned.spec.nodes, planned.config) if promised is not None else 0.0
+
+
+def watchers(system: System | None) -> tuple[str, ...]:
+    """Return the names of a system's trace checkers. Leader-based systems also get the ``takeover`` checker."""
+    if system is None:
+        return ("startup", "takeover", "catch-up")
+    return system.monitors if system.roles.leader is None else (*system.monitors, "takeover")
+
+
+class Monitors:
+    """Checkers that get the trace event by event while the run writes it."""
+
+    def __init__(self, planned: Plan, options: dict[str, Any]) -> None:
+        found = [checkers.online(name, options) for name in watchers(planned.system)]
+        self.all = [monitor for monitor in found if isinstance(monitor, Stepwise)]
+        self._witnesses = Witnesses()
+
+    def observe(self, index: int, time: int, node: str, kind: str, data: dict[str, Any]) -> None:
+        """Pass a trace event to all monitors, unless it comes from a node that was made Byzantine."""
+        if not self._witnesses.believes(node, kind):
+            return
+        event = TraceEvent(index, time, node, kind, data)
+        for monitor in self.all:
+            monitor.observe_trace(event)
+
+    def counted(self) -> dict[str, Sequence[str]]:
+        """Map each monitor's name to the event kinds that it counts, for verifying that it missed no trace event."""
+        return {monitor.name: monitor.counted for monitor in self.all}
+
+
+def judge(names: Sequence[str], record: Record, monitors: Sequence[Stepwise]) -> list[Result]:
+    """Run the named checkers on ``record``, and append the results of ``monitors``, which have already consumed
+    the trace.
+    """
+    watching = {monitor.name for monitor in monitors}
+    found: list[Checker] = [checkers.create(name) for name in dict.fromkeys(names) if name not in watching]
+    results = [judged(checker.name, partial(checker.check, record)) for checker in found]
+    return results + [
+        judged(monitor.name, partial(_concluded, monitor, record.history)) for monitor in monitors
+    ]
+
+
+def _concluded(monitor: Stepwise, history: Sequence[Op]) -> Result:
+    """Feed the history to a trace monitor and return its final result."""
+    monitor.observe_all(history)
+    return resolved(monitor.result(), history)
+
+
+def own_histories(spec: RunSpec, folder: Path) -> list[Result]:
+    """Check the extra history files written by client code, each with the checker given in ``spec.histories``."""
+    given = spec.options.get("checker", {})
+    found = []
+    for name, judge in spec.histories.items():
+        path = folder / HISTORIES / name
+        label = f"{Path(judge).stem} of {name}"
+        if not path.is_file():
+            found.append(Result("unknown", label, why=f"no client wrote {HISTORIES}/{name}"))
+            continue
+        known = (*of_checkers.READ.get(judge, ()), *of_checkers.BUDGETS)
+        options = {
+            key: value for key, value in given.items() if judge not in checkers.BUILT_IN or key in known
+        }
+        result = judged(label, partial(check, path, judge, **options))
+        result.checker = label
+        # ``op_indexes`` must refer to the run's main history. These refer to a separate file, so move them to
+        # ``data``.
+        for anomaly in result.anomalies:
+            anomaly.data = {**anomaly.data, "ops": anomaly.op_indexes}
+            anomaly.op_indexes = []
+        found.append(result)
+    return found
+
+
+UNREADABLE = "it could not judge this history"
+
+
+def judged(name: str, check: Callable[[], Result]) -> Result:
+    """Call ``check`` and return its result. ValueError gives an ``unknown`` verdict; other exceptions are checker
+    bugs.
+    """
+    try:
+        return vacuous(check())
+    except ValueError as e:
+        return Result("unknown", name, why=f"{UNREADABLE}: {one_line(str(e))}")
+    except Exception as e:
+        raise HarnessError(f"checker {name}: {type(e).__name__}: {one_line(str(e))}") from e

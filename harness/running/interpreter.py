@@ -1,0 +1,126 @@
+"""Takes operations from a workload's generator, executes them on client threads, and records them.
+
+As in Jepsen, a thread executes one operation at a time. After an operation with an unknown outcome (``info``), the
+thread gets a new process id: the old id plus ``concurrency``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from checkers.history import Op
+from harness.planning.random_streams import Stream
+from harness.running.caller import Caller
+from harness.running.self_checks.ledger import Sink
+from harness.runtime import Runtime
+from workloads.generators import PENDING, Context, Gen
+from workloads.port import CallError, CallTimeoutError, Client, Workload
+
+POLL_NS = 1_000_000
+"""how long to wait before a pending generator is asked again, if no operation completes"""
+
+
+class Interpreter:
+    """An executor of one workload's operations. Client state persists between calls to ``run``."""
+
+    def __init__(
+        self,
+        workload: Workload,
+        runtime: Runtime,
+        recorder: Sink,
+        nodes: tuple[str, ...],
+        threads: int,
+        caller: Callable[[int], Caller],
+        stream: Stream,
+    ) -> None:
+        self._workload = workload
+        self._runtime = runtime
+        self._recorder = recorder
+        self._nodes = nodes
+        self._caller_of = caller
+        self._threads = tuple(range(threads))
+        self._processes = {t: t for t in self._threads}
+        self._callers: dict[int, Caller] = {}
+        self._clients: dict[int, Client] = {}
+        self._stream = stream
+        self._asked = self._asked_before = 0
+        self._done = runtime.mailbox()
+
+    async def run(self, generator: Gen) -> Gen:
+        """Run a generator until it is exhausted and every operation has completed. Returns the generator in its last
+        state.
+        """
+        runtime = self._runtime
+        self._asked_before = self._asked
+        busy: set[int] = set()
+        while True:
+            now = runtime.now()
+            context = self._context(now, busy)
+            asked = generator.op(context)
+            if asked is None:
+                if not busy:
+                    return generator
+                deadline = None
+            else:
+                op, after = asked
+                if op is PENDING:
+                    # No operation is ready. Poll again if a thread is free; otherwise wait for a completion.
+                    generator, deadline = after, now + POLL_NS if context.free else None
+                elif op.time > now:
+                    deadline = op.time
+                else:
+                    generator = after.update(context, self._begin(op, now, busy))
+                    continue
+            completed = await runtime.receive(self._done, deadline)
+            if completed is not None:
+                thread, completion = completed
+                busy.discard(thread)
+                if completion.type == "info":
+                    self._processes[thread] = completion.process + len(self._threads)
+                generator = generator.update(self._context(runtime.now(), busy), completion)
+
+    def _context(self, now: int, busy: set[int]) -> Context:
+        free = tuple([t for t in self._threads if t not in busy]) if busy else self._threads
+        return Context(now, self._threads, free, self._processes, self._stream, self._asked_before)
+
+    def _begin(self, op: Op, now: int, busy: set[int]) -> Op:
+        """Record an invocation and start executing it. An ``info`` op is only an annotation: it is recorded, not
+        executed.
+        """
+        op.time = now
+        if op.type == "info":
+            return self._recorder.record(op)
+        assert isinstance(op.process, int)
+        thread = op.process % len(self._threads)
+        busy.add(thread)
+        self._asked += 1
+        op.node = op.node or self._nodes[thread % len(self._nodes)]
+        self._recorder.record(op)
+        self._runtime.spawn(self._perform(op, thread))
+        return op
+
+    async def _perform(self, op: Op, thread: int) -> None:
+        """Make one operation's request and record its completion the moment it is known."""
+        assert isinstance(op.process, int)
+        assert op.node is not None
+        if thread not in self._clients:
+            self._clients[thread] = self._workload.client()
+        if op.process not in self._callers:
+            self._callers.pop(op.process - len(self._threads), None)
+            self._callers[op.process] = self._caller_of(op.process)
+        definite = op.f in self._workload.reads
+        completion = Op(-1, 0, op.process, "info", op.f, op.key, op.value, op.node)
+        caller = self._callers[op.process]
+        try:
+            completion = await self._clients[thread].invoke(op, op.node, caller)
+            if completion.type == "ok" and completion.node == op.node:
+                completion.node = caller.answered_by or op.node
+        except CallTimeoutError as e:
+            completion.error = str(e)
+            completion.type = "fail" if definite else "info"
+        except CallError as e:
+            completion.error = [e.code, e.text]
+            completion.type = "fail" if definite or e.definite else "info"
+        completion.time = self._runtime.now()
+        self._recorder.record(completion)
+        self._done.put((thread, completion))

@@ -1,0 +1,136 @@
+"""The phases of a run: startup, main phase under faults, healing, quiet period, final reads.
+
+The same coroutine runs in all environments.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+
+from harness.planning.environment import Cluster
+from harness.planning.plan import Plan
+from harness.planning.spec import SECOND
+from harness.running import requests
+from harness.running.caller import Caller
+from harness.running.interpreter import Interpreter
+from harness.running.nemesis_driver import NemesisDriver, Triggers
+from harness.running.online_checking import Until, Watch
+from harness.running.self_checks.audit import Attempts, Outcomes, trust, unhealed
+from harness.running.self_checks.ledger import Ledger
+from workloads.generators import time_limit
+
+SETUP_PROCESS = 1_000_000_000
+"""Process number of the client that sends setup requests. They are not recorded in the history."""
+START_S = 1.0
+"""Time allowed for a node to start serving when healing the last fault restarts it."""
+PATIENCE = 4
+"""after a fault, a system may take this many times its usual recovery time until it serves again"""
+PROGRESS_NS = SECOND // 5
+
+OnProgress = Callable[[int, int], None]
+"""called now and then with the run's time in ns and the number of ops so far"""
+
+
+async def take(
+    planned: Plan,
+    ledger: Ledger,
+    guard: Watch,
+    triggers: Triggers,
+    on_progress: OnProgress | None,
+    cluster: Cluster,
+) -> None:
+    """Run all phases, from starting the nodes to the final reads. Raises HarnessError if a harness self-check
+    fails.
+    """
+    spec, workload = planned.spec, planned.workload
+    attempts = Attempts(cluster)
+    caller = partial(caller_of(planned, cluster), attempts)
+    interpreter = Interpreter(
+        workload,
+        cluster,
+        Outcomes(ledger, attempts, workload.reads),
+        planned.served,
+        spec.clients(),
+        lambda process: caller(process=process),
+        planned.streams.stream("generator"),
+    )
+    assert planned.families is not None
+    driver = NemesisDriver(
+        planned.schedule, planned.families, cluster, cluster, ledger, planned.streams, triggers, guard
+    )
+    await cluster.start_all()
+    founders = min(spec.nodes, len(planned.served))
+    patience_s = max(requests.SET_UP_S, PATIENCE * (spec.recovery_s or 0.0))
+    setup_call = caller(process=SETUP_PROCESS)
+    await requests.set_up(workload, cluster, setup_call, patience_s, founders)
+    if planned.system is None:
+        await requests.await_set_up(planned, cluster, setup_call, planned.served[:founders])
+    ledger.nemesis(cluster.now(), "phase", {"name": "main"})
+    faults, ended = cluster.mailbox(), cluster.mailbox()
+
+    async def play() -> None:
+        await driver.run(cluster.now())
+        faults.put(True)
+
+    async def progress(callback: OnProgress) -> None:
+        while not len(ended):
+            callback(cluster.now(), len(ledger))
+            await cluster.sleep_until(cluster.now() + PROGRESS_NS)
+
+    cluster.spawn(play())
+    if on_progress is not None and not spec.simulated:
+        cluster.spawn(progress(on_progress))
+    main = time_limit(int(spec.time_limit * SECOND), requests.main(planned, cluster))
+    await interpreter.run(Until(guard.over, main))
+    await cluster.receive(faults, None)
+    await cluster.tend()
+    await cluster.sleep_until(cluster.now() + int(quiet_s(planned) * SECOND))
+    if planned.system is None and not spec.operations:
+        await requests.settle(planned, cluster, interpreter)
+    ledger.nemesis(cluster.now(), "phase", {"name": "final"})
+    await cluster.refresh()
+    quiet = cluster.links()
+    if spec.operations or workload.final is not None:
+        await interpreter.run(requests.final(planned, cluster))
+    ended.put(True)
+    await cluster.refresh()
+    trust(unhealed(ledger.faults, await cluster.observe(), quiet, cluster.links()))
+
+
+def caller_of(planned: Plan, cluster: Cluster) -> Callable[..., Caller]:
+    """Return a ``Caller`` factory configured for the system: timeout, retries, signing and reply quorum."""
+    system, config = planned.system, planned.config
+    patient = partial(Caller, nodes=cluster.nodes, timeout_ns=int(planned.spec.op_timeout * SECOND))
+    if system is None:
+        return partial(patient, sessions=False, answers=1, sign=None)
+    return partial(
+        patient,
+        sessions=system.sessions and planned.spec.options.get("retries", True),
+        answers=system.answers(len(cluster.nodes)),
+        sign=partial(system.sign, config) if system.sign else None,
+        translate=system.translate,
+    )
+
+
+def quiet_s(planned: Plan) -> float:
+    """Return the seconds to wait between the last heal and the final reads: ``spec.quiet``, or longer for a slow
+    system.
+    """
+    recovery_s = planned.spec.recovery_s or 0.0
+    if planned.system is None:
+        # A third-party system needs no extra margin: ``requests.settle`` later polls until its nodes agree.
+        return max(planned.spec.quiet, recovery_s)
+    promised = max(settle_s(planned), PATIENCE * recovery_s)
+    return max(planned.spec.quiet, promised + START_S if promised else 0.0)
+
+
+def settle_s(planned: Plan) -> float:
+    """Return the seconds that replicas may take to converge after the last heal.
+
+    The system's default is scaled up if the run's configuration makes recovery slower.
+    """
+    system = planned.system
+    if system is None or not system.settle_s or system.recovery_s is None:
+        return system.settle_s if system is not None else 0.0
+    return system.settle_s * max(1.0, system.recovery_s(planned.config) / system.recovery_s({}))

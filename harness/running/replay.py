@@ -1,0 +1,237 @@
+"""Repeats a run with the same plan and seed. A simulated run must produce byte-identical output.
+
+A difference means nondeterminism in the harness (wall clock, set order, memory addresses), unless the run was
+recorded by a different build; ``run.yaml`` identifies the build.
+"""
+
+from __future__ import annotations
+
+import shutil
+import tempfile
+from collections.abc import Iterator
+from itertools import zip_longest
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from checkers.result import Verdict
+from harness.diagnosis.run_summary import why
+from harness.errors import UsageError, one_line
+from harness.planning.spec import EnvName, RunSpec, known
+from harness.storage import provenance
+from harness.storage.store import DROPPED, RESULTS_FILE, RUN_FILE, SUMS_FILE, Store, file_sha256, read_sums
+from harness.user_input import decode, load_yaml
+from nemeses.schedule import Schedule
+
+SCHEDULE_FILE = "schedule.yaml"
+COMPARED = (SCHEDULE_FILE, *DROPPED)
+"""files of a simulated run that must come out the same: its plan and its record"""
+
+LINE_MAX = 400
+"""characters of a differing line that are shown"""
+
+
+class Difference(msgspec.Struct, kw_only=True):
+    """The first differing line between a recorded run and its replay. ``line`` counts from 1; a missing line is
+    empty.
+
+    ``time_ns`` is the virtual time of that line, if it has one. ``agreed_step`` is the last simulation step at
+    which both traces match, and ``agreed_hash`` the state hash at that step.
+    """
+
+    file: str
+    line: int
+    recorded: str
+    replayed: str
+    time_ns: int | None = None
+    agreed_step: int | None = None
+    agreed_hash: int | None = None
+    agreed_time_ns: int | None = None
+
+
+class Replayed(msgspec.Struct, kw_only=True):
+    """The outcome of a replay. ``identical`` is None for real clusters, whose runs are not deterministic.
+
+    ``sums`` maps each output file to its SHA-256. ``restored`` lists the deleted files of the original run that the
+    replay recreated. ``other_build`` is true if the original run used a different version of Splitbrain.
+    """
+
+    spec: RunSpec
+    recorded: Verdict | None
+    replayed: Verdict
+    identical: bool | None
+    sums: dict[str, str] = {}
+    difference: Difference | None = None
+    differing: list[str] = []
+    restored: list[str] = []
+    other_build: bool = False
+    folder: str = ""
+    found: str = ""
+    """the reason for the verdict of the replay"""
+
+
+def load_spec(folder: Path) -> tuple[RunSpec, dict[str, Any]]:
+    """Read ``run.yaml`` in ``folder``. Return the specification and the build information (``made_by``)."""
+    path = folder / RUN_FILE
+    data = load_yaml(path, "the run.yaml of a run")
+    if not isinstance(data, dict):
+        raise UsageError(f"{path}: not the run.yaml of a run: expected a mapping")
+    made_by = data.pop("made_by", None)
+    spec = decode(data, RunSpec, str(path), known)
+    return spec, made_by if isinstance(made_by, dict) else {}
+
+
+def changed_files(made_by: dict[str, Any]) -> list[str]:
+    """Return the user files listed in ``made_by`` that were modified or deleted since the run."""
+    files, folder = made_by.get("files"), Path(str(made_by.get("folder", "")))
+    if not isinstance(files, dict):
+        return []
+    return [name for name, digest in files.items() if file_sha256(folder / name) != digest]
+
+
+def recorded_verdict(folder: Path) -> Verdict | None:
+    """Return the verdict from a run's ``results.json``, or None if it has none."""
+    try:
+        data: Any = msgspec.json.decode((folder / RESULTS_FILE).read_bytes())
+        found: Verdict = msgspec.convert(data["verdict"], Verdict)
+    except (OSError, msgspec.MsgspecError, KeyError, TypeError):
+        return None
+    return found
+
+
+def replay(folder: Path, store: Store, env: EnvName | None = None) -> Replayed:
+    """Repeat the run in ``folder``.
+
+    A replay of a simulation is compared with the original. If a real cluster is involved, the replay is stored as a
+    new run. ``env`` overrides the environment in which the recorded faults are executed.
+    """
+    from harness.planning.plan import make_plan  # noqa: PLC0415 (imports every environment)
+    from harness.running.run import execute  # noqa: PLC0415 (imports every environment)
+
+    spec, made_by = load_spec(folder)
+    recorded_in = spec.env
+    spec = msgspec.structs.replace(spec, env=env or recorded_in)
+    real = not spec.simulated or recorded_in != "sim"
+    # If Splitbrain's sources have changed, the same seed may generate different faults, so reuse the recorded
+    # schedule.
+    other_build = provenance.made_by().get("sources") != made_by.get("sources")
+    planned = make_plan(spec, _schedule(folder) if real or other_build else None)
+    recorded = recorded_verdict(folder)
+    if real:
+        live = store.new(spec.name, spec.seed, latest=False)
+        outcome = execute(planned, live)
+        return Replayed(
+            spec=spec,
+            recorded=recorded,
+            replayed=outcome.verdict,
+            identical=None,
+            folder=str(live),
+            found=why(outcome.results, outcome.verdict),
+        )
+    with tempfile.TemporaryDirectory(prefix="splitbrain-replay-") as scratch:
+        again = Path(scratch)
+        outcome = execute(planned, again, report=False)
+        result = Replayed(
+            spec=spec,
+            recorded=recorded,
+            replayed=outcome.verdict,
+            identical=True,
+            sums={name: file_sha256(again / name) for name in COMPARED},
+            other_build=other_build,
+            folder=str(folder),
+        )
+        compare(folder, again, result)
+    return result
+
+
+def _schedule(folder: Path) -> Schedule | None:
+    """Read the recorded faults; None if the run ended before they were written."""
+    path = folder / SCHEDULE_FILE
+    if not path.is_file():
+        return None
+    try:
+        return Schedule.load(path)
+    except (ValueError, OSError) as e:
+        raise UsageError(one_line(str(e) if str(path) in str(e) else f"{path}: {e}")) from e
+
+
+def compare(folder: Path, again: Path, result: Replayed) -> None:
+    """Compare the original run in ``folder`` with its replay in ``again``, and store the differences in ``result``.
+
+    If an original file was deleted, its saved SHA-256 is used instead; on a match, the file is restored from the
+    replay.
+    """
+    sums = read_sums(folder)
+    for name in COMPARED:
+        kept = (folder / name).is_file()
+        known = file_sha256(folder / name) if kept else sums.get(name, "")
+        if not known and (folder / SUMS_FILE).is_file() and not (again / name).is_file():
+            continue
+        if not known:
+            raise UsageError(
+                f"{folder / name}: is missing, and {SUMS_FILE} has no sum of it: nothing to compare"
+            )
+        if known == result.sums[name]:
+            if not kept:
+                shutil.copyfile(again / name, folder / name)
+                result.restored.append(name)
+            continue
+        result.identical = False
+        result.differing.append(name)
+        found = first_difference(folder, again, name) if kept else None
+        earlier = result.difference is None or (
+            found and (found.time_ns or 0) < (result.difference.time_ns or 0)
+        )
+        if found and earlier:
+            result.difference = found
+
+
+def first_difference(folder: Path, again: Path, name: str) -> Difference | None:
+    """Find the first line in which two versions of a file differ; None if they are the same."""
+    with (folder / name).open("rb") as left, (again / name).open("rb") as right:
+        pairs = enumerate(zip_longest(left, right, fillvalue=b""), 1)
+        number, (one, two) = next((pair for pair in pairs if pair[1][0] != pair[1][1]), (0, (b"", b"")))
+    if not number:
+        return None
+    time = _field(one, "time")
+    found = Difference(
+        file=name,
+        line=number,
+        recorded=_shown(one),
+        replayed=_shown(two),
+        time_ns=time if time is not None else _field(two, "time"),
+    )
+    for last in _common(folder / "trace.jsonl", again / "trace.jsonl"):
+        if (
+            name != "trace.jsonl"
+            and found.time_ns is not None
+            and (_field(last, "time") or 0) > found.time_ns
+        ):
+            break
+        found.agreed_step, found.agreed_hash = _field(last, "step"), _field(last, "hash")
+        found.agreed_time_ns = _field(last, "time")
+    return found
+
+
+def _common(left: Path, right: Path) -> Iterator[bytes]:
+    """Yield the leading lines that two files share."""
+    if left.is_file() and right.is_file():
+        with left.open("rb") as one, right.open("rb") as two:
+            for line, other in zip(one, two, strict=False):
+                if line != other:
+                    return
+                yield line
+
+
+def _shown(line: bytes) -> str:
+    text = line.decode(errors="replace").rstrip("\n")
+    return text if len(text) <= LINE_MAX else text[:LINE_MAX] + "..."
+
+
+def _field(line: bytes, name: str) -> int | None:
+    try:
+        value: Any = msgspec.json.decode(line).get(name)
+    except (msgspec.MsgspecError, AttributeError):
+        return None
+    return value if isinstance(value, int) else None

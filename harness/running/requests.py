@@ -1,0 +1,191 @@
+"""The client requests of each phase of a run: setup, main phase and final reads.
+
+Every phase terminates regardless of how nodes respond. Final reads are abandoned when none has succeeded for
+``PATIENCE_S``, or longer for a system that recovers slowly.
+
+The convergence time of a third-party system is unknown. If the workload requires convergence, its reads are
+therefore repeated before the final phase until all nodes agree or ``agree_s`` has passed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+import msgspec
+
+from checkers.history import Op
+from checkers.runs.stats import ANSWERS, refused
+from checkers.words import canonical
+from harness.errors import UsageError, one_line
+from harness.planning.environment import Cluster
+from harness.planning.spec import SECOND
+from harness.planning.subject import Subject
+from harness.running.interpreter import Interpreter
+from harness.runtime import Runtime
+from harness.systems.port import CRASH, UNANSWERED, UNAVAILABLE, UNSERVED
+from workloads.generators import Context, Emission, Gen, script, stagger
+from workloads.generators.bursts import bursts
+from workloads.port import Call, CallError, CallTimeoutError, Workload
+
+PATIENCE_S = 10.0
+PATIENCE = 6
+"""Final reads end when none has succeeded for ``PATIENCE_S`` seconds or, if that is longer, for ``PATIENCE`` recovery
+times of the system: 4 in which the system may recover, and 2 in which it must then serve a read.
+"""
+SET_UP_S = 10.0
+"""how long a node may take until it answers the first requests"""
+AGREE_S = 10.0
+AGREEING = {"convergence": AGREE_S, "bank": 30.0}
+"""Checkers that expect replicas to agree in the final reads, with the default of ``agree_s``. Databases replicate
+over one TCP connection, which may stay silent after a partition for as long as the partition lasted.
+"""
+PAUSE_S = 0.25
+"""seconds between two rounds of final reads, or two attempts at a request of the set-up"""
+
+
+class IdleTimeout(msgspec.Struct, frozen=True):
+    """A generator that runs ``gen`` until nothing has succeeded for ``limit`` ns. ``since``: when an operation last
+    succeeded.
+    """
+
+    limit: int
+    since: int
+    gen: Gen
+
+    def op(self, ctx: Context) -> Emission:
+        answer = None if ctx.time > self.since + self.limit else self.gen.op(ctx)
+        return None if answer is None else (answer[0], IdleTimeout(self.limit, self.since, answer[1]))
+
+    def update(self, ctx: Context, op: Op) -> Gen:
+        since = op.time if op.type == "ok" else self.since
+        return IdleTimeout(self.limit, since, self.gen.update(ctx, op))
+
+
+class Round(msgspec.Struct, frozen=True):
+    """One round of final reads: runs ``gen`` and collects the completions as ``answers``."""
+
+    gen: Gen
+    answers: tuple[Op, ...] = ()
+
+    def op(self, ctx: Context) -> Emission:
+        answer = self.gen.op(ctx)
+        return None if answer is None else (answer[0], Round(answer[1], self.answers))
+
+    def update(self, ctx: Context, op: Op) -> Gen:
+        return Round(self.gen.update(ctx, op), self.answers if op.type == "invoke" else (*self.answers, op))
+
+
+async def set_up(
+    workload: Workload, cluster: Cluster, call: Call, patience_s: float = SET_UP_S, size: int | None = None
+) -> None:
+    """Send the workload's setup requests, retrying each for up to ``patience_s``.
+
+    Only the first ``size`` nodes are set up; the rest are spares. Raises UsageError if a node rejects a request
+    or never answers.
+    """
+    for node, body in workload.setup(cluster.nodes[:size]) if workload.setup is not None else ():
+        deadline = cluster.now() + int(patience_s * SECOND)
+        while (why := await _try_setup(cluster, call, node, body, deadline, patience_s)) is not None:
+            if why:
+                raise UsageError(one_line(why))
+            await cluster.sleep_until(cluster.now() + int(PAUSE_S * SECOND))
+
+
+async def _try_setup(
+    cluster: Cluster, call: Call, node: str, body: dict[str, Any], deadline: int, patience_s: float
+) -> str | None:
+    """Send a setup request. Return None on success, "" if it should be retried, or else an error message."""
+    request = f"`{body['type']}`"
+    try:
+        await call(node, body)
+    except CallTimeoutError:
+        words = cluster.last_words(node)
+        log = f"; its log ends: {words}" if words else ""
+        return "" if cluster.now() < deadline else f"{node} did not answer {request} in {patience_s:g} s{log}"
+    except CallError as e:
+        if e.code in (UNAVAILABLE, CRASH) and cluster.now() < deadline:
+            return ""
+        if e.code in (UNANSWERED, UNSERVED):
+            return f"{e.text} (after {request}, with which the run begins)"
+        return f"{node} answered {request} with error {e}"
+    return None
+
+
+async def await_set_up(subject: Subject, runtime: Runtime, call: Call, nodes: Sequence[str]) -> None:
+    """Poll each node until it returns the workload's initial data or rejects the read. Give up after ``agree_s``."""
+    is_set_up = subject.workload.is_set_up
+    if is_set_up is None:
+        return
+    deadline = _agree_by(subject, runtime)
+    for node in nodes:
+        while runtime.now() < deadline:
+            try:
+                if await is_set_up(node, call):
+                    break
+            except (CallError, CallTimeoutError) as e:
+                if (
+                    isinstance(e, CallError)
+                    and (e.definite or e.code == UNANSWERED)
+                    and e.code not in ANSWERS
+                ):
+                    break
+            await runtime.sleep_until(runtime.now() + int(PAUSE_S * SECOND))
+
+
+def _agree_by(subject: Subject, runtime: Runtime) -> int:
+    usual_s = max((AGREEING.get(name, AGREE_S) for name in subject.workload.checkers), default=AGREE_S)
+    return runtime.now() + int(subject.spec.options.get("agree_s", usual_s) * SECOND)
+
+
+async def settle(subject: Subject, runtime: Runtime, interpreter: Interpreter) -> None:
+    """Repeat the workload's final reads until all nodes agree or the ``agree_s`` timeout expires."""
+    if subject.workload.final is None or AGREEING.keys().isdisjoint(subject.workload.checkers):
+        return
+    deadline = _agree_by(subject, runtime)
+    while runtime.now() < deadline:
+        read = await interpreter.run(Round(final(subject, runtime)))
+        assert isinstance(read, Round)
+        if agree(read.answers):
+            return
+        await runtime.sleep_until(runtime.now() + int(PAUSE_S * SECOND))
+
+
+def main(subject: Subject, runtime: Runtime) -> Gen:
+    """Return the operation generator for the main phase."""
+    spec = subject.spec
+    if spec.operations:
+        return script((asked for asked in spec.operations if not asked.final), runtime.now())
+    gap_ns, burst = int(SECOND / spec.rate), spec.options.get("burst", 1)
+    gen = subject.workload.generator(subject.workload_options)
+    return stagger(gap_ns, gen) if burst == 1 else bursts(burst, burst * gap_ns, gen)
+
+
+def final(subject: Subject, runtime: Runtime) -> Gen:
+    """Return the operation generator for the final reads."""
+    if subject.spec.operations:
+        return script((asked for asked in subject.spec.operations if asked.final), runtime.now())
+    assert subject.workload.final is not None
+    gen: Gen = subject.workload.final(subject.workload_options)
+    # Built-in systems have already had their recovery time in the quiet period.
+    recovery_s = (subject.spec.recovery_s or 0.0) if subject.system is None else 0.0
+    return IdleTimeout(int(max(PATIENCE_S, PATIENCE * recovery_s) * SECOND), runtime.now(), gen)
+
+
+def agree(answers: Sequence[Op]) -> bool:
+    """Return whether all reads succeeded and reads of the same key returned the same value, ignoring list order.
+
+    Rejections by nodes that do not serve reads, such as backups, are ignored as long as some node answered.
+    """
+    seen: dict[tuple[str, bytes], Any] = {}
+    for op in answers:
+        value = _bag(op.value)
+        if op.type != "ok" and not refused(op.error):
+            return False
+        if op.type == "ok" and seen.setdefault((op.f, canonical(op.key)), value) != value:
+            return False
+    return bool(seen)
+
+
+def _bag(value: Any) -> Any:
+    return sorted(map(canonical, value)) if isinstance(value, list) else canonical(value)

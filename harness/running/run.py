@@ -1,0 +1,234 @@
+"""Executes one run: from a specification to a recorded history, a verdict and a report.
+
+The fault schedule is generated from the specification. The interpreter (clients) and the nemesis driver (faults)
+then act on the cluster and record what happens. Checkers read only that record, and their results go to
+``results.json`` and ``report.html``.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from checkers.byzantine import evidence
+from checkers.history import NEMESIS, Op
+from checkers.liveness.storm import Storm
+from checkers.lost_disks import excused
+from checkers.own_file import OwnFileError
+from checkers.record import Record
+from checkers.result import Result, Verdict, merge
+from checkers.runs.well_formed import WellFormed
+from checkers.testimony import Testimony
+from checkers.words import seconds
+from harness.diagnosis import leader_changes
+from harness.diagnosis.run_summary import convergence
+from harness.errors import OwnCodeError
+from harness.planning.plan import Plan, check_spec, make_plan  # noqa: F401 (programs import check_spec from here)
+from harness.planning.spec import MS, SECOND, RunSpec
+from harness.running import phases
+from harness.running.checking import Monitors, judge, options_of, own_histories, watchers
+from harness.running.nemesis_driver import Triggers
+from harness.running.online_checking import Watch, online_checkers
+from harness.running.recorder import Recorder
+from harness.running.self_checks.audit import Tally, trust, uncovered, unseen
+from harness.running.self_checks.ledger import Ledger
+from harness.running.storm_results import storm_results
+from harness.storage.history_cache import write_twin
+from harness.storage.provenance import made_by, named_files
+from harness.storage.store import RESULTS_FILE, RUN_FILE, write_atomic
+from harness.storage.trace_file import Elections, TraceFile
+from nemeses.disk import LOST
+from nemeses.schedule import Schedule
+
+LATE_S = 1.0
+"""the summary reports faults that began more than this later than planned"""
+
+
+class Outcome(msgspec.Struct):
+    """The outcome of a run. ``summary`` holds statistics, described in docs/formats.md."""
+
+    verdict: Verdict
+    results: list[Result]
+    summary: dict[str, Any]
+    folder: Path
+
+
+def execute(
+    run: RunSpec | Plan,
+    folder: Path,
+    *,
+    schedule: Schedule | None = None,
+    report: bool = True,
+    on_progress: phases.OnProgress | None = None,
+) -> Outcome:
+    """Execute a run and write its files to ``folder``. ``schedule`` overrides the generated fault schedule.
+
+    Raises UsageError (before anything is written) for an invalid specification, and HarnessError if a self-check
+    fails (harness/running/self_checks). Files recorded before an error remain readable.
+    """
+    started = time.perf_counter()
+    planned = run if isinstance(run, Plan) else make_plan(run, schedule)
+    recording = Recording(planned, folder)
+    recording.make(on_progress)
+    ran = time.perf_counter()
+    results = recording.results()
+    write_twin(folder)
+    summary = {
+        **recording.summary(results),
+        "run_s": round(ran - started, 3),
+        "check_s": round(time.perf_counter() - ran, 3),
+        "elapsed_s": round(time.perf_counter() - started, 3),
+    }
+    outcome = Outcome(merge(results), results, summary, folder)
+    _write(outcome, planned.spec.seed)
+    if report:
+        from harness.report import run_report  # noqa: PLC0415  campaigns of many runs do not need it
+
+        run_report(folder)
+    return outcome
+
+
+class Recording:
+    """A run in progress: executes it, records it in its folder, and runs the checkers on the result."""
+
+    def __init__(self, planned: Plan, folder: Path) -> None:
+        """Save the specification and fault schedule up front, so that even an interrupted run can be replayed."""
+        spec = planned.spec
+        folder.mkdir(parents=True, exist_ok=True)
+        write_atomic(
+            folder / RUN_FILE,
+            msgspec.yaml.encode({**msgspec.to_builtins(spec), "made_by": {**made_by(), **named_files(spec)}}),
+        )
+        planned.schedule.dump(folder / "schedule.yaml")
+        self._planned = planned
+        self._folder = folder
+        self._trace = folder / "trace.jsonl"
+        self._options = options_of(planned)
+        self._recorder = Recorder(folder / "history.jsonl", unbuffered=not spec.simulated)
+        # Disable online checking if a disk will be wiped: writes lost with the disk are not violations, and
+        # identifying them takes the complete history (checkers/lost_disks.py).
+        watched = spec.stop_on_violation and not any(
+            (fault.family, fault.shape) == ("disk", LOST) for fault in planned.schedule.faults
+        )
+        watching = planned.checkers if watched else ()
+        judges = online_checkers(watching, self._options, None if spec.simulated else time.perf_counter)
+        self._guard = Watch(self._recorder, judges, threaded=not spec.simulated)
+        self._elections, self._tally = Elections(planned.roles), Tally()
+        self._monitors = Monitors(planned, self._options)
+        self._world: dict[str, Any] = {}
+        self._cut_short = ""
+        """why the run ended early; empty if it did not"""
+
+    def make(self, on_progress: phases.OnProgress | None) -> None:
+        """Execute the run and record its history and trace.
+
+        An error in user code ends the run early, and is re-raised only if no operation has succeeded yet. Raises
+        HarnessError if the recorded history fails a self-check.
+        """
+        planned, recorder = self._planned, self._recorder
+        ledger, triggers = Ledger(self._guard), Triggers(planned.roles)
+        observers = [self._tally.observe, self._elections.observe, self._monitors.observe]
+        main = partial(phases.take, planned, ledger, self._guard, triggers, on_progress)
+        try:
+            with self._trace.open("wb") as trace:
+                self._world = planned.environment.drive(
+                    planned, self._folder, trace, observers, triggers.observe, main
+                )
+        except (OwnCodeError, OwnFileError) as e:
+            if not any(op.type == "ok" for op in recorder.ops):
+                raise OwnCodeError(str(e)) from e
+            self._cut_short = f"ended at {seconds(recorder.ops[-1].time)}, and was judged up to there: {e}"
+        finally:
+            self._guard.close()
+            recorder.close()
+        trust(ledger.discrepancy(recorder.ops, recorder.path))
+        trust(WellFormed().check(Record(recorder.ops, options={"whole": not self._cut_short})).why)
+
+    def results(self) -> list[Result]:
+        """Run the checkers. Raises HarnessError if one of them did not cover the whole history or trace."""
+        planned, ops = self._planned, self._recorder.ops
+        testimony = Testimony(TraceFile(self._trace))
+        record = excused(Record(ops, testimony, planned.spec.member_names(), self._options))
+        names = (*planned.checkers, *watchers(planned.system), "bite")
+        results = judge(names, record, self._monitors.all)
+        if planned.adapter is not None:
+            results = leader_changes.annotate(results, ops, TraceFile(self._trace))
+        trust(unseen(self._tally, self._trace, results, self._monitors.counted()))
+        trust(uncovered(results, record.history))
+        trust(self._guard.discrepancy(results))
+        results += own_histories(planned.spec, self._folder)
+        if self._cut_short:
+            results = [Result("unknown", "run", why=self._cut_short), *results]
+        return storm_results(results, record) if self._tally.kinds.get(Storm.name) else results
+
+    def summary(self, results: Sequence[Result]) -> dict[str, Any]:
+        """Return the run's statistics for campaigns and reports."""
+        ops, lags = self._recorder.ops, convergence(results)
+        late = late_s(self._planned.schedule, ops)
+        return {
+            "operations": sum(op.type == "invoke" for op in ops),
+            "ok": sum(op.type == "ok" for op in ops),
+            "ops": len(ops),
+            "anomalies": sorted({a.type for r in results for a in r.anomalies}),
+            "bite": bite_counts(results, "families"),
+            "shapes": bite_counts(results, "shapes"),
+            "leaders": self._elections.count(),
+            "leader_changes": self._elections.changes(),
+            "deposed_by": self._elections.deposed_by(ops),
+            **({"convergence": lags} if lags else {}),
+            **({"late_s": round(late, 3)} if late > LATE_S else {}),
+            "draws": self._planned.streams.counts(),
+            "world": self._world,
+            **(
+                {"stopped": msgspec.to_builtins(self._guard.stop)}
+                if self._planned.spec.stop_on_violation
+                else {}
+            ),
+        }
+
+
+def late_s(schedule: Schedule, ops: Sequence[Op]) -> float:
+    """Return the longest delay, in seconds, of any fault relative to its schedule. Event-triggered faults are
+    ignored.
+    """
+    began = {
+        op.value["fault"]: op.time
+        for op in ops
+        if op.process == NEMESIS and isinstance(op.value, dict) and op.value.get("phase") == "start"
+    }
+    late = (
+        (began[number] - fault.start_ms * MS) / SECOND
+        for number, fault in enumerate(schedule.faults)
+        if number in began and fault.trigger is None
+    )
+    return max(late, default=0.0)
+
+
+def _write(outcome: Outcome, seed: int) -> None:
+    """Write ``results.json``, and ``evidence.json`` if there is signed proof of Byzantine behaviour."""
+    written = {
+        "verdict": outcome.verdict,
+        "seed": seed,
+        "results": outcome.results,
+        "summary": outcome.summary,
+    }
+    write_atomic(outcome.folder / RESULTS_FILE, msgspec.json.encode(written))
+    proof = evidence.gathered(outcome.results)
+    if proof:
+        write_atomic(outcome.folder / "evidence.json", proof)
+    else:
+        # Remove any stale evidence file from an earlier run in this folder.
+        (outcome.folder / "evidence.json").unlink(missing_ok=True)
+
+
+def bite_counts(results: Sequence[Result], by: str) -> dict[str, Any]:
+    """Return how many faults had an effect, had none, or were never triggered.
+
+    The counts are grouped by fault family if ``by`` is "families", or by variant if it is "shapes".
+    """
+    return next((r.coverage.get(by, {}) for r in results if r.checker == "bite"), {})

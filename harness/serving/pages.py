@@ -1,0 +1,214 @@
+"""Render the pages of ``splitbrain serve``: the index of stored campaigns and runs, and directory listings."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+from urllib.parse import quote, urlencode
+
+import msgspec
+
+from harness.campaigns.html_report import bars
+from harness.diagnosis import words
+from harness.report import assets
+from harness.serving.catalogue import Campaign, View
+from harness.serving.files import PAGE, is_ours
+from harness.serving.rows import Row, day, of_folder
+from harness.serving.search import Found, Query
+from harness.storage.shrunk import FOLDER as SHRUNK
+from harness.storage.store import RUN_FILE
+
+ROWS = 50
+"""runs on a page"""
+CAMPAIGNS = 8
+"""this many campaigns are listed until the reader asks for all of them"""
+COMPARABLE = 200
+
+STATES = {"passed": "valid", "not passed": "invalid", "running": "unknown", "interrupted": "unknown"}
+TIMES = (("", "any time"), ("1", "last day"), ("7", "last 7 days"), ("30", "last 30 days"))
+
+
+def listing(root: Path, view: View, query: Query, found: Found, first: int, *, part: bool) -> str:
+    """Render the list of campaigns and runs, starting at result number ``first``.
+
+    If ``part`` is true, return only the HTML fragment with the search results.
+    """
+    parameters = {name: value for name, value in msgspec.to_builtins(query).items() if value}
+    shown = found.runs[first : first + ROWS]
+    campaigns = [] if first or set(parameters) - {"campaign", "every"} else _campaigns(view, query.campaign)
+    listed = campaigns if parameters else campaigns[:CAMPAIGNS]
+    hidden = len(campaigns) - len(listed)
+    values = {
+        "unread": view.unread,
+        "campaigns": [_campaign(root, view, one, alone=len(campaigns) == 1) for one in listed],
+        "more_campaigns": words.count(hidden, "more campaign") if hidden else "",
+        "matches": _matches(view, found, first),
+        "rows": [_row(root, row) for row in shown],
+        "newer": f"/?{urlencode({**parameters, 'from': max(0, first - ROWS)})}" if first else "",
+        "older": f"/?{urlencode({**parameters, 'from': first + ROWS})}"
+        if len(found.runs) > first + ROWS
+        else "",
+    }
+    if part:
+        return assets.render("found.html.j2", (), **values)
+    return assets.render(
+        "store.html.j2",
+        ("store.js",),
+        title="Store",
+        root=str(root.resolve()),
+        query=query,
+        choices=_choices(view, query),
+        comparable=[campaign.folder for campaign in view.campaigns[:COMPARABLE]],
+        **values,
+    )
+
+
+def _matches(view: View, result: Found, first: int) -> str:
+    found, total = len(result.runs), len(view.runs)
+    if not total:
+        return "" if view.unread else "Nothing ran yet."
+    first_day, last_day = result.span
+    days = f" from {first_day}" + (f" to {last_day}" if last_day != first_day else "") if first_day else ""
+    if not found:
+        return f"None of {words.count(total, 'run')} fits{days and f'; looked for those{days}'}."
+    shown = f", from number {first + 1:,} on" if first else ""
+    closest = "" if result.all_words else "No run has all of these words; these come closest. "
+    return f"{closest}{found:,} of {words.count(total, 'run')}{days and f',{days}'}{shown}, the newest first."
+
+
+def _choices(view: View, query: Query) -> list[tuple[str, str, list[tuple[str, str]], str]]:
+    """Return the drop-down fields of the search form as (name, label, [(value, text)], selected value)."""
+    systems = sorted({row.system for row in view.runs} | {query.system} - {""})
+    faults = sorted(
+        {name.partition(":")[0] for row in view.runs for name in row.nemesis} | {query.fault} - {""}
+    )
+    verdicts = [
+        ("", "any"),
+        *((verdict, verdict) for verdict in ("invalid", "unknown", "valid", "unfinished")),
+    ]
+    return [
+        ("verdict", "Verdict", verdicts, query.verdict),
+        ("system", "System", [("", "any"), *((name, name) for name in systems)], query.system),
+        ("fault", "Fault", [("", "any"), *((name, name) for name in faults)], query.fault),
+        ("days", "Time", list(TIMES), str(query.days or "")),
+    ]
+
+
+def _campaigns(view: View, chosen: str) -> list[Campaign]:
+    """Return the newest execution of each campaign. If ``chosen`` is a campaign's name, return all its executions; if
+    it is the folder of an execution, return only that one.
+    """
+    if chosen:
+        return [campaign for campaign in view.campaigns if chosen in (campaign.name, campaign.folder)]
+    newest: dict[str, Campaign] = {}
+    for campaign in view.campaigns:
+        newest.setdefault(campaign.name, campaign)
+    return list(newest.values())
+
+
+def _campaign(root: Path, view: View, campaign: Campaign, *, alone: bool) -> dict[str, Any]:
+    executions = [other for other in view.campaigns if other.name == campaign.name]
+    older = executions[executions.index(campaign) + 1 :]
+    trend = [
+        {"runs": len(one.runs), "invalid": one.count("invalid"), "unknown": one.count("unknown")}
+        for one in reversed([campaign, *older])
+    ]
+    families = sorted({name.partition(":")[0] for row in campaign.runs for name in row.nemesis})
+    return {
+        "state": campaign.state,
+        "tag": STATES[campaign.state],
+        "name": campaign.folder if alone else campaign.name,
+        "link": quote(campaign.folder),
+        "systems": words.listing(sorted({row.system for row in campaign.runs}), 3),
+        "faults": words.listing(families, 5) or "none",
+        "runs": f"{len(campaign.runs):,}",
+        "invalid": f"{campaign.count('invalid'):,}",
+        "unknown": f"{campaign.count('unknown'):,}",
+        "seeds": campaign.seeds,
+        "when": day(campaign.when),
+        "bars": bars(trend[-20:]),
+        "report": (root / campaign.folder / PAGE).is_file(),
+        "before": quote(older[0].folder) if older else "",
+        "under_way": words.listing(campaign.under_way),
+        "lines": campaign.lines if alone else [],
+    }
+
+
+def _row(root: Path, row: Row) -> dict[str, Any]:
+    return {
+        "verdict": (row.verdict or "unfinished")
+        + (", as expected" if row.expected and row.verdict == "invalid" else ""),
+        "tag": row.verdict or "unknown",
+        "link": _quoted(row.folder),
+        "report": (root / row.folder / PAGE).is_file(),
+        "meaning": words.meaning(row.sign.partition(":")[2]) or row.sign,
+        "why": row.why,
+        "system": row.system,
+        "workload": row.workload,
+        "nemesis": ", ".join(row.nemesis) or "none",
+        "env": row.env,
+        "seed": row.seed,
+        "when": day(row.when),
+    }
+
+
+def folder(root: Path, path: Path) -> str:
+    """Render the file listing of a folder in the store. For a run's folder, include the verdict."""
+    name = path.relative_to(root.resolve())
+    is_run = is_ours(root, path) and (path / RUN_FILE).is_file()
+    row = of_folder(path, str(name), "") if is_run else None
+    shown = {} if row is None else _row(root, row)
+    facts = [(head, shown[key]) for head, key in _FACTS if row is not None]
+    smallest = f"{SHRUNK}/{PAGE}"
+    return assets.render(
+        "folder.html.j2",
+        (),
+        name=_readable(str(name)),
+        above=[
+            (_readable(part), f"/store/{_quoted('/'.join(name.parts[: n + 1]))}/")
+            for n, part in enumerate(name.parts)
+        ],
+        row=shown,
+        facts=facts,
+        replay=shlex.join(["splitbrain", "replay", _readable(str(path))]),
+        report=(path / PAGE).is_file(),
+        smallest=smallest if (path / smallest).is_file() else "",
+        zip=f"/zip/{_quoted(str(name))}.zip",
+        files=_files(path),
+    )
+
+
+_FACTS = (
+    ("System", "system"),
+    ("Workload", "workload"),
+    ("Faults", "nemesis"),
+    ("Where", "env"),
+    ("Seed", "seed"),
+)
+
+
+def _files(path: Path) -> Sequence[tuple[str, str, str]]:
+    """Return (link, name, size) for each directory entry, subdirectories first, skipping symbolic links."""
+    rows = []
+    with os.scandir(path) as entries:
+        # A run in progress may delete a file while the folder is being listed.
+        for entry in sorted(entries, key=lambda one: (not one.is_dir(follow_symlinks=False), one.name)):
+            text = _readable(entry.name)
+            if entry.is_dir(follow_symlinks=False):
+                rows.append((f"{_quoted(entry.name)}/", f"{text}/", ""))
+            elif entry.is_file(follow_symlinks=False):
+                with suppress(FileNotFoundError):
+                    rows.append((f"./{_quoted(entry.name)}", text, f"{entry.stat().st_size:,}"))
+    return rows
+
+
+def _quoted(name: str) -> str:
+    return quote(os.fsencode(name))
+
+
+def _readable(name: str) -> str:
+    return os.fsencode(name).decode("utf-8", "replace")

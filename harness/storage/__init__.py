@@ -1,0 +1,10 @@
+"""Storage: where runs are kept, and the files in a run directory (docs/formats.md).
+
+| module | purpose |
+|---|---|
+| `store` | creates and finds the directories of runs and campaigns |
+| `provenance` | identifies the build that produced a run |
+| `trace_file` | reads `trace.jsonl` |
+| `history_cache` | `history.npz`, a columnar copy of the history |
+| `shrunk` | `shrunk.json`, the result of shrinking |
+"""

@@ -1,0 +1,52 @@
+"""Identifies the build that produced a run: versions and a hash of the sources."""
+
+from __future__ import annotations
+
+import platform
+from functools import cache
+from hashlib import blake2b
+from importlib.metadata import version
+from pathlib import Path
+from typing import Any
+
+from harness.planning.spec import RunSpec
+from harness.storage.store import file_sha256
+
+PACKAGES = ("checkers", "fleet", "harness", "nemeses", "nodes", "workloads")
+
+
+@cache
+def made_by() -> dict[str, str]:
+    """Return the versions of Splitbrain and Python, and a hash of Splitbrain's source files."""
+    root = Path(__file__).resolve().parents[2]
+    digest = blake2b(digest_size=12)
+    for package in PACKAGES:
+        for path in sorted((root / package).rglob("*.py")):
+            digest.update(str(path.relative_to(root)).encode() + b"\0" + path.read_bytes() + b"\0")
+    return {
+        "splitbrain": version("splitbrain"),
+        "python": platform.python_version(),
+        "sources": digest.hexdigest(),
+    }
+
+
+def own_files(spec: RunSpec) -> list[str]:
+    """Return the paths of the user-written Python files that ``spec`` refers to."""
+    judging = spec.options.get("checker")
+    model = judging.get("model") if isinstance(judging, dict) else None
+    names = (
+        spec.system,
+        spec.workload,
+        *spec.checkers,
+        *spec.histories.values(),
+        *spec.disturbances(),
+        *([model] if isinstance(model, str) else []),
+    )
+    paths = dict.fromkeys(name.partition(":")[0] for name in names)
+    return [path for path in paths if path.endswith(".py")]
+
+
+def named_files(spec: RunSpec) -> dict[str, Any]:
+    """Return the SHA-256 of each user file that ``spec`` refers to, and the working directory, for ``run.yaml``."""
+    files = {name: file_sha256(Path(name)) for name in own_files(spec)}
+    return {"folder": str(Path.cwd()), "files": files} if files or spec.bin else {}

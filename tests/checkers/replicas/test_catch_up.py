@@ -1,0 +1,116 @@
+"""Every running member catches up with the others, or the one that does not is named."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from checkers.replicas.catch_up import CatchUp
+from tests.checkers.histories import types
+from tests.checkers.replicas.test_membership import ops
+from tests.checkers.traces import Event, judge
+
+STARTED: list[Event] = [(node, "started", {}, 0) for node in ("n0", "n1", "n2")]
+CUT = ops(("partition", ["n2"], 1000, 20_000))
+
+
+def at(node: str, index: int, at_ms: int, kind: str = "apply") -> Event:
+    return (node, kind, {"index": index}, at_ms)
+
+
+AHEAD = [at("n0", 900, 5000), at("n1", 900, 5001)]
+
+
+def found(*events: Event, **options: Any) -> list[str]:
+    history = options.pop("history", CUT)
+    return types(judge(CatchUp(), *STARTED, *events, ops=history, **options))
+
+
+def test_who_stands_behind_the_others_is_named() -> None:
+    result = judge(CatchUp(), *STARTED, at("n2", 54, 900), *AHEAD, ops=CUT)
+    assert result.why == (
+        "n2 applied 54 of 900 that n0 has, and took no step from 20.000000 s to the end (60.000000 s), though no "
+        "fault was in force"
+    )
+    assert result.anomalies[0].data == {"member": "n2", "kind": "apply"}
+
+
+@pytest.mark.parametrize(
+    "events",
+    [
+        [*AHEAD, at("n2", 900, 21_000)],  # it caught up
+        [*AHEAD, *(at("n2", 10 * n, 20_000 + 900 * n) for n in range(1, 44))],  # it has much to catch up with
+        [*AHEAD, ("n2", "killed", {}, 10_000)],  # it does not run
+        [*AHEAD, ("n2", "member", {"member": "n2", "state": "left"}, 10_000), ("n2", "killed", {}, 60_001)],
+        [*AHEAD, ("n2", "started", {}, 55_000), ("n2", "role", {}, 55_001)],  # it has just started
+        [("n2", "lying", {}, 500), *AHEAD],
+        [at("n0", 900, 55_000)],  # the others have not been there for long
+        AHEAD,  # it said nothing at all
+    ],
+)
+def test_who_is_not_left_behind(events: list[Event]) -> None:
+    assert found(*events) == []
+
+
+def test_a_member_that_restarts_has_to_come_back_to_where_the_others_are() -> None:
+    restart: list[Event] = [
+        ("n2", "killed", {}, 9000),
+        ("n2", "started", {}, 19_000),
+        ("n2", "role", {}, 19_001),
+    ]
+    assert found(*AHEAD, at("n2", 900, 5002), *restart) == ["left-behind"]
+    assert found(*AHEAD, at("n2", 900, 5002), *restart, at("n2", 900, 20_100)) == []
+
+
+@pytest.mark.parametrize("kind", ["commit", "decide"])
+def test_each_measure_of_progress_counts(kind: str) -> None:
+    assert found(at("n2", 54, 900, kind), at("n0", 900, 4000, kind)) == ["left-behind"]
+
+
+def test_a_state_from_another_spares_the_decisions_that_led_there() -> None:
+    decided = [at("n2", 54, 900, "decide"), at("n0", 900, 4000, "decide")]
+    assert found(*decided, *AHEAD, at("n2", 900, 5002)) == []
+
+
+def test_a_gossiping_member_has_as_many_updates_as_the_others() -> None:
+    def status(node: str, updates: int, at_ms: int) -> Event:
+        return (node, "status", {"updates": updates, "behind": 0}, at_ms)
+
+    assert found(status("n2", 4, 900), status("n0", 7, 2000)) == ["left-behind"]
+    assert found(status("n2", 4, 900), status("n0", 7, 2000), status("n2", 7, 21_000)) == []
+
+
+def test_a_run_that_ends_soon_is_not_judged() -> None:
+    result = judge(CatchUp(), *STARTED, at("n2", 54, 900), *AHEAD, ops=ops(("pause", ["n2"], 1000, 55_000)))
+    assert (result.verdict, result.why) == (
+        "valid",
+        "nobody was judged: the history ends less than 10.000000 s after the last fault",
+    )
+
+
+def test_what_was_lost_with_a_disk_is_nothing_to_catch_up_with() -> None:
+    lost: list[Event] = [("n0", "killed", {}, 9000), ("n0", "started", {}, 9500), at("n0", 30, 9600)]
+    history = ops(("disk", ["n0"], 1000, 20_000))
+    alone = [at("n0", 210, 5000), at("n1", 30, 5100), at("n2", 30, 5200)]
+    assert found(*alone, *lost, history=history) == []
+    assert found(*alone, *lost, at("n1", 40, 21_000), history=history) == ["left-behind"]
+    assert found(*alone, *lost, at("n1", 40, 55_000), history=history) == []
+
+
+def test_a_snapshot_that_arrives_in_pieces_is_a_step() -> None:
+    def held(size: int, at_ms: int) -> Event:
+        return ("n2", "usage", {"data_bytes": size}, at_ms)
+
+    behind = [at("n2", 54, 900), *AHEAD, held(5000, 21_000)]
+    assert found(*behind, held(5050, 55_000)) == ["left-behind"]
+    assert found(*behind, held(9000, 55_000)) == []
+
+
+def test_who_is_no_member_has_nothing_to_catch_up_with() -> None:
+    two = {"index": 7, "voters": ["n0", "n1"], "learners": []}
+    assert found(*AHEAD, at("n2", 54, 900)) == ["left-behind"]
+    assert found(*AHEAD, at("n2", 54, 900), ("n0", "members", two, 5002)) == []
+    assert found(*AHEAD, at("n2", 54, 900), ("n0", "members", {**two, "learners": ["n2"]}, 5002)) == [
+        "left-behind"
+    ]

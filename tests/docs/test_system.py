@@ -1,0 +1,12 @@
+"""docs/your-system.md: a service, its client file, and an adapter of it."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from tests.docs import pages
+
+
+def test_the_page_word_for_word(tmp_path: Path) -> None:
+    pages.write("your-system.md", tmp_path)
+    assert pages.follow("your-system.md", tmp_path) == 3

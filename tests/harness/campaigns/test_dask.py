@@ -1,0 +1,130 @@
+"""Campaigns on a Dask cluster of this machine: no run is lost or counted twice, whatever dies."""
+
+from __future__ import annotations
+
+import os
+import signal
+from collections.abc import Iterator
+from pathlib import Path
+from threading import Thread
+from typing import Any
+
+import pytest
+
+from harness.campaigns import dask_cluster
+from harness.campaigns.runner import State, read_journal, read_state
+from tests.command_line import Call, refused
+
+distributed = pytest.importorskip("distributed", reason="the extra dask is not installed")
+
+CAMPAIGN = """
+name: c
+baseline: false
+defaults: {time_limit: 1, bug: acknowledges-before-sync, nemesis: [power-loss]}
+gate: {invalid: 100, unknown: 100}
+"""
+
+
+@pytest.fixture(scope="module")
+def cluster() -> Iterator[Any]:
+    with distributed.LocalCluster(
+        n_workers=2, threads_per_worker=1, dashboard_address=":0", host="127.0.0.1"
+    ) as started:
+        yield started
+
+
+def newest() -> State:
+    state = read_state((Path("store") / "c" / "latest").resolve())
+    assert state is not None
+    return state
+
+
+def test_runs_come_back_as_local_ones_do(call: Call, cluster: Any) -> None:
+    Path("c.yaml").write_text(CAMPAIGN + "seeds: {start: 1, count: 6}\n")
+    there = call("run", "c.yaml", "--no-shrink", "--dask", cluster.scheduler_address)
+    assert there.code == 0, there.out + there.err
+    away = newest()
+    failed = next(entry for entry in away.runs if entry.verdict == "invalid")
+    folder = (Path("store") / "c" / "latest").resolve() / failed.folder
+    assert f"splitbrain replay {folder.relative_to(Path.cwd())}" in (folder / "report.html").read_text()
+    assert call("replay", str(folder)).out.count("identical: ") == 3
+    assert call("run", "c.yaml", "--no-shrink", "--jobs", "1").code == 0
+    sums = [
+        [(e.number, e.verdict, e.history_sha256, e.trace_sha256) for e in s.runs] for s in (away, newest())
+    ]
+    assert sums[0] == sums[1]
+
+
+def test_a_worker_that_dies_costs_no_run(call: Call, cluster: Any) -> None:
+    Path("c.yaml").write_text(CAMPAIGN + "seeds: {start: 1, count: 10}\n")
+    killed: list[int] = []
+
+    def kill() -> None:
+        with distributed.Client(cluster.scheduler_address, set_as_default=False) as client:
+            while not any(client.processing().values()):
+                pass
+            killed.append(next(iter(client.run(os.getpid).values())))
+            os.kill(killed[0], signal.SIGKILL)
+
+    killer = Thread(target=kill)
+    killer.start()
+    called = call("run", "c.yaml", "--no-shrink", "--dask", cluster.scheduler_address)
+    killer.join()
+    assert called.code == 0, called.out + called.err
+    assert killed
+    _, entries = read_journal((Path("store") / "c" / "latest").resolve())
+    assert sorted(entry.number for entry in entries) == list(range(10))
+    assert not any(entry.failed for entry in entries)
+
+
+def test_limits_hold_on_workers(call: Call, cluster: Any) -> None:
+    Path("c.yaml").write_text(CAMPAIGN.replace("time_limit: 1", "time_limit: 3000") + "limits: {real_s: 1}\n")
+    called = call("run", "c.yaml", "--no-shrink", "--dask", cluster.scheduler_address)
+    assert called.code == 0, called.out + called.err
+    assert newest().runs[0].why == "it took more than 1 s, and was ended"
+
+
+OWN = """
+from checkers.result import Result
+
+class Pleased:
+    name = "pleased"
+
+    def check(self, record):
+        return Result("valid", self.name, why="from a file")
+
+CHECKER = Pleased
+"""
+
+
+def test_files_of_the_user_go_with_the_runs(call: Call, cluster: Any) -> None:
+    Path("judges").mkdir()
+    Path("judges/pleased.py").write_text(OWN)
+    Path("c.yaml").write_text(
+        CAMPAIGN.replace("nemesis", "checkers: [judges/pleased.py], nemesis") + "keep: all\n"
+    )
+    called = call("run", "c.yaml", "--no-shrink", "--dask", cluster.scheduler_address)
+    assert called.code == 0, called.out + called.err
+    folder = (Path("store") / "c" / "latest").resolve() / newest().runs[0].folder
+    assert "from a file" in (folder / "results.json").read_text()
+    assert f"folder: {Path.cwd()}" in (folder / "run.yaml").read_text()
+
+
+def test_what_cannot_be_used_is_refused_before_anything_runs(
+    call: Call, cluster: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    Path("c.yaml").write_text(CAMPAIGN)
+    address = cluster.scheduler_address
+    with monkeypatch.context() as patched:
+        patched.setattr(dask_cluster, "build", lambda: "splitbrain 9 with sources 77")
+        refused(
+            call("run", "c.yaml", "--dask", address),
+            "expected splitbrain 9 with sources 77",
+            "has splitbrain 0",
+        )
+    refused(call("run", "c.yaml", "--env", "process", "--dask", address), "--dask: expected simulated runs")
+    monkeypatch.setattr(dask_cluster, "CONNECT_S", 1)
+    refused(
+        call("run", "c.yaml", "--dask", "tcp://127.0.0.1:9"), "no Dask scheduler answers at tcp://127.0.0.1:9"
+    )
+    assert not Path("store").exists()

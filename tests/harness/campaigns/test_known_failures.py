@@ -1,0 +1,159 @@
+"""Failures that were seen once come first: again, gone, new. Runs are fakes here."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import pytest
+
+import harness.running.run
+from checkers.result import Verdict
+from harness.campaigns import known_failures as known
+from harness.campaigns.runner import State, read_state
+from harness.planning.spec import RunSpec
+from harness.storage.store import Store
+from tests.command_line import Call, refused
+from tests.harness.campaigns.fakes import install
+
+CAMPAIGN = """
+name: c
+baseline: false
+defaults: {workload: register, nemesis: [kill]}
+seeds: {start: 1, count: 3}
+"""
+SIGN = "linearizability:nonlinearizable"
+NAME = "raft/linearizability-nonlinearizable"
+
+
+def judged(
+    monkeypatch: pytest.MonkeyPatch, judge: Callable[[RunSpec], Verdict], **kwargs: Any
+) -> list[RunSpec]:
+    """Replace runs by fakes that write their faults too, as without them a run cannot be made again."""
+    made = install(monkeypatch, judge, **kwargs)
+    fake = harness.running.run.execute
+
+    def execute(spec: RunSpec, folder: Path, **_: Any) -> Any:
+        outcome = fake(spec, folder)
+        fault = {"start_ms": 1, "stop_ms": 2, "family": "kill", "shape": "one", "target": "one"}
+        (folder / "schedule.yaml").write_bytes(
+            msgspec.yaml.encode({"format": 1, "faults": spec.faults or [fault]})
+        )
+        return outcome
+
+    monkeypatch.setattr(harness.running.run, "execute", execute)
+    return made
+
+
+def run(call: Call, text: str = CAMPAIGN, *flags: str) -> tuple[int, str, State]:
+    Path("c.yaml").write_text(text)
+    called = call("run", "c.yaml", "--jobs", "1", "--no-shrink", *flags)
+    state = read_state((Path("store") / "c" / "latest").resolve())
+    assert state is not None, called.err
+    return called.code, called.out, state
+
+
+def states(state: State) -> list[tuple[str, str]]:
+    return [(one.state, one.sign) for one in state.known]
+
+
+def test_a_failure_comes_first_until_it_is_dropped(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
+    judged(monkeypatch, lambda spec: "invalid" if spec.seed == 2 else "valid")
+    code, out, state = run(call)
+    assert (code, states(state)) == (1, [("new", SIGN)])
+    first = (Path("store") / "c" / "latest").resolve().relative_to(Path.cwd())
+    assert f"  new: {SIGN} (raft, register): {first}/runs/00002-raft-register-kill-2\n" in out
+
+    # other seeds: only the known run fails, and comes before all others
+    other = CAMPAIGN.replace("start: 1", "start: 5")
+    made = judged(monkeypatch, lambda spec: "invalid" if spec.seed == 2 else "valid")
+    code, out, state = run(call, other)
+    assert [spec.seed for spec in made] == [2, 5, 6, 7]
+    assert [fault.family for fault in made[0].faults] == ["kill"]
+    assert (code, states(state), len(state.runs), state.figures.invalid) == (1, [("again", SIGN)], 3, 0)
+    assert "NOT MET: known failures that show again 1, at most 0" in out
+    assert "0 of 3 failed: below 64 % with 95 %" in out
+
+    judged(monkeypatch, lambda _: "valid")
+    code, out, state = run(call, other)
+    assert (code, states(state)) == (0, [("gone", SIGN)])
+    since = state.known[0].since
+    for page in ("summary.md", "report.html"):
+        text = ((Path("store") / "c" / "latest") / page).read_text()
+        assert f"gone since {since}: {SIGN} (raft, register)" in text
+    assert run(call, other)[2].known[0].since == since
+    listed = call("known").out.splitlines()[1]
+    assert listed.startswith(f"{NAME}  register  ")
+    assert listed.endswith(f"  gone since {since}")
+
+    refused(call("known", "--drop", "raft/linear"), "no failure is called", f"known are {NAME}")
+    assert call("known", "--drop", NAME).out == f"dropped {NAME}\n"
+    assert run(call, other)[2].known == []
+
+
+@pytest.mark.parametrize(
+    ("other", "counts"),
+    [
+        ("{workload: register, nemesis: [kill, pause]}", True),
+        ("{workload: register, nemesis: [pause]}", False),
+        ("{workload: g-set, nemesis: [kill]}", False),
+        ("{workload: register, nemesis: [kill], options: {checker: {max_recovery_s: 1.0}}}", True),
+    ],
+)
+def test_the_gate_counts_what_the_campaign_asks_for(
+    call: Call, monkeypatch: pytest.MonkeyPatch, other: str, counts: bool
+) -> None:
+    def judge(spec: RunSpec) -> Verdict:
+        return "invalid" if spec.seed == 2 else "valid"
+
+    judged(monkeypatch, judge)
+    run(call)
+    text = CAMPAIGN.replace("{workload: register, nemesis: [kill]}", other).replace("start: 1", "start: 5")
+    code, out, state = run(call, text)
+    assert [(one.state, one.counts) for one in state.known] == [("again", counts)]
+    assert code == int(counts), out
+    assert ("not counted, as this campaign does not ask for it" in out) is not counts
+
+
+def test_a_limit_of_one_campaign_is_not_that_of_another(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
+    judged(monkeypatch, lambda spec: "invalid" if spec.seed == 2 else "valid")
+    run(call, f"{CAMPAIGN}gate: {{max_recovery_s: 1.0}}\n")
+    code, _, state = run(call, CAMPAIGN.replace("start: 1", "start: 5"))
+    assert [(one.state, one.counts) for one in state.known] == [("again", False)]
+    assert code == 0
+
+
+def test_another_system_is_left_alone(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
+    judged(monkeypatch, lambda spec: "invalid" if spec.system == "raft" else "valid")
+    run(call)
+    made = judged(monkeypatch, lambda _: "valid")
+    text = CAMPAIGN.replace("{workload: register,", "{system: bft, nodes: 4, workload: register,")
+    code, _, state = run(call, text)
+    assert (code, state.known, len(made)) == (0, [], 3)
+
+
+def test_their_number_is_bounded(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(known, "KNOWN_MAX", 2)
+    signs = {1: "nonlinearizable", 2: "lost", 3: "stale"}
+    judged(monkeypatch, lambda _: "invalid", sign=lambda spec: ("linearizability", signs[spec.seed]))
+    run(call)
+    assert len(list(known.failures(Store(Path("store"))))) == 2
+
+
+@pytest.mark.parametrize(("env", "attempts"), [("sim", 1), ("process", 3)])
+def test_a_failure_of_a_real_cluster_is_retried_even_if_it_was_never_shrunk(env: Any, attempts: int) -> None:
+    failure = known.Failure(name=NAME, known=known.Known(sign=SIGN, found=""), spec=RunSpec(env=env))
+    assert len(known.tries([failure])) == attempts
+
+
+def test_the_first_line_announces_every_run_that_is_counted(
+    call: Call, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    judged(monkeypatch, lambda spec: "invalid" if spec.seed == 2 else "valid")
+    run(call)
+    _, out, _ = run(call, CAMPAIGN.replace("baseline: false", ""), "--seed", "1")
+    assert "1 run + 1 without faults as a baseline + up to 1 to retry known failures;" in out
+    assert " 3/3 " in out
+    assert "1 runs" not in out

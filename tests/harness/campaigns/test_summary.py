@@ -1,0 +1,46 @@
+"""What the console and summary.md say about the runs of a campaign."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from types import SimpleNamespace
+
+from harness.campaigns.display import run_line
+from harness.campaigns.gate import Judgement
+from harness.campaigns.journal_entry import figures
+from harness.campaigns.markdown_summary import summary
+from harness.cli.run import say_outcome, slow_python
+from harness.cli.shrink import say_failures
+from tests.harness.campaigns.entries import entry
+from tests.harness.report import synthetic
+
+PASSED = Judgement(True, [], 0)
+
+
+def test_a_failure_has_its_whole_explanation_and_every_kind_of_anomaly():
+    why = "bank: " + "words " * 100 + "and the evidence"
+    kinds = ["bank:lost-transfer", "bank:nil-balance"]
+    failed = entry(verdict="invalid", why=why, sign=kinds[1], anomalies=kinds)
+    for text in (run_line(failed), summary("c", [failed], [], [], PASSED)):
+        assert why in text
+        assert "also: bank:lost-transfer" in text
+
+
+def test_a_warning_of_valid_runs_is_shown_once(capsys):
+    runs = [entry(n, why=f"takeover: none took less than {n} ms") for n in (1, 2)] + [entry(3)]
+    say_outcome(SimpleNamespace(figures=figures(runs), runs=runs, known=[], trend=[]), PASSED, Path("page"))
+    for text in (capsys.readouterr().out, summary("c", runs, [], [], PASSED)):
+        assert text.count("warning") == 1
+        assert "warning in 2 valid runs, first in runs/1: takeover: none took less than 1 ms" in text
+
+
+def test_a_failure_that_is_not_shrunk_is_diagnosed(tmp_path, capsys):
+    synthetic.make(tmp_path, "linearizability")
+    say_failures(tmp_path, [entry(verdict="invalid", folder=".")])
+    assert "While n2 (leader) was cut off" in capsys.readouterr().out
+
+
+def test_the_python_of_debian_is_not_called_slow(monkeypatch):
+    monkeypatch.setattr("sysconfig.get_config_var", lambda _: "--prefix=/usr")
+    monkeypatch.setattr("sysconfig.get_scheme_names", lambda: ("deb_system",))
+    assert slow_python() == ""

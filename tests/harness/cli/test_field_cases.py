@@ -1,0 +1,56 @@
+"""Histories that people had, with the answers that are right: they lie beside the repository, if anywhere."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.command_line import Call
+
+FIELD = Path(__file__).resolve().parents[4] / "shared" / "field"
+
+CASES = [
+    ("06-", "history.edn", ["--model", "serializable", "--option", "linearizable_keys=true"], (1, 254), ""),
+    ("08-", "history.jsonl", [], (2,), "no read"),
+    ("09-", "history.edn", [], (1, 254), ""),
+    ("11-", "history.edn", ["--workload", "monotonic", "--option", 'fs=["read","inc"]'], (1,), ""),
+    ("13-", "history.edn", [], (1,), "wrong-total"),
+    ("14-", "history.jsonl", [], (0,), ""),
+    ("17-", "history.edn", [], (1,), "lost"),
+    ("20-", "jepsen.log", [], (1,), "61 operations"),
+    ("21-", "jepsen.log", [], (1, 254), ""),
+    ("22-", "history.jsonl", [], (1,), "4 operations"),
+    ("23-", "history.json", [], (1,), ""),
+    ("25-", "history.jsonl.gz", [], (0, 1), ""),
+    ("26-", "history.edn", ["--option", 'names={"flush":null}'], (0,), "[key value]"),
+    ("27-", "history.edn", [], (254,), "fields not read: name"),
+    ("27-", "history.jsonl", [], (254,), "fields not read: p, i, k, v, t"),
+    ("28-", "history.jsonl", ["--workload", "sessions"], (254,), "no op has a process"),
+    ("29-", "history.json", [], (254,), "next-stamp"),
+    ("29-", "history.json", ["--option", 'names={"next-stamp":"read"}'], (2,), "--workload monotonic"),
+    ("29-", "history.json", ["--workload", "monotonic"], (254,), "does not know 'next-stamp'"),
+    (
+        "30-",
+        "history.edn",
+        ["--option", 'names={"lock": "acquire", "unlock": "release"}'],
+        (254,),
+        "are they keys?",
+    ),
+    ("31-", "history.edn", [], (0,), ""),
+]
+
+
+@pytest.mark.external
+@pytest.mark.skipif(not FIELD.is_dir(), reason="the cases are not beside the repository")
+@pytest.mark.parametrize(
+    ("case", "file", "options", "codes", "words"), CASES, ids=lambda v: v if isinstance(v, str) else ""
+)
+def test_the_answer_is_right(
+    case: str, file: str, options: list[str], codes: tuple[int, ...], words: str, call: Call
+) -> None:
+    folder = next(FIELD.glob(f"{case}*"))
+    Path(file).symlink_to(folder / file)
+    called = call("check", file, *options)
+    assert called.code in codes, called
+    assert words in called.out + called.err

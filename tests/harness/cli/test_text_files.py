@@ -1,0 +1,44 @@
+"""Files that editors and PowerShell saved: as UTF-16, or with a byte order mark."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from harness.live.remote.hosts_file import read_hosts
+from tests.command_line import Call, refused
+
+ENCODINGS = ["utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"]
+
+SCHEDULE = "format: 1\nfaults:\n- {family: kill, shape: one, target: one, start_ms: 100, stop_ms: 300}\n"
+HISTORY = '{"index":0,"time":0,"process":0,"type":"invoke","f":"read","value":null}\n'
+HISTORY += '{"index":1,"time":1,"process":0,"type":"ok","f":"read","value":"é"}\n'
+TRACE = '{"index":0,"time":0,"node":"n0","kind":"deliver","data":{"value":1},"step":0,"hash":0}\n'
+
+
+@pytest.mark.parametrize("encoding", ENCODINGS)
+def test_every_text_is_read(encoding: str, call: Call) -> None:
+    files = {
+        "c.yaml": "name: c\ndefaults: {time_limit: 0}\n",
+        "s.yaml": SCHEDULE,
+        "h.jsonl": HISTORY,
+        "t.jsonl": TRACE,
+        "hosts.yaml": "hosts: [{name: n0, host: n0.example, user: é}]\n",
+    }
+    for name, text in files.items():
+        Path(name).write_bytes(text.encode(encoding))
+    refused(call("run", "c.yaml"), "c.yaml: defaults.time_limit: expected")
+    called = call("test", "--schedule", "s.yaml", "--time-limit", "0.5", "--nodes", "3")
+    assert called.code in (0, 2), called
+    assert '"é"' in call("check", "h.jsonl", "--model", "register").out
+    called = call("check", "h.jsonl", "--workload", "agreement", "--trace", "t.jsonl")
+    assert called.code in (0, 2), called
+    assert [host.user for host in read_hosts(Path("hosts.yaml")).hosts] == ["é"]
+
+
+def test_what_begins_as_utf_16_and_goes_on_otherwise(call: Call) -> None:
+    Path("c.yaml").write_bytes("name: c".encode("utf-16") + b"\x00\xd8")
+    refused(call("run", "c.yaml"), "c.yaml:1: not UTF-8 text; expected a campaign file")
+    Path("h.edn").write_bytes("{:type :ok}".encode("utf-16") + b"\x00")
+    refused(call("check", "h.edn"), "h.edn:1:1: begins as UTF-16 and goes on otherwise")

@@ -1,0 +1,132 @@
+"""``splitbrain compare``: right about builds that are worse, better and equal."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import numpy as np
+import pytest
+
+from tests.command_line import refused
+from tests.harness.comparing.made import campaign, run
+
+STORE = Path("store")
+
+
+def noisy(random, factor=1.0, count=14, first=0, **fields):
+    """Return runs of a system whose latency differs from run to run by a third."""
+    return [
+        run(
+            n,
+            seed=first + n,
+            latency_ms=factor * float(random.lognormal(1.5, 0.3)),
+            gap_ms=float(random.lognormal(6, 0.5)),
+            max_recovery_s=float(random.lognormal(-1, 0.5)),
+            **fields,
+        )
+        for n in range(count)
+    ]
+
+
+def answers(called):
+    found = json.loads(called.out)
+    return found, {answer["name"]: answer for answer in found["answers"]}
+
+
+def test_a_slower_build_is_worse(call) -> None:
+    random = np.random.default_rng(7)
+    campaign(STORE, "main", noisy(random))
+    campaign(STORE, "branch", noisy(random, 2.0))
+    told = call("compare", "main", "branch", "--report", "page.html")
+    assert told.code == 1
+    assert told.out.startswith("branch is worse than main: median latency: ")
+    assert "14 pairs of runs with equal seeds" in told.out
+    assert "branch is worse than main" in Path("page.html").read_text()
+    found, by_name = answers(call("compare", "main", "branch", "--json"))
+    assert (found["verdict"], found["pairs"]) == ("worse", 14)
+    latency = by_name["latency_p50"]
+    assert latency["outcome"] == "worse"
+    assert latency["low"] < 1.0 < latency["high"]
+    assert latency["chance"] < 0.01
+    assert call("compare", "branch", "main").code == 0
+    assert call("compare", "main", "branch", "--tolerance", "400").code == 0
+
+
+def test_a_build_that_loses_data_is_worse(call) -> None:
+    random = np.random.default_rng(8)
+    campaign(STORE, "main", noisy(random))
+    campaign(STORE, "branch", noisy(random, verdict="invalid", sign="set-full:lost"))
+    told = call("compare", "main", "branch")
+    assert told.code == 1
+    assert "runs that failed: 14 of 14, not 0 of 14" in told.out
+
+
+def test_equal_builds_are_not_worse_in_twenty_repetitions(call) -> None:
+    random = np.random.default_rng(9)
+    for n in range(20):
+        campaign(STORE, f"a{n}", noisy(random))
+        campaign(STORE, f"b{n}", noisy(random, first=100 * (n % 2)))  # in pairs, and with other seeds
+    assert [call("compare", f"a{n}", f"b{n}").code for n in range(20)] == [0] * 20
+
+
+def test_the_same_runs_are_the_same(call) -> None:
+    random = np.random.default_rng(11)
+    campaign(STORE, "main", noisy(random))
+    found, by_name = answers(call("compare", "main", "main", "--json"))
+    assert found["verdict"] == "not worse"
+    assert {answer["outcome"] for answer in by_name.values()} == {"same"}
+
+
+def test_one_run_tells_how_many_more_would(call) -> None:
+    campaign(STORE, "main", [run(0)])
+    campaign(STORE, "branch", [run(0, latency_ms=50)])
+    told = call("compare", "main", "branch")
+    assert told.code == 2
+    assert "about 11 more runs on each side would tell" in told.out
+
+
+def test_few_runs_tell_nothing(call) -> None:
+    campaign(STORE, "main", [run(n) for n in range(4)])
+    campaign(STORE, "branch", [run(n, latency_ms=50) for n in range(4)])
+    told = call("compare", "main", "branch")
+    assert told.code == 2
+    assert "Too few runs" in told.out
+    assert "more runs on each side would tell" in told.out
+
+
+def test_two_cells_of_one_campaign(call) -> None:
+    random = np.random.default_rng(10)
+    runs = noisy(random, count=12, cell=1) + [run(12 + n, cell=2, seed=n, latency_ms=40.0) for n in range(12)]
+    campaign(STORE, "both", runs, bin=lambda made: "./a" if made.cell == 1 else "./b", nodes=3)
+    told = call("compare", "both:bin=./a", "both:bin=./b")
+    assert told.code == 1
+    assert told.out.startswith("bin=./b is worse than bin=./a")
+    refused(call("compare", "both:bin=./c", "both"), "no run has this bin", "./b")
+    refused(call("compare", "both:colour=red", "both"), "no field 'colour'")
+
+
+def test_only_runs_of_one_kind_are_compared(call) -> None:
+    sets, registers = ([run(n, workload=name) for n in range(12)] for name in ("g-set", "register"))
+    slow = [run(20 + n, seed=n + 1, workload="queue", latency_ms=900) for n in range(12)]
+    campaign(STORE, "main", [*sets, *((made, results) for made, results in _moved(registers))])
+    campaign(STORE, "branch", [*sets, *slow])
+    told = call("compare", "main", "branch")
+    assert told.code == 0
+    assert "24 runs left out" in told.out
+    campaign(STORE, "other", [*slow, *_moved(registers)])
+    campaign(STORE, "third", sets)
+    refused(call("compare", "other", "third"), "no kind of run in common")
+
+
+def _moved(runs):
+    for made, results in runs:
+        made.number += 100
+        made.folder = f"runs/{made.number}"
+        yield made, results
+
+
+@pytest.mark.parametrize("name", ["nothing", "store/main/20261122T174500Z-1/runs/0"])
+def test_what_is_no_campaign_is_refused(call, name) -> None:
+    campaign(STORE, "main", [run(0)])
+    refused(call("compare", "main", name), "expected")

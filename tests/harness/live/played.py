@@ -1,0 +1,79 @@
+"""Runs a schedule in a live environment, and tells which of its faults took effect."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Callable, Iterable
+from pathlib import Path
+from typing import Any
+
+from harness.planning.spec import RunSpec
+from harness.running.run import Outcome, execute
+from nemeses.fault import Fault
+from nemeses.partition import FAMILY as PARTITION
+from nemeses.schedule import Schedule
+
+SHAPES = [s for s in PARTITION.shapes if s.bout.__name__ == "single" and s.weight]
+
+PLACES: dict[str, dict[str, Any]] = {
+    "tcp": {"env": "process", "transport": "tcp"},
+    "docker": {"env": "docker"},
+}
+"""``tcp`` is short for processes with links of their own"""
+
+RULES: dict[str, dict[str, int]] = {
+    "delay": {"delay_us": 20_000, "jitter_us": 30_000},
+    "loss": {"loss_ppm": 300_000},
+    "duplication": {"duplicate_ppm": 400_000},
+    "reordering": {"reorder_ppm": 400_000, "reorder_us_max": 50_000},
+    "corruption": {"corrupt_ppm": 300_000},
+    "throttle": {"rate_bytes_s": 10_000},
+}
+
+
+AGAIN_MAX = 2
+"""how often a run with the verdict unknown is repeated"""
+
+
+def fault(start_ms: int, stop_ms: int, name: str, target: Any, **parameters: Any) -> Fault:
+    family, _, shape = name.partition(":")
+    return Fault(
+        start_ms=start_ms, stop_ms=stop_ms, family=family, shape=shape, target=target, parameters=parameters
+    )
+
+
+def link_faults() -> list[Fault]:
+    return [
+        fault(300 + 700 * n, 900 + 700 * n, f"link:{shape}", "all", **parameters)
+        for n, (shape, parameters) in enumerate(RULES.items())
+    ]
+
+
+def played(env: str, folder: Path, faults: Iterable[Fault], **fields: Any) -> Outcome:
+    """Run the faults, on five nodes unless ``fields`` say otherwise."""
+    where = PLACES.get(env, {"env": env})
+    spec = {"nodes": 5, "time_limit": 5, "quiet": 2, "rate": 80, "seed": 11, **where, **fields}
+    schedule = Schedule(faults=sorted(faults, key=lambda f: f.start_ms))
+    return execute(RunSpec(**spec), folder, schedule=schedule, report=False)
+
+
+def valid(env: str, folder: Path, faults: Iterable[Fault], **fields: Any) -> Outcome:
+    """Run the faults, and check that the verdict is valid."""
+    faults = list(faults)
+    return proved(folder, lambda: played(env, folder, faults, **fields))
+
+
+def proved(folder: Path, run: Callable[[], Outcome]) -> Outcome:
+    """Check that a run is valid. Repeats it if unknown, as too few operations may succeed on a busy machine."""
+    outcome = run()
+    for _ in range(AGAIN_MAX):
+        if outcome.verdict == "unknown":
+            shutil.rmtree(folder)
+            outcome = run()
+    assert outcome.verdict == "valid", [(r.checker, r.why, r.anomalies) for r in outcome.results]
+    return outcome
+
+
+def bites(outcome: Outcome) -> dict[str, tuple[int, int]]:
+    """Return for each family how many faults took effect, and how many there were."""
+    return {name: (row["bit"], sum(row.values())) for name, row in outcome.summary["bite"].items()}

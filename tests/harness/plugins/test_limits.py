@@ -1,0 +1,62 @@
+"""A run that takes too much of its machine is unknown, and the campaign goes on."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import pytest
+
+from harness.campaigns.campaign import Overrides, load, plan
+from harness.campaigns.display import PlainProgress
+from harness.campaigns.limits import Limits, SpentError, within
+from harness.campaigns.runner import Conductor
+from harness.storage.store import Store
+from nodes.systems import RAFT, SYSTEMS
+
+CAMPAIGN = """
+name: endless
+baseline: false
+limits: {real_s: 2}
+matrix: {system: [endless, raft]}
+defaults: {time_limit: 1}
+"""
+
+
+def endless(*_: Any) -> Any:
+    class Core:
+        def handle(self, event: object, now: object) -> list[Any]:
+            del event, now
+            while True:
+                pass
+
+    return Core()
+
+
+def test_a_core_that_never_returns(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(SYSTEMS, "endless", msgspec.structs.replace(RAFT, name="endless", build=endless))
+    path = tmp_path / "campaign.yaml"
+    path.write_text(CAMPAIGN)
+    content = load(path)
+    conductor = Conductor(
+        content, plan(content, Overrides(), "c"), "c", Store(tmp_path / "store"), PlainProgress()
+    )
+    conductor.open(resume=False)
+    conductor.run(jobs=1)
+    first, second = conductor.state.runs
+    assert (first.verdict, first.failed) == ("unknown", False)
+    assert first.why == "it took more than 2 s, and was ended"
+    assert second.verdict == "valid"
+
+
+def hoard() -> None:
+    kept = []
+    while len(kept) < 10_000:
+        kept.append(bytes(100_000))
+        sum(range(20_000))
+
+
+def test_memory() -> None:
+    with pytest.raises(SpentError, match="more than 20 MB of memory"), within(Limits(memory_mb=20)):
+        hoard()

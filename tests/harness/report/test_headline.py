@@ -1,0 +1,442 @@
+"""What a report says first, of small failures made up by hand: the damage, the fault, and whose answer it was."""
+
+from __future__ import annotations
+
+import re
+from typing import Any
+
+import msgspec
+import pytest
+import yaml
+
+from checkers import history, registry
+from checkers.history import NEMESIS, Op
+from checkers.result import Anomaly, Result
+from harness.diagnosis.severity import signs
+from harness.report import run_report
+from harness.report.run import run_headline
+from harness.report.verdict import promise
+from tests.harness.report.reader import Text
+
+S = 1_000_000_000
+MS = S // 1000
+NODES = ["n0", "n1", "n2"]
+UNTESTED = " Whether the failure needs it was not tested."
+CUT = {"targets": ["n0"], "detail": {"groups": [["n0"], ["n1", "n2"]]}}
+
+
+class Run:
+    """Ops and trace events in order of time. ``does`` returns the indexes of both lines."""
+
+    def __init__(self) -> None:
+        self.ops: list[Op] = []
+        self.trace: list[dict[str, Any]] = []
+        for node in NODES:
+            self.event(0, node, "started", last_index=0)
+
+    def event(self, time: int, node: str, kind: str, **data: Any) -> int:
+        index = len(self.trace)
+        self.trace.append({"index": index, "time": time, "node": node, "kind": kind, "data": data})
+        return index
+
+    def does(
+        self, start: int, stop: int, node: str, f: str, value: Any, answer: Any = None, type_: Any = "ok"
+    ) -> list[int]:
+        process = len(self.ops)
+        for time, kind, told in ((start, "invoke", value), (stop, type_, answer or value)):
+            self.ops.append(Op(len(self.ops), time, process, kind, f, None, told, node))  # type: ignore[arg-type]
+        return [process, process + 1]
+
+    def fault(self, number: int, time: int, phase: str, family: str = "partition", **value: Any) -> int:
+        told = {"fault": number, "phase": phase, **(value or CUT)}
+        self.ops.append(Op(len(self.ops), time, NEMESIS, "info", family, value=told))
+        return len(self.ops) - 1
+
+    def write(self, folder: Any, *results: Result) -> list[str]:
+        """Write the run's folder, and return the report's first lines."""
+        history.write(folder / "history.jsonl", self.ops)
+        lines = [msgspec.json.encode({**event, "step": 0, "hash": 0}) + b"\n" for event in self.trace]
+        (folder / "trace.jsonl").write_bytes(b"".join(lines))
+        judged = {"verdict": "invalid", "seed": 1, "results": results}
+        (folder / "results.json").write_bytes(msgspec.json.encode(judged))
+        (folder / "run.yaml").write_text(yaml.safe_dump({"nodes": 3, "seed": 1, "system": "raft"}))
+        return run_headline(folder)
+
+
+def invalid(checker: str, *anomalies: Anomaly, **coverage: Any) -> Result:
+    return Result("invalid", checker, list(anomalies), "found", coverage)
+
+
+def test_a_silence_began_with_the_fault_before_it_and_not_with_the_last_one(tmp_path):
+    run = Run()
+    run.does(100 * MS, 101 * MS, "n1", "read", None, 1)
+    run.fault(0, 1 * S, "start")
+    run.does(1 * S + 1, 2 * S, "n1", "read", None, type_="info")
+    run.fault(0, 3 * S, "stop")
+    run.fault(1, 8 * S, "start")
+    heal = run.fault(1, 9 * S, "stop")
+    vain = run.does(10 * S, 11 * S, "n2", "read", None, type_="info")
+    found = Anomaly("no-progress-after-heal", [heal, *vain], explanation="none succeeded")
+    first = run.write(tmp_path, invalid("progress", found, invoked_since_heal=110))
+    assert first[1:] == [
+        "None of the last 110 operations succeeded, though every fault was healed.",
+        "Since 1.000 s, when n0 was cut off from n1 and n2 (partition, 1.0\u20133.0 s)." + UNTESTED,
+        "Asked in vain: n2.",
+    ]
+    # the picture shows how it came to that, and calls nobody a follower whose role nobody told
+    text = " ".join(Text(run_report(tmp_path).read_text("utf-8")).text)
+    assert "running" in text
+    assert "follower" not in text
+
+
+@pytest.mark.parametrize("had", [["n1"], None])
+def test_what_some_members_still_have_is_missing_and_not_lost(tmp_path, had):
+    run = Run()
+    run.event(1 * MS, "n0", "role", role="leader", term=1)
+    run.fault(0, 1 * S, "start")
+    added = run.does(2 * S, 2 * S + MS, "n0", "add", 7)
+    run.event(3 * S, "n1", "role", role="leader", term=2)
+    run.fault(0, 4 * S, "stop")
+    lacking = [
+        i
+        for node in NODES
+        if node not in (had or ())
+        for i in run.does(9 * S, 9 * S, node, "read", None, [1])
+    ]
+    found = Anomaly("lost", [*added, *lacking], data={"element": 7} | ({"had": had} if had else {}))
+    first = run.write(tmp_path, invalid("set-full", found, lost=1, stable=1))
+    who = "n0 and n2 did not have it" if had else "no member had it"
+    assert first[1:] == [
+        f"1 of 2 acknowledged elements is {'missing on some members' if had else 'lost'}.",
+        "While n0 (leader) was cut off from n1 and n2 (partition, 1.0\u20134.0 s)." + UNTESTED,
+        "Effect: During the partition n1 became leader of term 2 in place of n0.",
+        f"It was acknowledged by n0 (leader of term 1), and n1 became leader at 3.000 s; in the end {who}.",
+        "Suspect: n0 (leader of term 1)",
+        "Likely defect: A write is acknowledged before a majority of the members has it.",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("start", "stop", "said"),
+    [(1, 3, "While n0 was"), (1, 2, "At 2.500 s, after n0 was"), (3, 4, "No fault was in force then")],
+)
+def test_a_fault_is_told_as_before_or_during_and_never_where_it_began_later(tmp_path, start, stop, said):
+    run = Run()
+    run.fault(0, start * S, "start")
+    run.fault(0, stop * S, "stop")
+    read = run.does(5 * S // 2, 5 * S // 2 + MS, "n2", "read", None, 1)
+    found = Anomaly("nonlinearizable", read, data={"kind": "stale read", "op": read[1]})
+    assert run.write(tmp_path, invalid("linearizability", found))[2].startswith(said)
+
+
+def test_of_a_cycle_the_leader_that_missed_something_is_the_suspect(tmp_path):
+    run = Run()
+    run.event(1 * MS, "n0", "role", role="leader", term=1)
+    run.event(1 * S, "n1", "role", role="leader", term=2)
+    append = run.does(2 * S, 2 * S + MS, "n1", "txn", [["append", 3, 5], ["r", 4, [1, 2]]])
+    read = run.does(3 * S, 3 * S + MS, "n0", "txn", [["r", 3, None]])
+    cycle = [
+        {"txn": "T1", "ops": read, "edge": "rw", "key": "3"},
+        {"txn": "T2", "ops": append, "edge": "realtime"},
+    ]
+    found = Anomaly("G-single-realtime", [*append, *read], data={"cycle": cycle})
+    first = run.write(tmp_path, invalid("list-append", found))
+    assert first[-3].startswith(
+        "n1 had become leader of term 2, and had acknowledged append 3 5; n0 still took"
+    )
+    assert first[-2:] == [
+        "Suspect: n0 (leader of term 1)",
+        "Likely defect: A leader that was replaced still answers: it does not make sure that a majority follows it.",
+    ]
+    text = Text(run_report(tmp_path).read_text("utf-8")).text
+    assert {"append 3 5", "r 3 = nothing"} <= set(text)
+
+
+def test_kinds_are_counted_each_by_itself(tmp_path):
+    run = Run()
+    ops = run.does(1 * S, 2 * S, "n0", "add", 1) + run.does(3 * S, 4 * S, "n1", "read", None, [2])
+    found = [Anomaly("missing-update", ops), Anomaly("resurrected-element", ops)]
+    counted = {"missing-update": 30, "resurrected-element": 2}
+    first = run.write(tmp_path, invalid("crdt", *found, anomalies=32, by_type=counted))
+    assert first[1].endswith("in 30 cases.")
+    assert first[-1].startswith("Also: ")
+    assert first[-1].endswith("in 2 cases.")
+
+
+def test_what_is_lost_comes_before_what_is_doubled():
+    ops = Run().does(1 * S, 2 * S, "n0", "enqueue", 1)
+    found = [Anomaly("duplicated", ops, explanation="doubled"), Anomaly("lost", ops, explanation="gone")]
+    assert signs([invalid("total-queue", *found)]) == ["total-queue:lost", "total-queue:duplicated"]
+
+
+def test_a_checker_that_judged_nobody_is_not_named_as_a_judge(tmp_path):
+    run = Run()
+    run.does(1 * S, 2 * S, "n0", "write", 1)
+    run.write(tmp_path)
+    results = [Result("valid", "catch-up", why="nobody was judged: too short"), Result("valid", "register")]
+    judged = {"verdict": "valid", "seed": 1, "results": results}
+    (tmp_path / "results.json").write_bytes(msgspec.json.encode(judged))
+    assert "were judged by register, and" in " ".join(Text(run_report(tmp_path).read_text("utf-8")).text)
+
+
+@pytest.mark.parametrize("said", ["key 7: after op 3 the value was gone", "after op 3 the value was gone"])
+def test_a_key_is_named_once_and_in_the_middle_of_a_sentence(tmp_path, said):
+    run = Run()
+    ops = run.does(1 * S, 2 * S, "n0", "write", 1)
+    first = run.write(tmp_path, invalid("mine", Anomaly("gone", ops, explanation=said, data={"key": 7})))
+    assert "On key 7, after op 3 the value was gone." in first
+
+
+def test_faults_that_missed_their_aim_are_told_in_one_line(tmp_path):
+    run = Run()
+    for number in range(3):
+        why = f"no leader known: drew n{number}"
+        run.fault(
+            number, (number + 1) * S, "start", targets=["n0"], detail={"target": "leader", "fallback": why}
+        )
+    found = Anomaly("nonlinearizable", run.does(5 * S, 6 * S, "n2", "read", None, 1))
+    warnings = [line for line in run.write(tmp_path, invalid("linearizability", found)) if "warning" in line]
+    assert warnings == [
+        "warning: faults 0, 1 and 2 were aimed at the leader and drew any node: no leader known"
+    ]
+    (tmp_path / "run.yaml").write_text(yaml.safe_dump({"nodes": 3, "seed": 1, "system": "gossip"}))
+    assert "warning" not in "".join(run_headline(tmp_path)), "nobody leads there"
+
+
+def test_what_a_checker_did_not_explain_is_not_said_to_be_of_the_first_kind(tmp_path):
+    run = Run()
+    read = run.does(1 * S, 2 * S, "n0", "read", None, 1)
+    stale = Anomaly("nonlinearizable", read, data={"kind": "stale read", "op": read[1]})
+    rest = [Anomaly("nonlinearizable", [], data={"kind": "no possible order"})] * 3
+    first = run.write(tmp_path, invalid("linearizability", stale, *rest, keys=9))
+    assert first[1] == (
+        "Answers on 4 of 9 keys cannot be right; the first: a read returned a value that had already been replaced."
+    )
+    assert "3 more like this" in Text(run_report(tmp_path).read_text("utf-8")).text
+
+
+def test_a_removal_that_did_not_last_came_about_when_it_was_removed(tmp_path):
+    run = Run()
+    added = run.does(500 * MS, 501 * MS, "n1", "add", 7)
+    run.fault(0, 1 * S, "start")
+    removed = run.does(2 * S, 2 * S + MS, "n0", "remove", 7)
+    run.fault(0, 3 * S, "stop")
+    read = run.does(20 * S, 20 * S + MS, "n1", "read", None, [7])
+    told = run.write(tmp_path, invalid("crdt", Anomaly("resurrected-element", [*added, *removed, *read])))
+    assert "While n0 was cut off from n1 and n2 (partition, 1.0\u20133.0 s)." + UNTESTED in told
+
+
+def test_a_valid_run_shows_what_its_checkers_noticed(tmp_path):
+    run = Run()
+    began = run.fault(0, 1 * S, "start")
+    ended = run.fault(0, 2 * S, "stop")
+    run.write(tmp_path)
+    noticed = Result("valid", "bite", [Anomaly("no-bite", [began, ended], explanation="It cut nothing.")])
+    judged = {"verdict": "valid", "seed": 1, "results": [noticed]}
+    (tmp_path / "results.json").write_bytes(msgspec.json.encode(judged))
+    assert "It cut nothing." in Text(run_report(tmp_path).read_text("utf-8")).text
+
+
+@pytest.mark.parametrize(
+    ("received", "place"), [(180, "n0 said nothing more from 1.200 s on"), (1, "Asked in")]
+)
+def test_of_a_silence_the_node_that_said_nothing_more_is_the_place(tmp_path, received, place):
+    run = Run()
+    run.does(100 * MS, 101 * MS, "n1", "read", None, 1)
+    run.event(1200 * MS, "n0", "silent", received=received)
+    run.event(9 * S, "n1", "silent", received=1)
+    run.fault(0, 1 * S, "start")
+    heal = run.fault(0, 3 * S, "stop")
+    vain = run.does(5 * S, 6 * S, "n2", "read", None, type_="info")
+    found = Anomaly("no-progress-after-heal", [heal, *vain])
+    first = run.write(tmp_path, invalid("progress", found, found))
+    assert first[2].startswith("Since 1.000 s, when n0")
+    assert first[3].startswith(place)
+    assert ("Suspect: n0" in first) is (received > 1)
+
+
+@pytest.mark.parametrize(("term", "forgot"), [(15, True), (1, False)])
+def test_who_no_longer_knows_its_term_is_named(tmp_path, term, forgot):
+    run = Run()
+    run.event(1 * MS, "n2", "role", role="leader", term=1)
+    for node in NODES:
+        run.event(2 * MS, node, "role", role="follower", term=term)
+        run.event(1 * S, node, "power_lost", lost_bytes=9)
+        run.event(2 * S, node, "started", last_index=0, term=term if not forgot else 0)
+    elected = run.event(3 * S, "n1", "role", role="leader", term=1)
+    found = Anomaly("ElectionSafety", trace_indexes=[3, elected], explanation="two leaders in one term")
+    first = run.write(tmp_path, invalid("raft-invariants", found))
+    assert first[1] == "Two members became leader in one term; clients saw no wrong answer."
+    assert ("n0, n1 and n2 had been in terms up to 15" in first[3]) is forgot
+
+
+def test_what_took_effect_twice_is_told_of_who_took_it(tmp_path):
+    run = Run()
+    run.event(1 * MS, "n2", "role", role="leader", term=1)
+    append = run.does(1 * S, 2 * S, "n0", "txn", [["append", 3, 5]])
+    read = run.does(3 * S, 4 * S, "n1", "txn", [["r", 3, None]], [["r", 3, [5, 5]]])
+    found = Anomaly("duplicate-elements", [*append, *read], data={"key": 3, "txns": [append, read]})
+    promised, *told = run.write(tmp_path, invalid("list-append", found, model="snapshot-isolation"))
+    assert promised.startswith("Promised: Snapshot isolation: a transaction reads from one state")
+    assert told == [
+        "On key 3, an element appears more than once in a list.",
+        "No fault led to it: the run fails without any.",
+        "One append, asked for at n0 while n2 was leader, took effect twice.",
+        "Suspect: n2 (leader of term 1)",
+        "Likely defect: A request that arrives twice is executed twice.",
+    ]
+
+
+def test_who_answered_is_told_where_another_one_was_asked(tmp_path):
+    run = Run()
+    run.event(1 * MS, "n0", "role", role="leader", term=1)
+    read = run.does(1 * S, 2 * S, "n0", "read", None, 1)
+    run.ops[-1].node = "n2"
+    run.write(tmp_path, invalid("linearizability", Anomaly("nonlinearizable", read, data={"op": read[1]})))
+    text = Text(run_report(tmp_path).read_text("utf-8")).text
+    assert "ok, answered by n2" in text
+    assert "read 1 (answered by n2)" in text
+
+
+def test_what_was_only_read_is_not_called_acknowledged(tmp_path):
+    run = Run()
+    added = run.does(1 * S, 2 * S, "n0", "add", 7, type_="info")
+    read = run.does(3 * S, 4 * S, "n1", "read", None, [7])
+    lacking = [i for node in NODES for i in run.does(9 * S, 10 * S, node, "read", None, [1])]
+    found = Anomaly("lost", [*added, *read, *lacking], data={"element": 7})
+    first = run.write(tmp_path, invalid("set-full", found, lost=1, stable=1))
+    assert first[1] == "1 of 2 elements that were acknowledged or read is lost."
+    assert "It was read at n1; in the end no member had it." in first
+
+
+def test_a_fault_between_the_first_witness_and_the_wrong_answer_is_told_however_long_ago(tmp_path):
+    run = Run()
+    write = run.does(1 * S, 1 * S + MS, "n0", "write", 1)
+    run.fault(0, 2 * S, "start")
+    run.fault(0, 3 * S, "stop")
+    read = run.does(20 * S, 20 * S + MS, "n1", "read", None, 0)
+    found = Anomaly("nonlinearizable", [*write, *read], data={"kind": "stale read", "op": read[1]})
+    told = run.write(tmp_path, invalid("linearizability", found))
+    assert "At 20.000 s, after n0 was cut off from n1 and n2 (partition, 2.0\u20133.0 s)." + UNTESTED in told
+
+
+def test_a_write_that_was_refused_and_read_is_a_dirty_read(tmp_path):
+    run = Run()
+    write = run.does(1 * S, 2 * S, "n0", "write", 7, type_="fail")
+    read = run.does(3 * S, 4 * S, "n1", "read", None, 7)
+    kind = {"kind": "failed write took effect", "op": read[1]}
+    told = run.write(
+        tmp_path, invalid("linearizability", Anomaly("nonlinearizable", [*write, *read], data=kind))
+    )
+    assert told[1] == "A read returned a value whose write had failed (dirty read)."
+    assert told[3].endswith(", and n1 answered a read with 7.")
+    assert told[4] == "Suspect: n0"
+
+
+def test_who_voted_twice_is_suspected_and_not_who_was_elected(tmp_path):
+    run = Run()
+    first = run.event(1 * S, "n1", "vote", term=1, **{"for": "n0"})
+    led = run.event(1 * S, "n0", "role", role="leader", term=1)
+    run.event(2 * S, "n1", "power_lost", lost_bytes=9)
+    run.event(3 * S, "n1", "started", last_index=0, term=0)
+    second = run.event(4 * S, "n1", "vote", term=1, **{"for": "n2"})
+    again = run.event(4 * S, "n2", "role", role="leader", term=1)
+    votes = {"node": "n1", "term": 1, "candidates": ["n0", "n2"]}
+    found = [
+        Anomaly("ElectionSafety", trace_indexes=[led, again], explanation="two leaders in one term"),
+        Anomaly("SingleVote", trace_indexes=[first, second], explanation="n1 voted twice", data=votes),
+    ]
+    told = run.write(tmp_path, invalid("raft-invariants", *found))
+    assert told[3:6] == [
+        "n1 voted for n0 in term 1, restarted, and voted for n2 in the same term.",
+        "Suspect: n1",
+        "Likely defect: A vote is forgotten in a restart: it is not on disk when it is given.",
+    ]
+    assert "vote" in " ".join(Text(run_report(tmp_path).read_text("utf-8")).text)
+
+
+def test_a_request_that_stands_in_the_log_twice_explains_a_value_that_came_back(tmp_path):
+    run = Run()
+    run.event(1 * MS, "n1", "role", role="leader", term=1)
+    write = run.does(1 * S, 3 * S, "n0", "write", 1)
+    run.ops[-1].node = "n2"
+    run.event(2 * S, "n1", "append", index=1, entries=[[1, "c0:1"]])
+    newer = run.does(4 * S, 5 * S, "n1", "write", 2)
+    run.event(5 * S, "n1", "append", index=2, entries=[[1, "c2:1"], [1, "c0:1"]])
+    read = run.does(6 * S, 7 * S, "n2", "read", None, 1)
+    found = Anomaly("nonlinearizable", [*write, *newer, *read], data={"kind": "stale read", "op": read[1]})
+    told = run.write(tmp_path, invalid("linearizability", found))
+    assert told[3].startswith("n0 did not answer the write of 1, so the client sent it to n2 too")
+    assert told[4:] == [
+        "Suspect: n1 (leader of term 1)",
+        "Likely defect: A request that arrives twice is executed twice.",
+    ]
+
+
+@pytest.mark.parametrize("kind", ["state-divergence", "disagreement"])
+def test_members_that_disagree_are_suspected_and_not_who_was_asked(tmp_path, kind):
+    run = Run()
+    asked = run.does(1 * S, 2 * S, "n2", "write", 7, type_="info")
+    told = [run.event((3 + n) * S, f"n{n}", "state", index=161, state=f"{n}f") for n in (0, 1)]
+    found = Anomaly(
+        kind,
+        asked,
+        told,
+        "after index 161 the state of n1 is 1f, and that of n0 was 0f. Entry c0:1 is a write of 7 to key 7",
+        {"nodes": ["n0", "n1"], "entries": ["c0:1"], "key": 7},
+    )
+    first = run.write(tmp_path, invalid(kind, found))
+    assert re.match(r"On key 7, [a-z]", next(line for line in first if "key 7" in line))
+    assert "Suspect: n0 and n1" in first
+
+
+def test_every_built_in_checker_has_a_promise_and_no_other_borrows_one():
+    assert [name for name in registry.BUILT_IN if not promise(invalid(name))] == []
+    assert promise(invalid("restaurant")) == ""
+
+
+@pytest.mark.parametrize(
+    ("answer", "suspect", "defect"),
+    [(None, "n1", "not told"), (0, "n0", "without raising"), (1, "n1", "ignore")],
+)
+def test_the_refutation_decides_who_is_blamed_for_a_false_death(tmp_path, answer, suspect, defect):
+    run = Run()
+    dead = run.event(1 * S, "n1", "member", member="n0", state="dead", incarnation=0)
+    run.event(2 * S, "n0", "started")
+    run.event(2 * S, "n0", "member", member="n0", state="alive", incarnation=0)
+    if answer is not None:
+        run.event(3 * S, "n0", "member", member="n0", state="alive", incarnation=answer)
+    found = Anomaly("live-seen-dead", trace_indexes=[dead], data={"member": "n0", "by": ["n1"]})
+    lines = run.write(tmp_path, invalid("membership", found))
+    assert lines[-2] == f"Suspect: {suspect}"
+    assert defect in lines[-1]
+
+
+@pytest.mark.parametrize("twice", [True, False])
+def test_the_node_that_counted_twice_is_blamed_and_drawn_instead_of_the_reader(tmp_path, twice):
+    run = Run()
+    run.does(1 * S, 2 * S, "n0", "add", 1)
+    run.event(MS, "n2", "update", id="n2:1", f="count", value=0)
+    for node in NODES[: 1 + twice]:
+        run.event(2 * S, node, "update", id=f"{node}:1", f="count", value=1)
+    run.fault(0, 2 * S - MS, "start")
+    run.fault(0, 3 * S, "stop")
+    read = run.does(20 * S, 21 * S, "n2", "read", None, 2)
+    found = Anomaly("impossible-value", read, data={"kind": "counter-overshoot"})
+    lines = run.write(tmp_path, invalid("pn-counter", found))
+    assert [line for line in lines if line.startswith("Suspect")] == ["Suspect: n1"] * twice
+    assert lines[2].startswith("While n0 was cut off" if twice else "No fault was in force")
+    assert (
+        "accepted add 1 as n1's update no. 1" in Text(run_report(tmp_path).read_text("utf-8")).text
+    ) is twice
+
+
+def test_a_fault_that_unfinished_shrinking_left_is_named_however_early(tmp_path):
+    run = Run()
+    run.fault(0, 1 * S, "start")
+    run.fault(0, 1 * S + 120 * MS, "stop")
+    found = Anomaly("nonlinearizable", run.does(20 * S, 21 * S, "n2", "read", None, 1))
+    (tmp_path / "shrunk.json").write_text('{"sign": "", "tried": 9, "complete": false}')
+    cause = run.write(tmp_path, invalid("linearizability", found))[2]
+    assert cause.startswith("Left after shrinking: n0 was cut off")
+    assert "1.000\u20131.120 s" in cause

@@ -1,0 +1,81 @@
+"""Changes of membership whose requests are lost, refused, or answered by a member that lags."""
+
+from __future__ import annotations
+
+import asyncio
+
+from harness.planning.spec import SECOND, RunSpec
+from harness.running.membership_changes import Roster
+from nodes.description import Membership
+from workloads.port import CallTimeoutError
+
+FOUNDERS = ("n0", "n1", "n2")
+
+
+class Cluster:
+    """A cluster like etcd's. ``errors``: request type -> the error codes of its next attempts; None is silence."""
+
+    nodes = (*FOUNDERS, "n3")
+
+    def __init__(self, **errors):
+        self.errors, self.time, self.log = errors, 0, []
+        self.states = dict.fromkeys(FOUNDERS, "voter")
+        membership = Membership(replace="", promote="promote_member", joins=True)
+        self.roster = Roster(self, RunSpec(nodes=3, spares=1), membership)
+
+    def regroup(self, *wanted):
+        return asyncio.run(self.roster.regroup(wanted, self.time + SECOND))
+
+    def now(self):
+        return self.time
+
+    def leader(self):
+        return "n1"
+
+    def up(self, _node):
+        return True
+
+    serving = up
+
+    async def sleep_until(self, time_ns):
+        self.time = time_ns
+
+    async def admit(self, node, _members):
+        self.log.append(f"admit {node}")
+
+    async def kill(self, node):
+        self.log.append(f"kill {node}")
+
+    async def ask_all(self, _client, _nodes, _body, _msg_id, _timeout_ns, believe):
+        believe("n1", {"members": {name: {"state": state} for name, state in self.states.items()}})
+
+    async def call(self, _client, _node, body, _msg_id, _timeout_ns):
+        if self.errors.get(body["type"]):
+            code = self.errors[body["type"]].pop()
+            if code is None:
+                raise CallTimeoutError("silence")
+            return {"type": "error", "code": code}
+        self.states[body["member"]] = {"add_member": "learner", "promote_member": "voter"}[body["type"]]
+        return {"type": "ok"}
+
+
+def test_a_removal_that_takes_effect_without_an_answer_makes_the_member_a_spare():
+    cluster = Cluster(remove_member=[None] * 1000)
+    assert cluster.regroup("n1", "n2") == ["remove n0: no answer", "not done in time"]
+    assert (cluster.roster.leaving, cluster.roster.asleep) == ({"n0"}, {"n3"})
+    del cluster.states["n0"]
+    assert cluster.regroup(*FOUNDERS) == ["add n0: ok"]
+    assert cluster.log == ["kill n0", "admit n0"]
+    assert not cluster.roster.leaving
+
+
+def test_a_member_whose_removal_was_refused_is_not_expected_to_exit():
+    cluster = Cluster(remove_member=[11] * 1000)
+    assert cluster.regroup("n1", "n2")[-1] == "not done in time"
+    assert not cluster.roster.leaving
+
+
+def test_a_promotion_is_repeated_until_the_member_that_is_asked_knows_the_learner():
+    cluster = Cluster(promote_member=[22] * 10)
+    assert cluster.regroup(*cluster.nodes)[-1] == "add n3: ok"
+    assert cluster.states["n3"] == "voter"

@@ -1,0 +1,108 @@
+"""The store in a real browser: by mouse and keyboard, on a wide screen and on a phone."""
+
+from __future__ import annotations
+
+import threading
+
+import msgspec
+import pytest
+
+from harness.report import run_report
+from harness.serving.server import Server
+from tests.harness.comparing.made import campaign, run
+from tests.harness.report import chromium, synthetic
+
+
+@pytest.fixture(scope="module")
+def page():
+    path = chromium.find()
+    if path is None:
+        pytest.skip("no Chromium on this machine: the pages are not tried in a browser")
+    with chromium.browser(path) as found:
+        yield found
+
+
+@pytest.fixture
+def served(page, tmp_path):
+    root = tmp_path / "store"
+    for day in (22, 23):
+        runs = [run(n, seed=100 * day + n) for n in range(60)]
+        campaign(root, "nightly", runs, when=f"202611{day}T174500Z")
+    broken = root / "raft" / "20261124T120000Z-7"
+    broken.mkdir(parents=True)
+    synthetic.make(broken, "linearizability", 2000)
+    run_report(broken)
+    with Server(root, 0) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        yield server
+        page.visit("about:blank")  # it would go on to ask for news
+        server.shutdown()
+
+
+WAIT = """new Promise((done) => {
+  const end = Date.now() + 20000;
+  (function look() {
+    const said = [...document.querySelectorAll("#found [role=status]")].map((e) => e.textContent).join(" ");
+    if (said.includes(%s) || Date.now() > end) return done(said);
+    setTimeout(look, 50);
+  })();
+})"""
+
+
+def told(page, text):
+    """Return what the page says about the runs that it found, once ``text`` is in it, or after 20 s."""
+    return page.eval(WAIT % msgspec.json.encode(text).decode())
+
+
+def test_a_run_is_found_by_keyboard(page, served) -> None:
+    page.visit(served.url)
+    assert "121 of 121 runs" in told(page, "121 of 121 runs")
+    page.key("/")
+    assert page.eval("document.activeElement.id") == "find"
+    for letter in "seed 2304":
+        page.key(letter)
+    found = "document.querySelector('#found [role=status]').textContent.startsWith('1 of 121 runs')"
+    assert page.eval(f"new Promise((done) => setInterval(() => {found} && done(true), 50))")
+    assert page.eval("location.search") == "?find=seed+2304"
+    page.type("select[name=verdict]", "invalid")
+    assert "None of 121 runs fits" in told(page, "None of 121 runs fits")
+    assert page.errors == []
+
+
+def test_news_come_by_themselves_and_leave_the_reader_in_place(page, served, tmp_path) -> None:
+    page.visit(f"{served.url}?find=nightly")
+    assert "120 of 121 runs" in told(page, "120 of 121 runs")
+    page.eval("document.querySelectorAll('#found a')[4].focus()")
+    link = page.eval("document.activeElement.href")
+    campaign(tmp_path / "store", "nightly", [run(0, seed=5)], when="20261121T174500Z")
+    assert "121 of 122 runs" in told(page, "121 of 122 runs")
+    assert page.eval("document.activeElement.href") == link
+    assert page.errors == []
+
+
+@pytest.mark.parametrize("dark", [False, True])
+def test_it_fits_a_phone(page, served, dark) -> None:
+    for place in ("", "?campaign=nightly", "store/nightly/", "store/raft/20261124T120000Z-7/"):
+        page.visit(served.url + place, 390, 844, dark=dark)
+        assert page.eval("document.documentElement.scrollWidth") <= 390, place
+        assert page.errors == []
+
+
+def test_the_page_says_when_the_server_has_ended(page, tmp_path) -> None:
+    with Server(tmp_path, 0) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        page.visit(server.url)
+        assert page.eval("document.getElementById('ended').checkVisibility()") is False
+        server.shutdown()
+    seen = "document.getElementById('ended').checkVisibility()"
+    assert page.eval(f"new Promise((done) => setInterval(() => {seen} && done(true), 50))")
+    page.visit("about:blank")
+
+
+def test_a_report_works_as_from_disk(page, served) -> None:
+    page.visit(f"{served.url}store/raft/20261124T120000Z-7/report.html")
+    assert page.eval("splitbrain.ready.then(() => splitbrain.visibleOps().length)") > 100
+    place = page.eval("document.querySelector('.place').textContent")
+    assert place.startswith("raft/20261124T120000Z-7, 2026-11-24 12:00 UTC")
+    assert page.eval("document.querySelector('#served a').checkVisibility()")
+    assert page.errors == []

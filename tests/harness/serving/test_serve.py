@@ -1,0 +1,269 @@
+"""The store over HTTP: what a browser gets, and what nobody gets."""
+
+from __future__ import annotations
+
+import io
+import os
+import socket
+import threading
+import zipfile
+from http.client import HTTPConnection
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from harness.errors import UsageError
+from harness.serving import search
+from harness.serving.server import Server
+from tests.harness.comparing.made import campaign, run
+
+
+class Browser:
+    """Asks a server for pages by HTTP, as it stands in the request."""
+
+    def __init__(self, server: Server) -> None:
+        self.port = server.server_address[1]
+
+    def get(self, path, method="GET", **headers):
+        connection = HTTPConnection("127.0.0.1", self.port, timeout=30)
+        connection.request(
+            method, path, headers={name.replace("_", "-"): value for name, value in headers.items()}
+        )
+        answer = connection.getresponse()
+        body = answer.read()
+        connection.close()
+        return answer.status, dict(answer.headers), body
+
+    def text(self, path):
+        status, _, body = self.get(path)
+        assert status == 200, body
+        return body.decode()
+
+
+@pytest.fixture
+def store(tmp_path: Path) -> Path:
+    root = tmp_path / "store"
+    runs = [run(n) for n in range(3)]
+    worst = "<script>alert(1)</script> members diverged"
+    runs.append(run(3, verdict="invalid", sign="state-divergence:state-divergence", why=worst, seed=777))
+    campaign(root, "nightly", runs)
+    return root
+
+
+@pytest.fixture
+def browser(store: Path):
+    with Server(store, 0) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        yield Browser(server)
+        server.shutdown()
+
+
+def test_the_list_has_campaigns_and_runs(browser) -> None:
+    page = browser.text("/")
+    assert "4 of 4 runs" in page
+    assert 'href="/?campaign=nightly/20261122T174500Z-1"' in page
+    assert "not passed" in page
+    assert "777" in page
+
+
+@pytest.mark.parametrize(
+    ("query", "count"),
+    [
+        ("find=members+divergence", 1),
+        ("find=seed+777", 1),
+        ("verdict=valid", 3),
+        ("fault=kill&system=raft", 4),
+        ("fault=pause", 0),
+        ("campaign=nightly", 4),
+        ("campaign=night", 0),
+        ("find=2026-11-22", 4),
+    ],
+)
+def test_runs_are_found(browser, query, count) -> None:
+    page = browser.text(f"/?part=1&{query}")
+    assert "<html" not in page
+    assert (f"{count} of 4 runs" if count else "None of 4 runs fits") in page
+
+
+@pytest.mark.parametrize(
+    ("words", "found"),
+    [
+        ("last week", "1 of 5 runs, from 2026-11-16 to 2026-11-22"),
+        ("this week", "1 of 5 runs, from 2026-11-23 to 2026-11-25"),
+        ("yesterday", "1 of 5 runs, from 2026-11-24"),
+        ("today", "None of 5 runs fits; looked for those from 2026-11-25"),
+        ("last month", "1 of 5 runs, from 2026-10-01 to 2026-10-31"),
+        ("this month", "3 of 5 runs, from 2026-11-01 to 2026-11-25"),
+    ],
+)
+def test_words_for_a_time_mean_it(tmp_path, monkeypatch, words, found) -> None:
+    monkeypatch.setattr(search, "utc_now", lambda: "20261125T120000Z")  # a Wednesday
+    for day in ("0930", "1031", "1101", "1122", "1124"):
+        campaign(tmp_path, "nightly", [run(0)], when=f"2026{day}T174500Z")
+    with Server(tmp_path, 0) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        assert found in Browser(server).text(f"/?part=1&find={words.replace(' ', '+')}")
+        server.shutdown()
+
+
+def test_a_campaign_counts_failures_as_its_gate_does(browser, store) -> None:
+    caught = [run(n, expect="invalid", verdict="invalid") for n in range(7)]
+    campaign(store, "bugs", [*caught, run(7, verdict="invalid")])
+    page = browser.text("/?campaign=bugs")
+    assert 'data-head="Failed" class="num bad">1</td>' in page
+
+
+def test_if_no_run_has_all_words_the_closest_are_shown(browser) -> None:
+    page = browser.text("/?part=1&find=the+replicas+diverged")
+    assert "No run has all of these words" in page
+    assert "1 of 4 runs" in page
+
+
+def test_a_run_that_ends_is_shown(browser, store) -> None:
+    folder = campaign(store, "live", [run(0)], state="running", when="20261123T000000Z")
+    (folder / "runs" / "00002-going-on").mkdir()
+    page = browser.text("/?part=1")
+    assert "running" in page
+    assert "Under way: 00002-going-on" in page
+    made, _ = run(1, seed=4242)
+    with (folder / "runs.jsonl").open("ab") as journal:
+        line = msgspec.json.encode(made)
+        journal.write(line[:50])
+        journal.flush()
+        assert "5 of 5 runs" in browser.text("/?part=1")
+        journal.write(line[50:] + b"\n")
+    assert "4242" in browser.text("/?part=1")
+
+
+def test_what_systems_wrote_stays_text(browser, store) -> None:
+    page = browser.text("/")
+    assert "<script>alert(1)" not in page
+    assert "&lt;script&gt;alert(1)" in page
+    place = store / "nightly/20261122T174500Z-1/runs/3"
+    (place / "report.html").write_text("<title>a report</title>")
+    member = place / "nodes" / "n0"
+    member.mkdir(parents=True)
+    for name in ("report.html", "run.yaml", "<b>.log"):
+        (member / name).write_text("<script>alert(1)</script>")
+    (member / "data").write_bytes(b"\x00\x01")
+    base = "/store/nightly/20261122T174500Z-1/runs/3"
+    kinds = {
+        name: browser.get(f"{base}/{name}")[1]
+        for name in ("report.html", "nodes/n0/report.html", "nodes/n0/%3Cb%3E.log", "nodes/n0/data")
+    }
+    assert [headers["Content-Type"].partition(";")[0] for headers in kinds.values()] == [
+        "text/html",
+        "text/plain",
+        "text/plain",
+        "application/octet-stream",
+    ]
+    assert {headers["X-Content-Type-Options"] for headers in kinds.values()} == {"nosniff"}
+    assert "sandbox" in kinds["nodes/n0/report.html"]["Content-Security-Policy"]
+    assert "&lt;b&gt;.log" in browser.text(f"{base}/nodes/n0/")
+
+
+def test_no_path_leads_out_of_the_store(browser, store, tmp_path) -> None:
+    secret = tmp_path / "secret"
+    secret.mkdir()
+    (secret / "run.yaml").write_text("hidden")
+    (store / "link").symlink_to(secret)
+    (store / "nightly" / "file").symlink_to(secret / "run.yaml")
+    os.mkfifo(store / "nightly" / "pipe")
+    with socket.socket(socket.AF_UNIX) as listening:
+        os.chdir(store / "nightly")  # the name of a socket is short
+        listening.bind("socket")
+    paths = [
+        "../secret/run.yaml",
+        "%2e%2e/secret/run.yaml",
+        "nightly/../../secret/run.yaml",
+        f"/{secret}/run.yaml",
+    ]
+    paths += [
+        "link/run.yaml",
+        "link/",
+        "nightly/file",
+        "nightly/pipe",
+        "nightly/socket",
+        "nightly/%00",
+        "nothing",
+    ]
+    for path in paths:
+        for place in ("store", "zip"):
+            status, _, body = browser.get(f"/{place}/{path}")
+            assert status == 404, path
+            assert b"hidden" not in body
+    status, _, packed = browser.get("/zip/nightly.zip")
+    assert status == 200
+    assert {"link", "file", "pipe", "socket"}.isdisjoint(
+        name.rpartition("/")[2] for name in zipfile.ZipFile(io.BytesIO(packed)).namelist()
+    )
+
+
+def test_a_run_is_one_download(browser, store) -> None:
+    place = store / "nightly/20261122T174500Z-1/runs/3"
+    (place / "history.jsonl").write_bytes(os.urandom(300_000))
+    status, headers, packed = browser.get("/zip/nightly/20261122T174500Z-1/runs/3.zip")
+    assert (status, headers["Content-Type"]) == (200, "application/zip")
+    archive = zipfile.ZipFile(io.BytesIO(packed))
+    assert archive.testzip() is None
+    assert {name.partition("/")[2]: archive.read(name) for name in archive.namelist()} == {
+        path.name: path.read_bytes() for path in place.iterdir()
+    }
+
+
+@pytest.mark.parametrize(
+    ("host", "status"),
+    [
+        ("localhost:9", 200),
+        ("127.0.0.1", 200),
+        ("[::1]:8080", 200),
+        ("store.example", 403),
+        ("store.example:80", 403),
+        ("", 403),
+    ],
+)
+def test_only_this_machines_names_are_answered(browser, host, status) -> None:
+    assert browser.get("/", Host=host)[0] == status
+
+
+def test_it_only_reads(browser, store) -> None:
+    before = sorted(store.rglob("*"))
+    assert browser.get("/", "POST")[0] == 501
+    assert browser.get("/", "DELETE")[0] == 501
+    status, headers, body = browser.get("/store/nightly/", "HEAD")
+    assert (status, body) == (200, b"")
+    assert int(headers["Content-Length"]) > 0
+    assert sorted(store.rglob("*")) == before
+
+
+def test_an_unchanged_page_is_not_sent_again(browser) -> None:
+    mark = browser.get("/")[1]["ETag"]
+    assert browser.get("/", If_None_Match=mark)[0] == 304
+
+
+def test_bad_requests_are_refused(browser) -> None:
+    assert browser.get("/?days=many")[0] == 400
+    assert browser.get("/compare?first=nightly/20261122T174500Z-1&second=nothing")[0] == 404
+    assert (
+        browser.get("/compare?first=nightly/20261122T174500Z-1:bin=x&second=nightly/20261122T174500Z-1")[0]
+        == 400
+    )
+
+
+def test_two_campaigns_are_compared(browser, store) -> None:
+    campaign(store, "branch", [run(n, latency_ms=80) for n in range(4)])
+    page = browser.text("/compare?first=nightly/20261122T174500Z-1&second=branch/20261122T174500Z-1")
+    assert "Too few runs to tell whether branch is worse than nightly" in page
+
+
+def test_a_taken_port_is_one_line(store) -> None:
+    with Server(store, 0) as server, pytest.raises(UsageError, match=r"--port: .*0 takes a free one"):
+        Server(store, server.server_address[1])
+
+
+def test_an_empty_store_says_so(tmp_path) -> None:
+    with Server(tmp_path / "nothing", 0) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        assert "Nothing ran yet" in Browser(server).text("/")
+        server.shutdown()

@@ -1,0 +1,85 @@
+"""``splitbrain shrink``: what is left of a failed run, and the test that comes with it."""
+
+from __future__ import annotations
+
+import runpy
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from harness.cli import shrink as cli
+from harness.running.replay import load_spec
+from harness.storage.shrunk import Shrunk
+from tests.command_line import Call, refused
+from tests.harness.campaigns.entries import entry
+
+FAILING = ("test", "--bug", "no-sessions", "--nemesis", "partition,link", "--seed", "3")
+
+
+def test_a_failure_becomes_one_that_can_be_read(call: Call) -> None:
+    called = call(*FAILING)
+    assert called.code == 1, called
+    folder = Path(called.out.split()[5])
+    called = call("shrink", str(folder), "--jobs", "1")
+    assert called.code == 0, called
+    assert "linearizability:nonlinearizable still shows with" in called.out
+    spec, _ = load_spec(folder / "shrunk")
+    assert len(spec.faults) <= 2
+    assert 0 < len(spec.operations) <= 5
+    assert spec.nodes < 5
+    assert "identical: trace.jsonl" in call("replay", str(folder / "shrunk")).out
+    assert (folder / "shrunk" / "report.html").is_file()
+
+    test: dict[str, Any] = runpy.run_path(str(folder / "shrunk" / "test_shrunk.py"))
+    with pytest.raises(AssertionError):
+        test["test_no_sessions_nonlinearizable"]()
+    test["RUN"]["bug"] = None
+    test["test_no_sessions_nonlinearizable"]()
+
+
+def test_a_run_that_passed_cannot_shrink(call: Call) -> None:
+    call("test", "--time-limit", "1", "--seed", "1")
+    refused(call("shrink", "latest"), "nothing is wrong with this run")
+
+
+def test_a_campaign_shrinks_the_first_failure_of_a_kind(
+    call: Call, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(cli, "CAMPAIGN_S", 3600.0)
+    (tmp_path / "c.yaml").write_text(
+        "name: c\nbaseline: false\nseeds: [2]\ndefaults: {bug: no-sessions, nemesis: [partition, link]}\n"
+    )
+    called = call("run", "c.yaml", "--jobs", "1")
+    assert "linearizability:nonlinearizable (seed 2) still shows with" in called.out
+    assert len(list(tmp_path.glob("store/c/latest/runs/*/shrunk/test_shrunk.py"))) == 1
+    call("run", "c.yaml", "--jobs", "1", "--no-shrink")
+    assert not list(tmp_path.glob("store/c/latest/runs/*/shrunk"))
+
+
+def test_so_it_does_on_a_real_cluster_and_the_test_runs(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(cli, "CAMPAIGN_S", 600.0)
+    call("init")
+    called = call("run", "splitbrain/campaign.yaml", "--seeds", "1", "--time-limit", "2")
+    assert "linearizability:nonlinearizable (seed 1) still shows with 0 faults, 2 nodes" in called.out, called
+    [written] = Path("store/service/latest").glob("runs/*/shrunk/test_shrunk.py")
+    test: dict[str, Any] = runpy.run_path(str(written))
+    with pytest.raises(AssertionError):
+        test["test_client_nonlinearizable"]()
+
+
+def test_no_run_of_a_real_cluster_begins_that_would_end_too_late(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    over: list[bool] = []
+
+    def make_small(*_: object, ends: Callable[[], bool]) -> tuple[None, Shrunk]:
+        over.append(ends())
+        return None, Shrunk(sign="", tried=0)
+
+    monkeypatch.setattr(cli, "make_small", make_small)
+    lasted = {"linearizability:nonlinearizable": 5.0, "set-full:lost": 30.0}
+    runs = [entry(verdict="invalid", env="process", sign=sign, elapsed_s=s) for sign, s in lasted.items()]
+    cli.shrink_failures(tmp_path, runs, jobs=1, time_s=20.0)
+    assert over == [False, True]

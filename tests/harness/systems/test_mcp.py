@@ -1,0 +1,139 @@
+"""MCP servers over stdio as systems under test: one for each client, in a folder that they share."""
+
+from __future__ import annotations
+
+import os
+import socket
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from harness.errors import UsageError
+from harness.systems import mcp, mcp_host
+from harness.systems.port import RefusedError
+from tests.docs import pages
+from tests.harness.live.third_party.test_systems import needs, result, run
+from tests.harness.systems.test_user_file import of
+
+SERVER = f"exec {sys.executable} {Path(__file__).with_name('mcp_server.py')}"
+NOTES = f"""
+server = {SERVER!r}
+requests = {{"add", "read"}}
+
+def invoke(op, call):
+    if op["type"] == "add":
+        call("note", text=op["element"])
+    else:
+        return call("notes")["notes"]
+"""
+
+
+@pytest.mark.nightly
+def test_a_sound_server_keeps_its_notes_when_all_of_them_are_killed(tmp_path: Path) -> None:
+    needs()
+    (tmp_path / "notes.py").write_text(NOTES)
+    outcome = run(
+        tmp_path / "run",
+        system=str(tmp_path / "notes.py"),
+        workload="g-set",
+        nodes=1,
+        concurrency=3,
+        nemesis=["kill"],
+        interval=4.0,
+        time_limit=10.0,
+    )
+    assert outcome.verdict == "valid", [r.why for r in outcome.results if r.why]
+    assert result(outcome, "set-full").coverage["stable"] > 20
+
+
+def test_a_server_that_does_not_start_ends_the_run_with_its_last_words(tmp_path: Path) -> None:
+    needs()
+    (tmp_path / "notes.py").write_text('server = "echo no such note >&2; exit 3"\ndef invoke(op, call): pass')
+    with pytest.raises(Exception, match="no such note"):
+        run(tmp_path / "run", system=str(tmp_path / "notes.py"), nodes=1)
+
+
+@pytest.mark.parametrize(
+    ("text", "words"),
+    [
+        ("server = 3", "server: expected the command of an MCP server"),
+        ('server = "x"', "invoke: expected a function"),
+    ],
+)
+def test_what_a_file_lacks_is_named(tmp_path: Path, text: str, words: str) -> None:
+    with pytest.raises(UsageError, match=words):
+        of(tmp_path, text)
+
+
+@contextmanager
+def hosted(folder: Path) -> Iterator[int]:
+    """Run the program of a member. Yields its port."""
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        port = free.getsockname()[1]
+    command = [sys.executable, mcp_host.__file__, "127.0.0.1", str(port), SERVER]
+    host = subprocess.Popen(command, env={**os.environ, "SPLITBRAIN_DATA": str(folder)})
+    try:
+        yield port
+    finally:
+        host.kill()
+        host.wait()
+
+
+def test_what_a_tool_answers_and_what_it_raises(tmp_path: Path) -> None:
+    class Client(mcp.Agent):
+        @staticmethod
+        def serve(op: dict[str, Any], call: Any) -> Any:
+            return call(op["type"], **op["fields"])
+
+    def ask(client: Client, tool: str, **fields: Any) -> Any:
+        while True:
+            try:
+                return client.invoke({"type": tool, "fields": fields})
+            except RefusedError:
+                continue  # the server is starting
+
+    with hosted(tmp_path) as port:
+        client, deadline = Client(), time.monotonic() + 60
+        while True:
+            try:
+                client.open("127.0.0.1", port)
+                break
+            except OSError:
+                assert time.monotonic() < deadline
+                time.sleep(0.1)
+        assert ask(client, "note", text=7) == "noted"
+        assert ask(client, "notes") == {"notes": [7]}
+        with pytest.raises(ValueError, match="fail: the disk is full"):
+            ask(client, "fail")
+        with pytest.raises(LookupError, match="nothing: MCP error -32602: no tool nothing"):
+            ask(client, "nothing")
+        with pytest.raises(EOFError, match="the MCP server has ended"):
+            ask(client, "end")
+        client.close()
+
+
+@pytest.mark.external
+@pytest.mark.nightly
+@pytest.mark.parametrize(
+    ("program", "file"), [("mcp-server-memory", "memory.py"), ("claude-flow", "claude_flow.py")]
+)
+def test_notes_of_others_are_lost(tmp_path: Path, program: str, file: str) -> None:
+    needs(program)
+    pages.write("mcp.md", tmp_path)
+    outcome = run(
+        tmp_path / "run",
+        system=str(tmp_path / file),
+        workload="g-set",
+        nodes=1,
+        concurrency=4,
+        time_limit=40.0,
+        op_timeout=14.0,
+        options={"init_timeout_s": 60},
+    )
+    assert "lost" in {anomaly.type for anomaly in result(outcome, "set-full").anomalies}

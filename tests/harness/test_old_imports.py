@@ -1,0 +1,110 @@
+"""Import paths of released versions keep working, also from an installed wheel."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+from importlib import import_module
+from pathlib import Path
+
+import pytest
+
+from harness.old_imports import MOVED
+
+ROOT = Path(__file__).parents[2]
+
+PROMISED = """
+from checkers import check, Record, Result, Anomaly, Op
+from checkers.consistency.causal import Causal
+from checkers.registry import online
+from checkers.running import Running, conclude
+from checkers.stepwise import SECOND, number
+from checkers.words import seconds
+from fleet.client import Fleet, AsyncFleet, Refused, Unknown
+from harness import run, spec
+from harness.campaign import Campaign
+from harness.conduct import State
+from harness.entry import Entry, why
+from harness.environment import one_clock
+from harness.gate import Gate
+from harness.live.cluster import LiveCluster
+from harness.live.runtime import LiveRuntime
+from harness.report import campaign_report, run_report
+from harness.run import check_spec, execute
+from harness.search import shown
+from harness.spec import RunSpec
+from harness.spent import Limits
+from harness.systems.port import Adapter, Client, Place, RefusedError
+from harness.systems.streams import Connections
+from harness.twin import write_twin
+from nemeses.draws import Draws
+from nemeses.family import HONESTY, SPOKEN_TO, Effect, Family, Shape, Words, each, linger
+from nemeses.fault import Fault
+from nemeses.port import FaultPort, Lie
+from nemeses.targets import resolve
+from nemeses.words import Phrase, count, listing, of_nodes
+from nodes.description import Roles, System, builder
+from nodes.kernel import Message, Persist, Receive, Record, Reply, Request, Send, Start
+from nodes.kv import KeyValue
+from nodes.liar import Way
+from nodes.raft.core import Raft
+import harness.sim, harness.live, nodes.bft.keys, nodes.tcp.ask
+"""
+"""what the manuals of the releases import, and the aliases that they had"""
+
+
+def test_old_names_work_from_an_installed_wheel(tmp_path):
+    source, site = tmp_path / "source", tmp_path / "site"
+    kept = shutil.ignore_patterns(".*", "tests", "build", "store", "*.egg-info", "__pycache__", "*.so", "*.c")
+    shutil.copytree(ROOT, source, ignore=kept)
+    pip = [sys.executable, "-m", "pip", "install", "-q", "--no-deps", "--no-build-isolation", "--no-compile"]
+    subprocess.run([*pip, "--target", site, source], env=os.environ | {"SPLITBRAIN_PURE": "1"}, check=True)
+    modules = [name for name in MOVED if ":" not in name]
+    program = f"""{PROMISED}
+import importlib, json, pathlib, sys
+for name in {modules}:
+    importlib.import_module(name)
+outcome = execute(RunSpec(nodes=3, time_limit=0.5, quiet=0.3, rate=20), pathlib.Path("run"))
+print(json.dumps([outcome.verdict, sys.modules["harness"].__file__, run.__file__]))
+"""
+    done = subprocess.run(
+        [sys.executable, "-c", program],
+        cwd=tmp_path,
+        env=os.environ | {"PYTHONPATH": str(site)},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert done.returncode == 0, done.stderr
+    verdict, *files = json.loads(done.stdout)
+    assert verdict == "valid"
+    assert all(Path(file).is_relative_to(site) for file in files)
+    assert (tmp_path / "run" / "report.html").is_file()
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ("harness.spec", "harness.planning.spec"),
+        ("harness.live.foreign.cluster", "harness.live.third_party.cluster"),
+    ],
+)
+def test_an_old_name_is_the_same_module(old, new):
+    assert import_module(old) is import_module(new)
+    assert import_module(new).__spec__.name == new
+
+
+@pytest.mark.parametrize("name", ["harness.nothing", "harness.accounts.nothing", "harness.spec.nothing"])
+def test_a_name_that_never_existed_is_not_found(name):
+    with pytest.raises(ModuleNotFoundError):
+        import_module(name)
+
+
+def test_an_old_name_can_be_run():
+    done = subprocess.run(
+        [sys.executable, "-m", "harness.demo", "--help"], capture_output=True, text=True, check=True
+    )
+    assert "--seed" in done.stdout

@@ -1,1 +1,0 @@
-"""The kernel carries protocols that are nothing like Raft."""

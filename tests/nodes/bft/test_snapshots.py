@@ -1,0 +1,240 @@
+"""Members of Tendermint keep the last two snapshots and what follows; who was away for longer takes a state over."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import msgspec
+import pytest
+from msgspec.structs import replace
+
+from harness.planning.random_streams import Streams
+from nodes.bft import ledger, state_sync
+from nodes.bft.lies import FALSE_STATE
+from nodes.bft.messages import PROPOSAL, BftRecord, Checkpoint, Chunk, Offer, Proposal, Statement, value_of
+from nodes.bft.system import sign
+from nodes.files import RealFiles
+from nodes.kernel import Receive, Request
+from nodes.wal import Wal
+from tests.nodes.bft.chain import Chain, write
+
+EARLIER = Path(__file__).parents[1] / "earlier"
+OK = {"type": "write_ok"}
+EVERY = 5
+CHANGES = (
+    write(1, 1),
+    {"type": "add", "element": 1},
+    {"type": "add", "element": 2},
+    {"type": "txn", "txn": [["append", "log", 1], ["r", 1, None]]},
+    {"type": "remove", "element": 1},
+    write(2, 2),
+    {"type": "delete", "key": 1},
+    {"type": "send", "key": "k", "msg": 1},
+    {"type": "add", "delta": 1},
+    {"type": "remove", "element": 2},
+    {"type": "delete", "key": 2},
+)
+
+
+def grown(heights, away=(), **config):
+    """Return a chain after that many more heights, each with a request."""
+    chain = Chain(snapshot_heights=EVERY, **config)
+    chain.away = set(away)
+    grow(chain, heights)
+    return chain
+
+
+def grow(chain, heights):
+    first = max(chain.heights().values())
+    for number in range(first, first + heights):
+        chain.ask(f"c{number % 7}", number, CHANGES[number % len(CHANGES)])
+        for timer in ("status", "propose", "prevote", "precommit"):
+            chain.pass_time(timer)
+
+
+def states(chain):
+    ledgers = [member.core.ledger for member in chain.members.values()]
+    return {msgspec.json.encode((ledger.machine.dump(), ledger.sessions)) for ledger in ledgers}
+
+
+def test_memory_and_log_stay_as_large_as_they_are():
+    chain = grown(4 * EVERY)
+    sizes = []
+    for _ in range(4):
+        grow(chain, 2 * EVERY)
+        cores = [member.core for member in chain.members.values()]
+        assert {core.height for core in cores} == {max(chain.heights().values())}
+        sizes += [len(core.ledger.decisions) for core in cores]
+        sizes += [len(disk) / 3 for disk in chain.disks.values()]
+        assert all(len(core.ledger.certified) == 2 for core in cores)
+    assert max(sizes) <= 3 * (EVERY + 1)
+
+
+def test_a_member_restarts_from_its_snapshot_and_certifies_the_next_one_with_the_others():
+    chain = grown(3 * EVERY)
+    for name in chain.names:
+        assert isinstance(chain.disks[name][0], Checkpoint)
+        chain.start(name)
+        chain.settle()
+    assert len(states(chain)) == 1
+    before = chain.members["n0"].core.ledger.certified[-1].height
+    grow(chain, 2 * EVERY)
+    (certified,) = {member.core.ledger.certified[-1].height for member in chain.members.values()}
+    assert certified > before
+    assert chain.ask("c9", 1, {"type": "read", "key": 1})["n2"]["type"] == "read_ok"
+
+
+@pytest.mark.parametrize("chunk", [1 << 20, 50])
+def test_who_was_away_for_long_takes_a_state_over_and_goes_on(monkeypatch, chunk):
+    monkeypatch.setattr(ledger, "CHUNK", chunk)
+    chain = grown(6 * EVERY, away={"n3"})
+    chain.away = set()
+    chain.ask("c1", 1, write(0), "n3")  # overtaken long ago
+    for _ in range(3):
+        chain.pass_time("status")
+    (restored,) = chain.told("n3", "restored")
+    assert restored["height"] > 3 * EVERY
+    assert len(set(chain.heights().values())) == len(states(chain)) == 1
+    assert chain.replies["c1", 1]["n3"] == chain.ask("c1", 1, write(0), "n0")["n0"]
+    chain.start("n3")
+    chain.settle()
+    chain.away = {"n0"}
+    grow(chain, 2 * EVERY)
+    assert len(states(chain)) == 2, "n0's is old"
+    last = chain.replies["c1", max(n for c, n in chain.replies if c == "c1")]
+    assert last["n3"] == last["n1"]
+
+
+def test_what_was_removed_in_an_absence_is_gone_from_the_state_that_is_taken_over():
+    chain = grown(1)
+    chain.ask("c7", 1, {"type": "add", "element": "old"})
+    chain.ask("c7", 2, write(1, "old"))
+    chain.away = {"n3"}
+    chain.ask("c7", 3, {"type": "remove", "element": "old"})
+    chain.ask("c7", 4, {"type": "delete", "key": "old"})
+    grow(chain, 6 * EVERY)
+    chain.away = set()
+    for _ in range(3):
+        chain.pass_time("status")
+    assert chain.told("n3", "restored")
+    assert len(states(chain)) == 1
+
+
+@pytest.mark.parametrize("lie", [{"text": FALSE_STATE}, {"number": 7}])
+def test_who_gives_a_false_state_or_none_is_passed_over(lie):
+    chain = grown(6 * EVERY, away={"n3"})
+    chain.away = set()
+    honest = chain.give
+
+    def give(name, event):
+        if isinstance(event, Receive) and event.src == "n0" and isinstance(event.message, Chunk):
+            event = replace(event, message=replace(event.message, **lie))
+        honest(name, event)
+
+    chain.give = give
+    chain.lost = lambda src, _, m: isinstance(m, Offer) and src != "n0"  # so that n0 is asked first
+    for _ in range(6):
+        chain.pass_time("status")
+    assert len(chain.told("n3", "restored")) == len(states(chain)) == 1
+    assert len(chain.told("n3", "false_state")) == ("text" in lie)
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_members_that_come_and_go_end_in_one_state(seed):
+    """One is away at a time, for a few heights or many, and any may die. n0's snapshots are false."""
+    draw = Streams(seed).stream("absences")
+
+    def falsified(src, dst, m):
+        if src == "n0" and isinstance(m, Chunk) and m.text != FALSE_STATE:
+            chain.wire.append((src, dst, replace(m, text=FALSE_STATE)))
+            return True
+        return False
+
+    chain = Chain(lost=falsified, snapshot_heights=1 + draw.below(3))
+    for _ in range(12):
+        chain.away = {chain.names[draw.below(4)]}
+        grow(chain, 1 + draw.below(25))
+        if draw.chance(500_000):
+            chain.start(chain.names[draw.below(4)])
+            chain.settle()
+    chain.away = set()
+    for timer in ("status", "propose", "prevote", "precommit") * 10:
+        chain.pass_time(timer)
+    assert len(set(chain.heights().values())) == len(states(chain)) == 1
+    assert sum(len(chain.told(name, "restored")) for name in chain.names)
+    for name in chain.names:
+        told = [data["index"] for data in chain.told(name, "apply")]
+        assert told == sorted(told)
+
+
+def test_a_state_without_its_quorum_is_refused():
+    chain = grown(6 * EVERY, away={"n3"})
+    offer = chain.members["n0"].core.ledger.offer()
+    signatures = dict(list(offer.proof.signatures.items())[:2])
+    for false in (
+        replace(offer, height=offer.height + 1),
+        replace(offer, chunks=(state_sync.chunk_digest(FALSE_STATE),)),
+        replace(offer, proof=replace(offer.proof, signatures=signatures)),
+        replace(offer, proof=replace(offer.proof, signatures=dict.fromkeys(chain.names, "5" * 128))),
+        replace(offer, proof=replace(offer.proof, state="5" * 64)),
+    ):
+        said = len(chain.said)
+        chain.give("n3", Receive("n0", false))
+        assert len(chain.said) == said
+    chain.give("n3", Receive("n0", offer))
+    assert len(chain.said) == said + 1
+
+
+@pytest.mark.parametrize("certified", [False, True])
+def test_a_proposal_of_a_false_state_or_of_one_that_is_certified_gets_no_vote(certified):
+    """A second certificate of a snapshot would let members disagree on when the next one is due."""
+    chain = grown(EVERY + certified)
+    height, ledger_ = chain.heights()["n0"], chain.members["n0"].core.ledger
+    assert bool(ledger_.uncertified()) != certified
+    state = ledger_.certified[-1].proof.state if certified else "5" * 64
+    by = chain.names[height % 4]
+    said = Statement(by, PROPOSAL, height, 0, value_of((), state))
+    proposal = Proposal(chain.members[by]._sign_statement(said), (), state)
+    other = next(name for name in chain.names if name != by)
+    before = len(chain.said)
+    chain.give(other, Receive(by, proposal))
+    votes = [m.value for _, _, m in chain.said[before:] if isinstance(m, Statement)]
+    assert votes
+    assert not any(votes)
+
+
+def test_members_that_disagree_on_the_state_go_on():
+    """Half of them compute another state. From the second round on proposals name none."""
+    chain = grown(EVERY)
+    for name in ("n0", "n1"):
+        ledger_ = chain.members[name].core.ledger
+        ledger_.pending = replace(ledger_.pending, digest="5" * 64)
+    height = chain.heights()["n0"]
+    chain.give("n0", Request("c9", 1, sign({}, "c9", 1, write(1))))
+    chain.ask("c9", 1, write(1))
+    for timer in ("propose", "prevote", "precommit") * 4:
+        chain.pass_time(timer)
+    assert set(chain.heights().values()) == {height + 1}
+
+
+@pytest.mark.parametrize("every", [1, 500])
+def test_a_chain_of_the_first_release_goes_on_and_is_pruned(tmp_path, every):
+    """Its members had decided two heights, were locked in the third, and kept the whole chain."""
+    chain = Chain(snapshot_heights=every)
+    for name in chain.names:
+        (tmp_path / name).mkdir()
+        (tmp_path / name / "wal").write_bytes((EARLIER / f"bft-{name}.wal").read_bytes())
+        chain.disks[name] = Wal(RealFiles(tmp_path / name), BftRecord).recover()
+        chain.traces[name] = []
+    for name in chain.names:
+        chain.start(name)
+    assert chain.heights() == dict.fromkeys(chain.names, 3)
+    chain.settle()
+    for timer in ("status", "status"):
+        chain.pass_time(timer)
+    (read,) = {str(answer) for answer in chain.ask("c3", 1, {"type": "read", "key": 7}).values()}
+    assert read == str({"type": "read_ok", "value": [3, {"a": None}]})
+    assert chain.ask("c1", 2, write(2)) == dict.fromkeys(chain.names, OK), "it is remembered"
+    grow(chain, 10)
+    kept = {len(member.core.ledger.decisions) for member in chain.members.values()}
+    assert (max(kept) < 6) == (every == 1)

@@ -1,0 +1,69 @@
+"""The folder of a member's data: what stays in it, and that all versions' folders open whole."""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+
+import pytest
+
+from nodes.files import RealFiles
+from nodes.gossip.messages import Claim, GossipRecord, News
+from nodes.kernel import Persist
+from nodes.wal import Wal
+from tests.nodes.gossip.one import Few, One
+
+EARLIER = Path(__file__).parent / "earlier"
+"""what a member of the first release had stored"""
+
+
+def read(one, **body):
+    return one.ask(type="read", **body)["value"]
+
+
+@pytest.fixture
+def folder(tmp_path):
+    shutil.copytree(EARLIER, tmp_path / "data")
+    return tmp_path / "data"
+
+
+def test_what_the_first_release_stored_opens_whole_and_goes_on_in_a_compacted_log(folder):
+    files = RealFiles(folder)
+    wal = Wal(files, GossipRecord)
+    one = One("n0", records=wal.recover())
+    for _ in range(2):
+        assert sorted(read(one)) == ["a"]
+        assert one.ask(type="read")["messages"] == ["hello"]
+        assert (read(one, key="k"), read(one, key="n"), read(one, key="m")) == (19, 7, ["x"])
+        assert one.state("n2") == "left"
+        wal.compact([*one.core.replica.records(), *one.core.membership.records()])
+        one = One("n0", records=Wal(files, GossipRecord).recover())
+    files.close()
+
+
+def test_a_log_holds_little_beside_what_is_of_use():
+    one = One("n0", n=1)
+    compacted = 0
+    for value in range(5000):
+        one.ask(type="write", key=value % 10, value=value)
+        if value % 100 == 0:
+            compacted += any(isinstance(e, Persist) and e.compacts for e in one.timer("reconnect", 3000))
+    assert 3 <= compacted <= 5
+    assert len(one.disk) < 1200
+    again = One("n0", n=1, records=one.disk)
+    assert [read(again, key=key) for key in range(10)] == list(range(4990, 5000))
+
+
+def test_one_dead_member_does_not_keep_what_the_others_overwrite():
+    few = Few(3)
+    few.part("n2")
+    for node in ("n0", "n1"):
+        few.members[node].receive(node, News((Claim("n2", "dead", 1, node),)))
+    for number in range(3000):
+        few.ask(f"n{number % 2}", type="write", key=number % 100, value=number)
+        if number % 100 == 99:
+            few.timer("gossip")
+    for _ in range(3):
+        few.timer("probe", 1000)
+        few.timer("reconnect", 1000)
+    assert few.members["n0"].core.replica.log.size <= 200

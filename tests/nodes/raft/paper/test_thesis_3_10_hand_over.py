@@ -1,0 +1,34 @@
+"""Thesis, section 3.10: a leader hands over."""
+
+from __future__ import annotations
+
+from nodes.raft.messages import Appended, HeartbeatReply, TakeOver
+from tests.nodes.raft.paper.members import NOW, One, names, sent
+
+WRITE = {"type": "write", "key": "x", "value": 1}
+
+
+def leader():
+    """Return a leader whose members all know how to hand over."""
+    one = One(3)
+    one.elect()
+    for peer in names(3)[1:]:
+        one.receive(peer, Appended(1, ok=True, index=1))
+        one.receive(peer, HeartbeatReply(1, 1, 1))
+    return one
+
+
+def test_3_10_a_leader_that_is_told_to_stop_asks_who_has_all_of_its_log_to_take_over():
+    one = leader()
+    one.request(WRITE)
+    assert not sent(one.core.retire(NOW), TakeOver), "nobody has the last entry"
+    assert not one.core.retired
+    assert [e.to for e in sent(one.receive("n1", Appended(1, ok=True, index=2)), TakeOver)] == ["n1"]
+    assert sent(one.receive("n1", HeartbeatReply(2, 1, 1))) == []
+    assert one.core.retired
+
+
+def test_3_10_a_follower_has_nothing_to_hand_over():
+    one = One(3)
+    assert one.core.retire(NOW) == []
+    assert one.core.retired

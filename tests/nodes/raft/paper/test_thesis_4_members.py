@@ -1,0 +1,168 @@
+"""Thesis, chapter 4: members come and go, one voter at a time."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.nodes.raft.paper.members import Cluster
+
+TICKS_MAX = 100
+
+
+class Changing(Cluster):
+    """A cluster led by n0 whose founders know changes of members. n5 and n6 are spares."""
+
+    def __init__(self, n=3, **settings):
+        super().__init__(n, **settings)
+        self.asked = 0
+        self.elect("n0")
+        self.ask("n0", "write", "key=x", "value=1")
+        self.beat()
+        self.beat()
+        self.script("spare n5", "spare n6")
+
+    def ask(self, node, kind, *fields, among=()):
+        """Return the answer to a request, after as many heartbeats as it takes."""
+        self.asked += 1
+        lines = self.script(f"request {node} c1:{self.asked} {kind} {' '.join(fields)}", "settle")
+        for _ in range(TICKS_MAX):
+            told = [line.split(f"=> c1:{self.asked} ")[1] for line in lines if f"=> c1:{self.asked} " in line]
+            if told:
+                return told[0]
+            lines = self.beat(*among)
+        raise AssertionError("no answer")
+
+    def beat(self, *among):
+        """Let the heartbeat timer of each leader fire."""
+        self.do_pass(50)
+        return self.script(*(f"timer {n} heartbeat" for n in self.leaders()), "settle " + " ".join(among))
+
+    def voters(self, name):
+        return " ".join(sorted(self.core(name).members.voters))
+
+
+def test_4_2_1_a_new_member_gets_the_log_before_it_votes():
+    cluster = Changing()
+    cluster.script("request n1 c2:1 add_member member=n5", "settle")
+    assert cluster.voters("n0") == "n0 n1 n2"
+    assert list(cluster.core("n2").members.learners) == ["n5"]
+    cluster.beat()
+    assert cluster.voters("n0") == cluster.voters("n5") == "n0 n1 n2 n5"
+    assert cluster.core("n5").machine.digest == cluster.core("n0").machine.digest
+    assert cluster.core("n0").quorum == 3
+
+
+def test_4_2_1_a_new_member_that_does_not_catch_up_is_taken_out_again():
+    cluster = Changing()
+    answer = cluster.ask("n1", "add_member", "member=n9", among=("n0", "n1", "n2"))
+    assert answer == 'error code=11 text="n9 did not catch up in time, and was taken out again"'
+    assert cluster.core("n0").members.learners == {}
+    assert cluster.ask("n1", "add_member", "member=n5") == "add_member_ok"
+
+
+def test_4_2_2_a_leader_that_removes_itself_hands_over():
+    cluster = Changing()
+    assert cluster.ask("n1", "replace_member", "member=n0", "by=n5") == "replace_member_ok"
+    (leader,) = cluster.leaders()
+    assert leader != "n0"
+    assert cluster.voters(leader) == "n1 n2 n5"
+    cluster.beat()
+    assert "n0 was removed from the cluster" in cluster.ask("n0", "read", "key=x")
+    assert cluster.ask("n5", "read", "key=x") == "read_ok value=1"
+
+
+def test_4_2_2_a_removed_member_stands_while_it_may_be_needed_for_just_that():
+    cluster = Changing(2)
+    cluster.script("request n0 c2:1 remove_member member=n0", "drop *>*", "kill n0", "restart n0")
+    assert (cluster.voters("n0"), cluster.voters("n1")) == ("n1", "n0 n1"), (
+        "nobody else has what n0 asked for"
+    )
+    cluster.script("timer n1 election", "settle")
+    assert cluster.leaders() == [], "its log is shorter"
+    cluster.script("timer n0 election", "settle")
+    assert (cluster.voters("n1"), cluster.leaders()) == ("n1", ["n1"])
+
+
+def test_4_2_3_a_removed_member_disturbs_nobody_and_learns_that_it_was_removed():
+    cluster = Changing()
+    cluster.script("kill n2")
+    assert cluster.ask("n0", "remove_member", "member=n2") == "remove_member_ok"
+    cluster.script("restart n2")
+    assert "no leader is known" in cluster.ask("n2", "read", "key=x")
+    term = cluster.core("n0").term
+    cluster.script("timer n2 election", "settle")
+    assert "n2 was removed from the cluster" in cluster.ask("n2", "read", "key=x")
+    cluster.beat()
+    assert not cluster.script("timer n2 election")
+    assert (cluster.leaders(), cluster.core("n1").term) == (["n0"], term)
+    assert cluster.ask("n0", "add_member", "member=n2") == "add_member_ok"
+    assert cluster.ask("n2", "read", "key=x") == "read_ok value=1"
+
+
+@pytest.mark.parametrize("lost", [1, 2, 3, 4, 5])
+def test_4_1_the_next_leader_goes_on_with_a_change(lost):
+    """Wherever the old leader stops, the client's one request is done as a whole."""
+    cluster = Changing(5)
+    cluster.script("request n1 c2:1 replace_member member=n4 by=n5")
+    for _ in range(lost):
+        cluster.do_pass(20)
+        cluster.script("timer n0 heartbeat", "deliver *>*", *(f"stored n{n}" for n in range(6)))
+    cluster.script("kill n0", "settle")
+    cluster.elect("n1")
+    for _ in range(4):
+        cluster.beat()
+    assert cluster.voters("n1") in ("n0 n1 n2 n3 n5", "n0 n1 n2 n3 n4")
+    assert cluster.core("n1").members.under_way is None
+
+
+def test_a_spare_belongs_to_nobody():
+    cluster = Changing()
+    assert cluster.script("timer n5 election", "settle") == []
+    assert cluster.ask("n5", "write", "key=x", "value=2").startswith("error code=11")
+
+
+def test_members_say_who_they_are():
+    cluster = Changing()
+    cluster.ask("n1", "add_member", "member=n5")
+    cluster.ask("n1", "remove_member", "member=n1")
+    told = '{"n0":{"state":"voter"},"n2":{"state":"voter"},"n5":{"state":"voter"}}'
+    assert cluster.ask("n5", "members") == f"members_ok members={told}"
+
+
+@pytest.mark.parametrize(
+    ("request_", "code", "why"),
+    [
+        ("add_member member=n1", 22, "n1 is a member already"),
+        ("remove_member member=n5", 22, "n5 is no member"),
+        ("replace_member member=n5 by=n6", 22, "n5 is no member"),
+        ("replace_member member=n0 by=n1", 22, "n1 is a member already"),
+        ("replace_member member=n0", 12, "replace_member: expected by to be a name"),
+        ("add_member member=5", 12, "add_member: expected member to be a name"),
+        ("add_member member=n5 address=n5", 12, "add_member: expected address to be HOST:PORT, got 'n5'"),
+    ],
+)
+def test_what_makes_no_sense_is_refused(request_, code, why):
+    cluster = Changing()
+    assert cluster.ask("n1", *request_.split()) == f'error code={code} text="{why}"'
+
+
+def test_one_change_at_a_time_and_never_the_last_member():
+    cluster = Changing(1)
+    assert cluster.ask("n0", "remove_member", "member=n0") == 'error code=22 text="n0 is the last member"'
+    cluster.script("request n0 c2:1 add_member member=n5")
+    refusal = 'error code=11 text="another change of members is under way"'
+    assert cluster.ask("n0", "add_member", "member=n6", among=("n0",)) == refusal
+
+
+def test_a_change_that_is_asked_for_twice_is_made_once():
+    cluster = Changing()
+    cluster.script("request n0 c2:1 add_member member=n5")
+    cluster.script("request n0 c2:1 add_member member=n5", "settle")
+    assert sum("=> c2:1 add_member_ok" in line for _ in range(3) for line in cluster.beat()) == 1
+    assert "n0 => c2:1 add_member_ok" in cluster.script("request n0 c2:1 add_member member=n5")
+
+
+def test_the_last_member_answers_reads_that_waited_for_the_one_before():
+    cluster = Changing(2)
+    cluster.script("request n0 c2:1 read key=x", "request n0 c3:1 remove_member member=n1")
+    assert cluster.ask("n0", "read", "key=x", among=("n0",)) == "read_ok value=1"

@@ -1,0 +1,90 @@
+"""The port for clients that must prove the cluster's key, as a client of the standard library dials it."""
+
+from __future__ import annotations
+
+import socket
+
+import pytest
+
+from fleet.errors import Refused
+from fleet.folder import Cluster
+from fleet.session import Session
+from fleet.wire import Blocking
+from nodes.tcp.frames import frame
+from nodes.tcp.seal import Dialler, derive
+from tests.nodes.tcp.test_node import PATIENCE_S, Client, Node, metric
+
+WRITE = {"type": "write", "key": "x", "value": "v" * 3_000_000}
+READ = {"type": "read", "key": "x"}
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory):
+    node = Node("n0", tmp_path_factory.mktemp("guarded"), "n0=127.0.0.1:0", "--guarded")
+    yield node
+    assert node.end() == 0
+
+
+def ask(node, body, secret=b"secret", transport=None):
+    """Make one request of a new client."""
+    cluster = Cluster(lambda: [("127.0.0.1", node.ports["client"])], secret)
+    request = Session(cluster, transport or Blocking(), 0).ask(body, 0, PATIENCE_S)
+    with pytest.raises(StopIteration) as answered:
+        request.send(None)
+    return answered.value.value
+
+
+class Tampering(Blocking):
+    """A network that does something to the first request, which follows hello and proof."""
+
+    def __init__(self, tamper):
+        super().__init__()
+        self.tamper = tamper
+        self.written = 0
+
+    async def write(self, data):
+        self.written += 1
+        for part in self.tamper(data) if self.written == 3 else [data]:
+            await super().write(part)
+
+
+def test_who_holds_the_key_is_served_over_frames_however_large(node):
+    assert ask(node, WRITE)["type"] == "write_ok"
+    assert ask(node, READ)["value"] == WRITE["value"]
+
+
+@pytest.mark.parametrize(
+    ("secret", "said"),
+    [
+        (b"another", "wrong key: the member at 127.0.0.1"),
+        (b"", "serves clients that prove the cluster's key"),
+    ],
+)
+def test_who_does_not_is_told_so_and_changes_nothing(node, secret, said):
+    value = ask(node, {"type": "cas", "key": "k", "from": 0, "to": 0, "create_if_not_exists": True})
+    assert value["type"] == "cas_ok"
+    with pytest.raises(Refused, match=said):
+        ask(node, {"type": "write", "key": "k", "value": 1}, secret)
+    assert ask(node, {"type": "read", "key": "k"})["value"] == 0
+
+
+@pytest.mark.parametrize(
+    "tamper",
+    [lambda sent: [sent, sent], lambda sent: [sent[:20] + bytes([sent[20] ^ 1]) + sent[21:]]],
+    ids=["replayed", "altered"],
+)
+def test_a_frame_that_is_not_the_next_of_its_client_ends_the_connection(node, tamper):
+    refused = metric(node, "refused")
+    transport = Tampering(tamper)
+    assert ask(node, {"type": "echo", "echo": 1}, transport=transport)["echo"] == 1
+    ask(node, {"type": "echo", "echo": 2}, transport=transport)
+    assert metric(node, "refused") == refused + 1
+
+
+def test_neither_a_peers_handshake_nor_one_that_stops_is_served(node):
+    dialler = Dialler(derive(b"secret"), "splitbrain", "n1", "n0", b"n" * 16)
+    client = Client(node.ports["client"])
+    client.socket.sendall(frame(dialler.hello()))
+    assert "it dialled 'n0'" in client.receive()["text"]
+    with socket.create_connection(("127.0.0.1", node.ports["client"]), timeout=PATIENCE_S) as silent:
+        assert b"no proof in time" in silent.recv(1000)
