@@ -26,7 +26,7 @@ from nodes.gossip.crdt import place_of
 from nodes.gossip.messages import Dot, Have, Span, Update, mark, text
 
 EARLY_MAX = 1000
-"""how many updates of one origin may wait for earlier ones to arrive; further ones are dropped and requested again"""
+"""how many updates of one origin may wait for earlier ones; the newest others are dropped and requested again"""
 PART_MAX = 200
 """``replaced_next`` looks for replaced updates among this many at each call"""
 JOINED_MAX, JOINED_BYTES_MAX = 50, 8192
@@ -131,13 +131,15 @@ class Log:
     def _wait(self, update: Update) -> str:
         """Buffer an update until ``_add_next`` can append it in order. Return its origin."""
         early = self._early.setdefault(update.origin, {})
-        if not self.has(update.dot) and (
-            len(early) < EARLY_MAX or update.after <= self.have.get(update.origin, 0)
-        ):
+        if not self.has(update.dot):
             early[update.seq] = update
         return update.origin
 
     def _add_next(self, origin: str) -> Iterator[Update]:
+        """Append the buffered updates that continue the log, then trim the buffer.
+
+        Trimming comes last, so that a buffer full of later updates never keeps out the ones that they wait for.
+        """
         early, have = self._early[origin], self.have.get(origin, 0)
         for seq in [seq for seq in early if seq <= have]:
             del early[seq]
@@ -152,6 +154,8 @@ class Log:
                 whole = len(ready)
         for update in ready[:whole]:
             yield self._add(early.pop(update.seq))
+        for seq in sorted(early)[EARLY_MAX:]:
+            del early[seq]
         if not early:
             del self._early[origin]
 

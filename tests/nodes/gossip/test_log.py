@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import msgspec
+import pytest
 
-from nodes.gossip.log import Log
+from nodes.gossip.log import EARLY_MAX, Log
 from nodes.gossip.messages import Update
 
 
@@ -78,3 +79,16 @@ def test_a_replacement_stays_until_every_member_has_what_it_replaced():
     behind = {"n1": 2}
     assert log.collect([behind], log.have)[0] == []
     assert log.collect([log.have], log.have)[0] == [remove]
+
+
+@pytest.mark.parametrize("joined", [False, True])
+def test_a_buffer_full_of_later_updates_does_not_keep_out_the_earlier_ones(joined):
+    """Gossip sends a burst newest first, and anti-entropy then sends its beginning."""
+    log, last = Log(), 3 * EARLY_MAX
+    assert not list(log.take(map(update, range(last, 100, -1))))
+    beginning = [
+        msgspec.structs.replace(update(seq), joined=joined and seq % 2 == 1) for seq in range(1, 101)
+    ]
+    assert [u.seq for u in log.take(beginning)] == list(range(1, 101 + EARLY_MAX)), "the oldest had waited"
+    list(log.take(map(update, range(101 + EARLY_MAX, last + 1))))
+    assert log.have == {"n0": last}
