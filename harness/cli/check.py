@@ -112,7 +112,7 @@ def say_found(found: Found, report: Path | None) -> None:
         )
     verdict, first = merge(found.results), []
     if verdict == "invalid" and found.history is not None:
-        from harness.report import history_headline  # noqa: PLC0415 (only failures need it)
+        from harness.diagnosis.console import history_headline  # noqa: PLC0415 (only failures need it)
 
         first = history_headline(found.history, found.results, found.trace)
     say_results(verdict, found.results, first)

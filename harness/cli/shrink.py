@@ -16,9 +16,10 @@ from harness.campaigns.journal_entry import Entry
 from harness.campaigns.known_failures import first_of_each_kind
 from harness.cli.common import DEFAULT_STORE, StoreOption, console, open_store, say
 from harness.cli.replay import run_folder
+from harness.diagnosis.console import run_headline
 from harness.errors import VERDICT_CODES, HarnessError, UsageError
 from harness.planning.spec import RunSpec
-from harness.report import run_headline, run_report
+from harness.report import run_report
 from harness.running.replay import load_spec
 from harness.shrinking.regression import FILE
 from harness.shrinking.search import REPEATS

@@ -164,9 +164,9 @@ def one_run(
 
 def make_run(spec: RunSpec, store: Path) -> int:
     """Execute a run in a new folder under ``store``, print the outcome, and return the exit code."""
+    from harness.diagnosis.console import run_headline  # noqa: PLC0415 (imported lazily)
     from harness.planning.options import check_read  # noqa: PLC0415 (imports every system)
     from harness.planning.plan import make_plan  # noqa: PLC0415 (imports every environment)
-    from harness.report import run_headline  # noqa: PLC0415 (imported lazily)
     from harness.running.run import execute  # noqa: PLC0415 (imports every environment)
 
     planned = make_plan(spec)

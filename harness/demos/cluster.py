@@ -18,10 +18,11 @@ from msgspec.structs import replace
 
 from harness.cli.common import STYLES, say, say_error
 from harness.cli.replay import describe
+from harness.diagnosis.console import run_headline
 from harness.errors import FAILED, INTERRUPTED, INVALID, OK, USAGE, HarnessError, UsageError, nearest
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
-from harness.report import run_headline, run_report
+from harness.report import run_report
 from harness.running.replay import replay
 from harness.running.run import Outcome, execute
 from harness.shrinking.search import shrink

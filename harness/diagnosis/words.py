@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from typing import Any
 
@@ -299,3 +300,19 @@ def figure(v: Any) -> str:
         parts = [str(k) if isinstance(item, dict) else f"{k} {figure(item)}" for k, item in v.items()]
         return listing(parts, 12) or "none"
     return "none" if v == [] else shorten(value("", v), 160)
+
+
+# a sentence ends before a space and a capital letter or a number: "ended at 3.9 s. And 17 had ..."
+_SENTENCE = re.compile(r"(?<=[.!?]) +(?=[A-Z0-9])")
+
+
+def sentences(text: str) -> list[str]:
+    """Split text into sentences without changing capitalization or punctuation."""
+    return [part for line in text.splitlines() for part in _SENTENCE.split(line.strip()) if part]
+
+
+def sentence(text: str) -> str:
+    """Capitalize ``text`` and ensure that it ends in punctuation. A leading identifier such as n2 stays lowercase."""
+    first = text.split(" ", 1)[0]
+    begun = text[0].upper() + text[1:] if first.isalpha() else text
+    return begun if begun.endswith((".", "!", "?", ":", ";")) else f"{begun}."

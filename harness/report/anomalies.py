@@ -1,117 +1,49 @@
-"""Prepare anomalies for display: a description, a table of witnesses, and a small timeline.
-
-A witness is an operation, fault or trace event that a checker cites as proof of an anomaly.
-"""
+"""Lay out each anomaly as a card: a description, a table of witnesses, and a small timeline."""
 
 from __future__ import annotations
 
-import re
-from collections.abc import Collection, Mapping, Sequence
-from typing import Any
+from collections.abc import Collection, Sequence
 
 import msgspec
 
-from checkers.record import TraceEvent
-from checkers.requests import ENTRIES
-from checkers.result import Anomaly, Result
+from checkers.result import Anomaly
 from harness.diagnosis import words
-from harness.diagnosis.severity import worst_first
+from harness.diagnosis.case import Case
+from harness.diagnosis.faults import Fault
+from harness.diagnosis.incidents import Incident, count_of_type
+from harness.diagnosis.suspected_faults import relevance_key
 from harness.report.anomaly_timeline import Band, Tick, lay_out
-from harness.report.case import Case
 from harness.report.cycle import Ring, ring
-from harness.report.faults import Fault
-from harness.report.operations import Operation
-from harness.report.rows import (
-    VALUE_CHARS,
-    Row,
-    end_time,
-    event_row,
-    fault_row,
-    history_indexes,
-    operation_row,
-)
-from harness.report.silence import SILENCES, silent_since
-from harness.report.suspected_faults import relevance_key, suspects
+from harness.report.rows import VALUE_CHARS, Row, event_row, fault_row, operation_row
 
 ROWS_MAX = 60
-ANOMALIES_MAX = 200
 FAULTS_MAX = 6
 
-MISREADS = ("duplicate-elements", "G1a", "G1b")
-"""Anomaly types in which a transaction read an invalid value. ``data["txns"]`` lists the writer, then the reader."""
-LOSSES = ("lost", "missing-update")
-"""Anomaly types for lost data. They cite the acknowledged write first, then the reads that lack it."""
-RESURRECTIONS = ("resurrected", "resurrected-element")
-"""anomalies in which removed data was read again"""
-UNDATED = ("lost-transfer",)
-"""Anomaly types that only the final reads show. The history does not tell when or where the damage was done."""
 
+class Card(msgspec.Struct):
+    """An anomaly with the table, the timeline and the diagram that display it."""
 
-class View(msgspec.Struct):
-    """An anomaly, prepared for display in the report. Times are in ns.
-
-    | field | meaning |
-    |---|---|
-    | ``start``, ``stop`` | time span of the evidence |
-    | ``seen`` | when the anomaly was first observed |
-    | ``damaged`` | when it was caused; equal to ``seen`` if unknown |
-    | ``ops`` | history indexes of the client operations that prove it |
-    | ``events`` | indexes of the trace events that prove it |
-    | ``marks`` | (time, node) of each of those events |
-    | ``wrong`` | history index of the invocation that got an incorrect response, if known |
-    | ``answered`` | nodes that responded incorrectly, or that acknowledged a lost write |
-    | ``lacking`` | nodes that are missing the lost write |
-    | ``written`` | nodes that accepted a write that was later read incorrectly |
-    """
-
-    number: int
-    type: str
-    checker: str
-    meaning: str
-    kind: str
-    """the checker's name for this kind of anomaly, if it distinguishes kinds within ``type``"""
-    key: str
-    explanation: list[str]
-    start: int
-    stop: int
-    seen: int
-    damaged: int
+    incident: Incident
     rows: list[Row]
     rows_left_out: int
     bands: list[Band]
     ticks: list[Tick]
     is_compressed: bool
-    ops: list[int]
     data: list[tuple[str, str]]
-    marks: list[tuple[int, str]]
-    events: list[int]
     ring: Ring | None
-    wrong: int | None
-    answered: list[str]
-    lacking: list[str]
-    was_read: bool
-    """True if the lost value is known to have existed only because a client read it; its write was never
-    acknowledged.
-    """
-    written: list[str]
-    keys: frozenset[str]
-    suspects: list[Fault]
-    """The faults blamed for the anomaly: those that shrinking proved necessary, or else the closest in time."""
-
-    @property
-    def when(self) -> str:
-        if self.type in SILENCES:
-            return f"since {words.seconds(self.damaged)} s"
-        return words.span(self.start, self.stop, 3)
 
 
-def witnesses(results: Sequence[Result]) -> tuple[frozenset[int], frozenset[int]]:
-    """Return the history indexes and the trace indexes that the anomalies cite as evidence."""
-    anomalies = [anomaly for result in results for anomaly in result.anomalies]
-    return (
-        frozenset(index for anomaly in anomalies for index in anomaly.op_indexes),
-        frozenset(index for anomaly in anomalies for index in anomaly.trace_indexes),
-    )
+def card(incident: Incident, faults: Sequence[Fault]) -> Card:
+    shown, left_out = _truncate_middle(_rows(incident))
+    active = [fault for fault in faults if shown and fault.active(incident.start, incident.stop)]
+    near = [fault for fault in incident.suspects if fault in active]
+    around = [f for f in _first_distinct([*near, *by_relevance(active)]) if f not in incident.cited_faults]
+    drawn_from = min([incident.start, *(row.start for row in shown)])
+    drawn_to = max([incident.stop, *(row.start + int(row.width) for row in shown)])
+    bands, ticks, is_compressed = lay_out(shown, around, drawn_from, drawn_to)
+    drawn = ring(incident.anomaly.data.get("cycle"))
+    data = _details(incident.anomaly, exclude=() if drawn is None else ("cycle",))
+    return Card(incident, shown, left_out, bands, ticks, is_compressed, data, drawn)
 
 
 def by_relevance(faults: Sequence[Fault]) -> list[Fault]:
@@ -128,163 +60,43 @@ def by_relevance(faults: Sequence[Fault]) -> list[Fault]:
     return [fault for _, fault in ranked]
 
 
-def blamed(case: Case) -> list[Result]:
-    """Return the results of the checkers that determined the run's overall verdict."""
-    return [result for result in case.results if result.verdict == case.verdict != "valid"]
-
-
-def views(
-    case: Case, operations: Mapping[int, Operation], events: Mapping[int, TraceEvent], faults: Sequence[Fault]
-) -> list[View]:
-    """Prepare up to ``ANOMALIES_MAX`` of the anomalies that determined the verdict for display, worst first."""
-    found = worst_first(case.results, case.verdict)
-    return [
-        _view(number, result.checker, anomaly, operations, events, faults, case)
-        for number, (result, anomaly) in enumerate(found[:ANOMALIES_MAX], 1)
-    ]
-
-
-def kinds(views: Sequence[View]) -> list[list[View]]:
+def kinds(incidents: Sequence[Incident]) -> list[list[Incident]]:
     """Group similar anomalies. Groups are in the order of their first anomaly.
 
     A checker explains only a few of many anomalies. Those without an explanation join the first group of their type.
     """
-    found: dict[tuple[str, str, str], list[View]] = {}
+    found: dict[tuple[str, str, str], list[Incident]] = {}
     first: dict[tuple[str, str], str] = {}
-    for view in views:
-        of_type = view.checker, view.type
-        is_explained = any(row.impossible for row in view.rows)
-        is_plain = words.meaning(view.kind) == words.meaning(view.type)
-        kind = first.get(of_type, view.kind) if is_plain and not is_explained else view.kind
+    for incident in incidents:
+        of_type = incident.checker, incident.type
+        is_explained = not _impossible(incident.anomaly).isdisjoint(incident.ops)
+        is_plain = words.meaning(incident.kind) == words.meaning(incident.type)
+        kind = first.get(of_type, incident.kind) if is_plain and not is_explained else incident.kind
         first.setdefault(of_type, kind)
-        found.setdefault((*of_type, kind), []).append(view)
+        found.setdefault((*of_type, kind), []).append(incident)
     return list(found.values())
 
 
-def count_similar(case: Case, group: Sequence[View], views: Sequence[View]) -> int:
+def count_similar(case: Case, group: Sequence[Incident], incidents: Sequence[Incident]) -> int:
     """Return N for the label "N more like this" below the first anomaly of the group ``group``.
 
     The count includes anomalies that were found but are not displayed.
     """
     first = group[0]
-    same = [view for view in views if (view.checker, view.type) == (first.checker, first.type)]
+    same = [
+        incident for incident in incidents if (incident.checker, incident.type) == (first.checker, first.type)
+    ]
     result = next(result for result in case.results if result.checker == first.checker)
     # The checker's total is per anomaly type, so use it only if this group is the only one of its type. Subtract 1
     # for the anomaly that is displayed.
     return (count_of_type(result, first.type) if len(same) == len(group) else len(group)) - 1
 
 
-def count_of_type(result: Result, kind: str) -> int:
-    """Return how many anomalies of type ``kind`` the checker found, including those it counted but did not store."""
-    kept = sum(anomaly.type == kind for anomaly in result.anomalies)
-    for counted in (result.coverage.get("by_type"), result.coverage.get("anomalies")):
-        if isinstance(counted, dict):
-            return max(kept, int(counted.get(kind, 0)))
-    only = len({anomaly.type for anomaly in result.anomalies}) == 1
-    return max(kept, counted) if isinstance(counted, int) and only else kept
-
-
-def _view(
-    number: int,
-    checker: str,
-    anomaly: Anomaly,
-    operations: Mapping[int, Operation],
-    events: Mapping[int, TraceEvent],
-    faults: Sequence[Fault],
-    case: Case,
-) -> View:
-    # an anomaly may name both the invocation and the completion of an operation: together they are one witness
-    proving = {o.invoke.index: o for i in anomaly.op_indexes if (o := operations.get(i)) is not None}
-    ordered = [proving[index] for index in sorted(proving)]
-    traced = [events[index] for index in sorted(set(anomaly.trace_indexes)) if index in events]
-    named = set(anomaly.op_indexes)
-    cited_faults = [
-        fault for fault in faults if fault.start is not None and not named.isdisjoint(fault.indexes)
-    ]
-    times = _times(anomaly, ordered, traced, cited_faults)
-    start, stop = (min(times), max(times)) if times else (0, case.end)
-    shown, left_out = _truncate_middle(_rows(anomaly, ordered, traced, cited_faults, stop))
-    active = [fault for fault in faults if times and fault.active(start, stop)]
-    damaged, seen = _caused_and_observed(anomaly, ordered, stop)
-    if (since := silent_since(case.history, anomaly, faults)) is not None:
-        damaged = since
-    wrong, answered, lacking = _answers(anomaly, ordered)
-    began = damaged if anomaly.type == "dead-key" else start
-    candidates = _could_lose(faults, answered, damaged, seen) if lacking and not case.is_smallest else faults
-    accountable = suspects(candidates, began, damaged, seen, are_needed=case.is_smallest and number == 1)
-    near = [fault for fault in accountable if fault in active]
-    around = [fault for fault in _first_distinct([*near, *by_relevance(active)]) if fault not in cited_faults]
-    drawn_to = max([stop, *(row.start + int(row.width) for row in shown)])
-    bands, ticks, is_compressed = lay_out(
-        shown, around, min([start, *(row.start for row in shown)]), drawn_to
-    )
-    drawn = ring(anomaly.data.get("cycle"))
-    return View(
-        number=number,
-        type=anomaly.type,
-        checker=checker,
-        meaning=_meaning(anomaly),
-        kind=str(anomaly.data.get("kind", "")),
-        key=_key(anomaly, ordered),
-        explanation=_sentences(anomaly.explanation),
-        start=start,
-        stop=stop,
-        seen=seen,
-        damaged=damaged,
-        rows=shown,
-        rows_left_out=left_out,
-        bands=bands,
-        ticks=ticks,
-        is_compressed=is_compressed,
-        ops=[line for o in ordered for line in history_indexes(o)],
-        data=_details(anomaly, exclude=() if drawn is None else ("cycle",)),
-        marks=[(event.time, event.node) for event in traced],
-        events=[event.index for event in traced],
-        ring=drawn,
-        wrong=wrong,
-        answered=answered,
-        lacking=lacking,
-        was_read=bool(lacking) and _from_first_success(ordered)[0] is not ordered[0],
-        written=_responding_nodes([o for o in ordered if o.invoke.index in _writer_and_reader(anomaly)[:-1]]),
-        keys=_keys(anomaly),
-        suspects=accountable,
-    )
-
-
-def _could_lose(faults: Sequence[Fault], nodes: Sequence[str], written: int, missed: int) -> Sequence[Fault]:
-    """Return the faults that could explain a lost write, or all ``faults`` if none qualifies.
-
-    A fault qualifies if it was active at the time ``written``, or if it hit one of the acknowledging ``nodes``
-    between then and ``missed``, when the loss was observed.
-    """
-    later = [fault for fault in faults if fault.active(written, missed)]
-    hit = [fault for fault in later if not fault.gap(written) or set(nodes) & set(fault.targets)]
-    return hit or faults
-
-
-def _times(
-    anomaly: Anomaly,
-    ordered: Sequence[Operation],
-    traced: Sequence[TraceEvent],
-    cited_faults: Sequence[Fault],
-) -> list[int]:
-    """Return the start and end times of the operations, trace events and faults that the anomaly cites."""
-    times = [time for o in ordered for time in (o.invoke.time, end_time(o))]
-    # Skip leader-change events that harness/diagnosis/leader_changes.py attached as context: they are not evidence.
-    times += [event.time for event in traced if not (ordered and "leaders" in anomaly.data)]
-    return times + [time for f in cited_faults for time in (f.start, f.stop) if time is not None]
-
-
-def _rows(
-    anomaly: Anomaly,
-    ordered: Sequence[Operation],
-    traced: Sequence[TraceEvent],
-    cited_faults: Sequence[Fault],
-    stop: int,
-) -> list[Row]:
+def _rows(incident: Incident) -> list[Row]:
     """Return a table row for each operation, trace event and fault that the anomaly cites, sorted by time."""
-    rows = [operation_row(o, _impossible(anomaly)) for o in ordered] + [event_row(event) for event in traced]
-    rows += [fault_row(fault, stop) for fault in cited_faults]
+    rows = [operation_row(operation, _impossible(incident.anomaly)) for operation in incident.operations]
+    rows += [event_row(event) for event in incident.events]
+    rows += [fault_row(fault, incident.stop) for fault in incident.cited_faults]
     return sorted(rows, key=lambda row: row.start)
 
 
@@ -301,121 +113,6 @@ def _details(anomaly: Anomaly, exclude: Collection[str]) -> list[tuple[str, str]
         for name, value in anomaly.data.items()
         if name not in exclude
     ]
-
-
-def _caused_and_observed(anomaly: Anomaly, ordered: Sequence[Operation], stop: int) -> tuple[int, int]:
-    """Return two times in ns: when the anomaly was caused, and when a client first observed it.
-
-    For lost data, the first is the time at which the write was acknowledged.
-    """
-    if anomaly.type in LOSSES and len(ordered) > 1:
-        known, *later = _from_first_success(ordered)
-        return end_time(known), later[0].invoke.time if later else stop
-    removed = [o for o in ordered if anomaly.type in RESURRECTIONS and o.invoke.f == "remove"]
-    if removed:
-        return end_time(removed[-1]), stop
-    named = _wrong_operation(anomaly, ordered)
-    return (stop, stop) if named is None else (named.invoke.time, end_time(named))
-
-
-def _from_first_success(ordered: Sequence[Operation]) -> Sequence[Operation]:
-    """Drop the operations that precede the first successful one; if none succeeded, return them all."""
-    first = next((n for n, o in enumerate(ordered) if o.complete is not None and o.complete.type == "ok"), 0)
-    return ordered[first:]
-
-
-def _wrong_operation(anomaly: Anomaly, ordered: Sequence[Operation]) -> Operation | None:
-    """Return the operation that got an incorrect response, or None if it cannot be identified.
-
-    For a dependency cycle, return the transaction that failed to observe a write, provided there is exactly one.
-    """
-    named = [anomaly.data.get("op"), *_writer_and_reader(anomaly)[-1:]]
-    cycle = anomaly.data.get("cycle")
-    if isinstance(cycle, list) and all(isinstance(step, dict) for step in cycle):
-        missed = [step.get("ops") for step in cycle if step.get("edge") == "rw"]
-        named += missed[0] if len(missed) == 1 and isinstance(missed[0], list) else []
-    return next((o for o in ordered if not set(history_indexes(o)).isdisjoint(named)), None)
-
-
-def _answers(anomaly: Anomaly, ordered: Sequence[Operation]) -> tuple[int | None, list[str], list[str]]:
-    """Return (index of the incorrectly answered operation, responding nodes, nodes missing a lost write)."""
-    if anomaly.type in SILENCES or not ordered or (anomaly.trace_indexes and ENTRIES in anomaly.data):
-        # For outages and diverging replica logs, the node that a client contacted is not to blame.
-        return None, [], []
-    if anomaly.type in LOSSES and len(ordered) > 1:
-        known, *later = _from_first_success(ordered)
-        return None, _responding_nodes([known]), _responding_nodes(later)
-    only = ordered[0] if len(ordered) == 1 and not anomaly.trace_indexes else None
-    named = _wrong_operation(anomaly, ordered) or only
-    return (
-        (None, _responding_nodes(ordered), [])
-        if named is None
-        else (named.invoke.index, _responding_nodes([named]), [])
-    )
-
-
-def _writer_and_reader(anomaly: Anomaly) -> list[Any]:
-    """Return the history indexes [writer, reader] for an anomaly type in ``MISREADS``, else an empty list."""
-    txns = anomaly.data.get("txns")
-    return [txn[0] for txn in txns] if anomaly.type in MISREADS and isinstance(txns, list) else []
-
-
-def _responding_nodes(operations: Sequence[Operation]) -> list[str]:
-    nodes = [(o.complete.node if o.complete is not None else None) or o.invoke.node for o in operations]
-    return sorted({node for node in nodes if node is not None})
-
-
-def _keys(anomaly: Anomaly) -> frozenset[str]:
-    """Return the data keys involved in the anomaly, including those in its dependency cycle, if any."""
-    cycle = anomaly.data.get("cycle")
-    steps = cycle if isinstance(cycle, list) else []
-    found = {str(step["key"]) for step in steps if isinstance(step, dict) and step.get("key") is not None}
-    if (named := anomaly.data.get("key")) is not None:
-        found.add(words.compact(named))
-    return frozenset(found)
-
-
-# a sentence ends before a space and a capital letter or a number: "ended at 3.9 s. And 17 had ..."
-_SENTENCE = re.compile(r"(?<=[.!?]) +(?=[A-Z0-9])")
-
-
-def _sentences(text: str) -> list[str]:
-    """Split text into sentences, each capitalized and ending in punctuation."""
-    return [sentence(part) for part in sentences(text)]
-
-
-def sentences(text: str) -> list[str]:
-    """Split text into sentences without changing capitalization or punctuation."""
-    return [part for line in text.splitlines() for part in _SENTENCE.split(line.strip()) if part]
-
-
-def sentence(text: str) -> str:
-    """Capitalize ``text`` and ensure that it ends in punctuation. A leading identifier such as n2 stays lowercase."""
-    first = text.split(" ", 1)[0]
-    begun = text[0].upper() + text[1:] if first.isalpha() else text
-    return begun if begun.endswith((".", "!", "?", ":", ";")) else f"{begun}."
-
-
-def _meaning(anomaly: Anomaly) -> str:
-    """Return a plain-language description of the anomaly, or an empty string if its type is not known."""
-    kind = anomaly.data.get("kind")
-    description = (words.meaning(kind) if isinstance(kind, str) else "") or words.meaning(anomaly.type)
-    if type(term := anomaly.data.get("term")) is int:
-        description = description.replace("in one term", f"in term {term}")
-    for name, subject, called in (("element", "an element", "element "), ("member", "a member", "")):
-        value = anomaly.data.get(name)
-        if value is not None and description.startswith(f"{subject} "):
-            shown = value if isinstance(value, str) and not called else words.compact(value)
-            return f"{called}{words.shorten(shown, 40)}{description.removeprefix(subject)}"
-    return description
-
-
-def _key(anomaly: Anomaly, ordered: Sequence[Operation]) -> str:
-    """Return the data key that the anomaly reports, falling back to the key shared by all its operations."""
-    if (named := anomaly.data.get("key")) is not None:
-        return words.shorten(named if isinstance(named, str) else words.compact(named), 80)
-    keys = {words.compact(o.invoke.key) for o in ordered if o.invoke.key is not None}
-    return words.shorten(min(keys).strip('"'), 80) if len(keys) == 1 else ""
 
 
 def _truncate_middle(rows: list[Row]) -> tuple[list[Row], int]:

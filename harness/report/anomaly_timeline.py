@@ -9,7 +9,7 @@ from itertools import pairwise
 import msgspec
 
 from harness.diagnosis import words
-from harness.report.faults import Fault
+from harness.diagnosis.faults import Fault
 from harness.report.rows import Row
 
 TICK_SPACING = 22

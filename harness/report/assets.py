@@ -18,7 +18,7 @@ BYTES_MAX = 5_000_000
 
 @cache
 def _text(name: str) -> str:
-    return (Path(__file__).parent / name).read_text("utf-8")
+    return (Path(__file__).parent / "static" / name).read_text("utf-8")
 
 
 def render(template: str, scripts: tuple[str, ...], **values: Any) -> str:
@@ -49,7 +49,7 @@ def _environment() -> Environment:
     from jinja2 import Environment, PackageLoader, StrictUndefined  # noqa: PLC0415
 
     return Environment(
-        loader=PackageLoader("harness.report", "."),
+        loader=PackageLoader("harness.report", "templates"),
         autoescape=True,
         undefined=StrictUndefined,
         trim_blocks=True,

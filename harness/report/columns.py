@@ -31,7 +31,7 @@ import numpy as np
 
 from checkers.columns import NIL, OK, Column, History, Int64
 from harness.diagnosis import words
-from harness.report.operations import Chosen, Operations
+from harness.diagnosis.operations import Chosen, Operations
 
 VALUE_CHARS_OF_WITNESSES = 2000
 OPERATIONS_MAX = 300_000

@@ -2,20 +2,21 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Sequence
-from copy import copy
 from pathlib import Path
 
 import numpy as np
 
-from checkers.columns import NEMESIS, History
+from checkers.columns import INFO, NEMESIS, History
 from checkers.faults import PHASE, faults
-from checkers.result import Result, merge
-from harness.diagnosis import untimed, words
+from checkers.result import Result
+from harness import old_imports
+from harness.diagnosis import words
+from harness.diagnosis.case import of_history
+from harness.diagnosis.operations import Operations, last_time, of_nemesis
 from harness.report import assets, page
-from harness.report.case import Case
-from harness.report.folder import nodes_in
-from harness.report.operations import Operations, last_time, of_nemesis, rows
+from harness.storage.run_directory import nodes_in
 
 
 def history_report(
@@ -32,35 +33,15 @@ def history_report(
     ``name`` is the display name, ``command`` is the shell command that repeats the check, and ``trace`` is the nodes'
     event log. On failure, raises OSError and leaves no partial file.
     """
-    return assets.write(path, page.draw(_case(history, results, name, command, trace)))
-
-
-def history_headline(history: History, results: Sequence[Result], trace: Path | None = None) -> list[str]:
-    """Return the summary of a history's report as lines for a terminal."""
-    return page.first_lines(_case(history, results, "", "", trace))
-
-
-def _case(history: History, results: Sequence[Result], name: str, command: str, trace: Path | None) -> Case:
-    is_timed = untimed.is_timed(history)
-    if not is_timed:
-        history, results = _with_synthetic_times(history), [untimed.told(result) for result in results]
-    operations = Operations(history)
-    verdict = merge(results)
-    return Case(
-        title=f"{verdict.capitalize()}: {name}",
+    case = of_history(history, results, trace)
+    about = page.About(
+        title=f"{case.verdict.capitalize()}: {name}",
         place=name,
-        operations=operations,
-        results=list(results),
-        verdict=verdict,
-        rows=rows(operations),
-        nodes=nodes_in(history),
+        rows=timeline_rows(case.operations),
         commands=[("Judge the history once more", command)],
-        facts=_facts(name, operations, is_timed=is_timed),
-        notes=[],
-        trace=trace,
-        is_run=False,
-        is_timed=is_timed,
+        facts=_facts(name, case.operations, is_timed=case.is_timed),
     )
+    return assets.write(path, page.draw(case, about))
 
 
 def _facts(name: str, operations: Operations, *, is_timed: bool) -> list[tuple[str, str]]:
@@ -90,11 +71,30 @@ def _foreign_nemesis_functions(history: History) -> list[str]:
     return [] if faults(ops) else sorted({op.f for op in ops} - {PHASE})
 
 
-# --- histories without times --------------------------------------------------------------------------------
+def timeline_rows(operations: Operations) -> dict[str, int]:
+    """Map each client process to a timeline row.
+
+    A Jepsen client gets a new process id after an indeterminate (``info``) result, so new processes reuse the rows of
+    retired ones.
+    """
+    history = operations.history
+    lines = np.flatnonzero(history.process != NEMESIS)
+    processes, first = np.unique(history.process[lines], return_index=True)
+    last = lines[len(lines) - 1 - np.unique(history.process[lines][::-1], return_index=True)[1]]
+    crashed = history.type[last] == INFO
+    retired: deque[tuple[int, int]] = deque()
+    ends = deque(sorted(zip(last[crashed].tolist(), processes[crashed].tolist(), strict=True)))
+    row_owner: dict[int, int] = {}
+    for at in np.argsort(first).tolist():
+        process, begin = processes.item(at), lines.item(first.item(at))
+        while ends and ends[0][0] < begin:
+            retired.append(ends.popleft())
+        row_owner[process] = row_owner[retired.popleft()[1]] if retired else process
+    row = {process: number for number, process in enumerate(sorted(set(row_owner.values())))}
+    return {
+        str(process if process >= 0 else history.names[-1 - process]): row[first_of_row]
+        for process, first_of_row in row_owner.items()
+    }
 
 
-def _with_synthetic_times(history: History) -> History:
-    """Return a copy of an untimed history with synthetic timestamps, one second apart."""
-    found = copy(history)
-    found.time = history.index * words.SECOND
-    return found
+__getattr__ = old_imports.attributes_of(__name__)

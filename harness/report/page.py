@@ -2,62 +2,63 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import msgspec
 
 from checkers.result import Result
-from harness.diagnosis import words
-from harness.report import anomalies, assets, columns, folder, usage, verdict
-from harness.report import roles as roles_
+from harness.diagnosis import roles as roles_
+from harness.diagnosis import verdict_summary, words
+from harness.diagnosis.case import Case
+from harness.diagnosis.faults import Fault
+from harness.diagnosis.findings import Findings, findings, of_smallest
+from harness.diagnosis.guarantees import promise
+from harness.diagnosis.headline import headline
+from harness.diagnosis.incidents import blamed, witnesses
+from harness.diagnosis.outages import SILENCES, around
+from harness.report import anomalies, assets, columns, usage
 from harness.report import scene as scenes
-from harness.report.case import Case
-from harness.report.faults import Fault
-from harness.report.findings import Findings, findings
-from harness.report.headline import headline, missed_target_warnings
 from harness.report.lies import lies
 from harness.report.scene import Scene
-from harness.report.silence import SILENCES, around
+from harness.storage import run_directory
 from nemeses.family import HONESTY
 
 MS = 1_000_000
 
 # Bytes of encoded history per report. This leaves room for HTML, CSS and scripts within the file size limit.
 _DATA_BUDGET = 3_600_000
-_SCRIPTS = ("decode.js", "view.js", "timeline.js", "charts.js", "table.js", "main.js")
+_SCRIPTS = ("decode.js", "viewport.js", "timeline.js", "charts.js", "operations_table.js", "controls.js")
 
 
-def first_lines(case: Case) -> list[str]:
-    """Return the report's summary as lines for a terminal, including any warnings about the run."""
-    case, found = _smallest(case) or (case, findings(case, []))
-    summary = headline(case, found)
-    warnings = missed_target_warnings(found.faults) if case.roles.leader is not None else []
-    untested = [
-        f"warning: {result.why}" for result in case.results if result.checker == "takeover" and result.why
-    ]
-    lines = [] if summary is None else summary.lines()
-    if case.verdict == "valid" and case.is_run:
-        lines = [verdict.judged(case, found.faults)]
-    return [*untested, *lines, *warnings]
+class About(msgspec.Struct, kw_only=True):
+    """What a page displays besides the case itself.
+
+    ``rows`` maps each process to its row in the timeline. ``commands`` lists (description, shell command) pairs that
+    reproduce the run. ``notes`` are warnings about missing or truncated files.
+    """
+
+    title: str
+    place: str
+    """the name of the run or history, and when it was made"""
+    rows: Mapping[str, int]
+    commands: list[tuple[str, str]]
+    facts: list[tuple[str, str]]
+    notes: list[str] = []
+    smallest_page: str = ""
+    """the URL of the report of the shrunk run"""
+    smallest_command: str = ""
+    """the command that replays the shrunk run"""
 
 
-def _smallest(case: Case) -> tuple[Case, Findings] | None:
-    """Return the minimized version of a failed run together with its analysis, or None if there is none."""
-    if case.smallest is None:
-        return None
-    found = findings(case.smallest.case, [])
-    return (case.smallest.case, found) if found.views else None
-
-
-def draw(case: Case) -> str:
+def draw(case: Case, about: About) -> str:
     """Return the report as HTML."""
-    notes = list(case.notes)
+    notes = list(about.notes)
     found = findings(case, notes)
-    faults, roles, views, looks = found.faults, found.roles, found.views, found.labels
-    smallest = _smallest(case)
+    faults, roles, incidents, looks = found.faults, found.roles, found.incidents, found.labels
+    smallest = of_smallest(case)
     summarized = smallest or (case, found)
-    op_indexes, _ = anomalies.witnesses(case.results)
+    op_indexes, _ = witnesses(case.results)
     spreading = _spreading(case.results)
     extra = {
         "begin": case.begin,
@@ -71,26 +72,31 @@ def draw(case: Case) -> str:
         "roles": [[node, spans] for node, spans in roles.lanes.items()],
         "spreading": spreading,
         "anomalies": [
-            {"ops": view.ops, "from": view.start, "to": view.stop, "marks": view.marks} for view in views
+            {"ops": incident.ops, "from": incident.start, "to": incident.stop, "marks": incident.marks}
+            for incident in incidents
         ],
     }
-    packed, omissions = columns.fit(case.operations, case.rows, extra, _DATA_BUDGET, op_indexes)
+    packed, omissions = columns.fit(case.operations, about.rows, extra, _DATA_BUDGET, op_indexes)
     notes += omissions
-    kinds = [(alike, anomalies.count_similar(case, alike, views)) for alike in anomalies.kinds(views)]
-    named = sum(len(result.anomalies) for result in anomalies.blamed(case))
-    if named > len(views):
+    kinds = [
+        ([anomalies.card(one, faults) for one in alike], anomalies.count_similar(case, alike, incidents))
+        for alike in anomalies.kinds(incidents)
+    ]
+    named = sum(len(result.anomalies) for result in blamed(case))
+    if named > len(incidents):
         rest = ", all are in results.json" if case.is_run else ""
-        notes.append(f"{named:,} anomalies were found; the first {len(views)} are shown here{rest}.")
+        notes.append(f"{named:,} anomalies were found; the first {len(incidents)} are shown here{rest}.")
     return assets.render(
-        "case.html.j2",
+        "report.html.j2",
         _SCRIPTS,
         case=case,
+        about=about,
         headline=headline(*summarized),
         smallest=case.smallest if smallest else None,
         original=headline(case, found) if smallest else None,
-        sentence=verdict.sentence(case, faults),
+        sentence=verdict_summary.sentence(case, faults),
         notes=notes,
-        views=views,
+        incidents=incidents,
         kinds=kinds,
         total=sum(1 + others for _, others in kinds),
         lies=lies(case.results),
@@ -105,7 +111,7 @@ def draw(case: Case) -> str:
         elections=len(roles.leaders),
         usage=[]
         if case.trace is None
-        else usage.rows(folder.trace(case.trace, usage.KINDS, frozenset(), [])),
+        else usage.rows(run_directory.trace(case.trace, usage.KINDS, frozenset(), [])),
         looks=[(look, label) for look, label in zip(roles_.LOOKS[:5], looks, strict=False) if label],
         data=packed,
     )
@@ -113,14 +119,14 @@ def draw(case: Case) -> str:
 
 def _scene(case: Case, found: Findings) -> Scene | None:
     """Lay out the node diagram for the worst anomaly. Return None unless the run failed and has a trace."""
-    if case.verdict != "invalid" or not found.views or case.trace is None:
+    if case.verdict != "invalid" or not found.incidents or case.trace is None:
         return None
-    view = found.views[0]
-    if view.type in SILENCES and view.type != "dead-key":
-        view = msgspec.structs.replace(view, ops=around(case.operations, view.damaged))
-    proving = case.operations.by_index(found.suspicion.decisive.union(view.ops))
-    events = folder.trace(case.trace, scenes.KINDS, frozenset(), [])
-    return scenes.scene(view, proving, events, found, case.roles.epoch)
+    incident = found.incidents[0]
+    if incident.type in SILENCES and incident.type != "dead-key":
+        incident = msgspec.structs.replace(incident, operations=around(case.operations, incident.damaged))
+    proving = case.operations.by_index(found.suspicion.decisive.union(incident.ops))
+    events = run_directory.trace(case.trace, scenes.KINDS, frozenset(), [])
+    return scenes.scene(incident, proving, events, found, case.roles.epoch)
 
 
 def _spreading(results: Sequence[Result]) -> list[list[int]]:
@@ -152,7 +158,7 @@ def _result_row(result: Result) -> dict[str, Any]:
     return {
         "verdict": result.verdict,
         "checker": result.checker,
-        "promise": verdict.promise(result),
+        "promise": promise(result),
         "why": result.why,
         "anomalies": len(result.anomalies),
         "coverage": [words.measure(str(name), v) for name, v in result.coverage.items()],

@@ -12,17 +12,17 @@ import msgspec
 import numpy as np
 
 from checkers.columns import NEMESIS
+from harness import old_imports
 from harness.diagnosis import words
+from harness.diagnosis.case import of_run, system_of
+from harness.diagnosis.faults import family_words
+from harness.diagnosis.operations import Operations, last_time
 from harness.planning.spec import RunSpec
-from harness.report import assets, folder, page
-from harness.report.case import Case, Smallest
-from harness.report.faults import family_words
-from harness.report.folder import Run
-from harness.report.operations import Operations, last_time
-from harness.storage.shrunk import FOLDER, read_shrunk
+from harness.report import assets, page
+from harness.storage import run_directory
+from harness.storage.run_directory import Run
+from harness.storage.shrunk import FOLDER
 from nemeses.words import mapping
-from nodes.description import LED, Roles
-from nodes.systems import SYSTEMS, System
 
 _STAMP = re.compile(r"(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)\d\dZ")
 _DEFAULTS = {
@@ -38,52 +38,20 @@ def run_report(folder_: Path) -> Path:
 
     Files missing from an aborted run are noted in the report. Raises UsageError if ``folder_`` is not a run folder.
     """
-    return assets.write(folder_ / "report.html", page.draw(_case(folder.read(folder_))))
-
-
-def run_headline(folder_: Path) -> list[str]:
-    """Return the summary of a run's report as lines for a terminal."""
-    return page.first_lines(_case(folder.read(folder_)))
-
-
-def _case(run: Run) -> Case:
-    operations = Operations(run.history)
-    shrunk = read_shrunk(run.folder)
-    system = _system(run.spec)
-    bug = None if system is None else system.bugs.get(str(run.spec.get("bug")))
+    run = run_directory.read(folder_)
+    case = of_run(run)
     name = str(run.spec.get("name", run.folder.name))
-    means = {str(f): str(how) for f, how in mapping(mapping(run.summary.get("world")).get("means")).items()}
-    return Case(
+    about = page.About(
         title=f"{run.verdict.capitalize()}: {name}, seed {run.spec.get('seed', 'not known')}",
         place=_location(run.folder),
-        operations=operations,
-        results=run.results,
-        verdict=run.verdict,
         rows=_timeline_rows(run),
-        nodes=run.nodes(),
-        spares=spares if isinstance(spares := run.spec.get("spares"), int) else 0,
         commands=commands(run),
-        facts=facts(run, operations, means),
+        facts=facts(run, case.operations, case.means),
         notes=run.notes,
-        trace=run.folder / "trace.jsonl",
-        roles=_roles(run.spec),
-        schedule=run.schedule,
-        means=means,
-        is_shrunk=shrunk is not None,
-        is_smallest=shrunk is not None and shrunk.complete and shrunk.repeats == 1,
-        smallest=None if read_shrunk(run.folder / FOLDER) is None else _smallest(run.folder / FOLDER),
-        defect="" if bug is None else f"{bug.defect} ({bug.name})",
-        is_led=system is not None and system.roles.leader is not None,
+        smallest_page=f"{FOLDER}/report.html",
+        smallest_command=f"splitbrain replay {shlex.quote(shown_path(run.folder / FOLDER))}",
     )
-
-
-def _smallest(folder_: Path) -> Smallest:
-    case = _case(folder.read(folder_))
-    return Smallest(
-        case=case,
-        page=f"{FOLDER}/report.html",
-        command=f"splitbrain replay {shlex.quote(shown_path(folder_))}",
-    )
+    return assets.write(folder_ / "report.html", page.draw(case, about))
 
 
 def _timeline_rows(run: Run) -> dict[str, int]:
@@ -127,17 +95,6 @@ def _settings(spec: Mapping[str, Any]) -> Iterator[str]:
         yield f"--arg {shlex.quote(str(text))}"
     for name, value in options.items() if isinstance(options, dict) else ():
         yield f"--option {shlex.quote(f'{name}={words.compact(value)}')}"
-
-
-def _system(spec: Mapping[str, Any]) -> System | None:
-    """Return the definition of the tested system, or None if it is an external program or is not installed."""
-    return None if spec.get("bin") else SYSTEMS.get(str(spec.get("system", RunSpec().system)))
-
-
-def _roles(spec: Mapping[str, Any]) -> Roles:
-    """Return the system's node role names, or the defaults if the system is not installed."""
-    system = _system(spec)
-    return LED if system is None else system.roles
 
 
 def commands(run: Run) -> list[tuple[str, str]]:
@@ -190,7 +147,7 @@ def _scheduled_kinds(faults: object) -> list[str]:
 
 def _cut_vertices(run: Run, config: Mapping[str, Any]) -> list[str]:
     """Return the cut vertices of the cluster's topology: the members whose loss would disconnect the others."""
-    system = _system(run.spec)
+    system = system_of(run.spec)
     return [] if system is None else list(system.cuts(tuple(run.nodes()), config))
 
 
@@ -232,3 +189,6 @@ def facts(run: Run, operations: Operations, means: Mapping[str, str]) -> list[tu
     if isinstance(options, dict) and options:
         rows.insert(-1, ("Options", words.shorten(words.compact(options), 300)))
     return rows
+
+
+__getattr__ = old_imports.attributes_of(__name__)

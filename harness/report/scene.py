@@ -12,14 +12,15 @@ import msgspec
 
 from checkers.record import TraceEvent
 from harness.diagnosis import words
-from harness.report.anomalies import UNDATED, View
-from harness.report.faults import Fault
-from harness.report.findings import Findings
-from harness.report.operations import Operation
-from harness.report.roles import LOOKS, Roles, Span
-from harness.report.rows import answered_by, end_time, history_indexes, operation_row, steps_on, trace_words
-from harness.report.suspected_faults import relevance_key
-from harness.report.suspicion import Suspicion
+from harness.diagnosis.event_words import trace_words
+from harness.diagnosis.faults import Fault
+from harness.diagnosis.findings import Findings
+from harness.diagnosis.incidents import UNDATED, Incident
+from harness.diagnosis.operations import Operation, answered_by, end_time, history_indexes, steps_on
+from harness.diagnosis.roles import LOOKS, Roles, Span
+from harness.diagnosis.suspected_faults import relevance_key
+from harness.diagnosis.suspicion import Suspicion
+from harness.report.rows import operation_row
 from nemeses.family import LIFE, MESSAGES, MOTION
 
 WIDTH, LEFT, RIGHT = 1180, 60, 204
@@ -166,24 +167,24 @@ _MESSAGES = {
 
 
 def scene(
-    view: View,
+    incident: Incident,
     operations: Mapping[int, Operation],
     events: Iterable[TraceEvent],
     found: Findings,
     epoch: str,
 ) -> Scene | None:
-    """Lay out the diagram of the nodes around the anomaly ``view``. Return None if the trace has no node roles."""
+    """Lay out the diagram of the nodes around ``incident``. Return None if the trace has no node roles."""
     faults, roles, labels, suspicion = found.faults, found.roles, found.labels, found.suspicion
     if not roles.lanes:
         return None
-    moment = view.damaged
-    start, stop = _time_window(view, faults, roles)
+    moment = incident.damaged
+    start, stop = _time_window(incident, faults, roles)
     step = suspicion.step
     # If the protocol violation that caused the anomaly is outside the time window, move the window there.
     if step is not None and not start <= step.time <= stop:
         moment = step.time
         start, stop = max(0, moment - BEFORE_NS), min(moment + AFTER_NS, roles.end)
-    elif step is not None and not view.lacking:
+    elif step is not None and not incident.lacking:
         moment = step.time
     causes = [event.time for event in suspicion.earlier]
     causes += [end_time(operations[index]) for index in suspicion.decisive if index in operations]
@@ -210,7 +211,7 @@ def scene(
         bars = [_fault_bar(fault, x_of) for fault in around if node in _rows_of(fault, found.blamed)]
         bars = _stack(bars[:FAULTS_MAX], y + BAR + 1)
         below = max([y + BAR, *(bar.y + LINE for bar in bars)])
-        marks = [_operation(o, x_of, view, suspicion) for o in own]
+        marks = [_operation(o, x_of, incident, suspicion) for o in own]
         placed = _stack(marks + _steps(node, suspicion, x_of, start, stop), below + 2)
         below = max([below, *(piece.y + LINE for piece in placed)])
         log = str(logs.get(node, ""))
@@ -228,24 +229,24 @@ def scene(
         arrows,
         ticks,
         x_of(moment),
-        bool(view.lacking) and moment == view.damaged,
+        bool(incident.lacking) and moment == incident.damaged,
         kinds,
         left_out,
     )
 
 
-def _time_window(view: View, faults: Sequence[Fault], roles: Roles) -> tuple[int, int]:
+def _time_window(incident: Incident, faults: Sequence[Fault], roles: Roles) -> tuple[int, int]:
     """Return the (start, stop) times in ns of the diagram: a window around the moment when the anomaly was caused."""
-    moment = view.damaged
+    moment = incident.damaged
     # The time of the cause is unknown for these anomaly types, so show the whole run.
-    if view.type in UNDATED and moment >= view.start:
+    if incident.type in UNDATED and moment >= incident.start:
         return 0, roles.end
-    start, stop = max(0, max(min(view.start, moment), moment - BEFORE_NS) - AFTER_NS), moment + AFTER_NS
-    if view.seen - moment <= (AFTERMATH_NS if view.type == "dead-key" else BEFORE_NS):
-        stop = max(stop, view.seen + AFTER_NS)
+    start, stop = max(0, max(min(incident.start, moment), moment - BEFORE_NS) - AFTER_NS), moment + AFTER_NS
+    if incident.seen - moment <= (AFTERMATH_NS if incident.type == "dead-key" else BEFORE_NS):
+        stop = max(stop, incident.seen + AFTER_NS)
     else:  # observed much later: extend the window to the end of the faults that may have caused the anomaly
-        ends = [fault.stop or view.seen for fault in faults if fault.active(moment, stop)]
-        stop = min(max([stop, *ends]) + AFTER_NS, view.seen, moment + AFTERMATH_NS)
+        ends = [fault.stop or incident.seen for fault in faults if fault.active(moment, stop)]
+        stop = min(max([stop, *ends]) + AFTER_NS, incident.seen, moment + AFTERMATH_NS)
     return start, min(stop, roles.end)
 
 
@@ -404,17 +405,19 @@ def _steps(node: str, suspicion: Suspicion, x_of: Callable[[int], int], start: i
     return marks[-EVENTS_MAX:]
 
 
-def _operation(operation: Operation, x_of: Callable[[int], int], view: View, suspicion: Suspicion) -> Piece:
+def _operation(
+    operation: Operation, x_of: Callable[[int], int], incident: Incident, suspicion: Suspicion
+) -> Piece:
     row = operation_row(operation, frozenset())
     x, end = x_of(operation.invoke.time), x_of(end_time(operation))
     what, label = row.what, row.label
-    if about := steps_on(operation, view.keys):
+    if about := steps_on(operation, incident.keys):
         what, label = "", ", ".join(about)
     key = f"key {row.key}{':' if label else ''}" if row.key else ""
     text = _label(" ".join(part for part in (what, key, label) if part))
     text += f" (answered by {other})" if (other := answered_by(operation)) else ""
     title = f"process {row.process}: {text}, {row.when}, {row.outcome}"
-    wrong = operation.invoke.index == view.wrong
+    wrong = operation.invoke.index == incident.wrong
     decides = not wrong and not suspicion.decisive.isdisjoint(history_indexes(operation))
     return Piece(x, 0, max(4, end - x), row.kind, text, title, wrong, decides)
 

@@ -54,7 +54,7 @@ def listing(root: Path, view: View, query: Query, found: Found, first: int, *, p
         else "",
     }
     if part:
-        return assets.render("found.html.j2", (), **values)
+        return assets.render("store_results.html.j2", (), **values)
     return assets.render(
         "store.html.j2",
         ("store.js",),
@@ -165,7 +165,7 @@ def folder(root: Path, path: Path) -> str:
     facts = [(head, shown[key]) for head, key in _FACTS if row is not None]
     smallest = f"{SHRUNK}/{PAGE}"
     return assets.render(
-        "folder.html.j2",
+        "store_directory.html.j2",
         (),
         name=_readable(str(name)),
         above=[

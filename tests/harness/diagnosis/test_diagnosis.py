@@ -8,8 +8,8 @@ import pytest
 
 from checkers.result import Anomaly
 from harness.report import run_report
+from tests.harness.diagnosis.test_headline import MS, NODES, Run, S, invalid
 from tests.harness.report.reader import Text
-from tests.harness.report.test_headline import MS, NODES, Run, S, invalid
 
 
 def picture(folder: Path) -> dict[str, str]:

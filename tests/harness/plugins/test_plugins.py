@@ -13,12 +13,12 @@ import msgspec
 import pytest
 
 from checkers.result import Result
+from harness.diagnosis.case import of_run
+from harness.diagnosis.faults import faults
 from harness.errors import UsageError
 from harness.planning.spec import RunSpec
-from harness.report.faults import faults
-from harness.report.folder import read
-from harness.report.run import _case as case
 from harness.running.run import Outcome, execute
+from harness.storage.run_directory import read
 from nemeses.fault import Fault
 from nemeses.schedule import Schedule
 from nodes.systems import RAFT, SYSTEMS, System, completed
@@ -128,7 +128,7 @@ TWICE = {
 
 def told(folder: Path) -> list[tuple[str, str, str]]:
     """Return what a run's report says of the family's faults: what they did, what was seen, whether they bit."""
-    found = faults(case(read(folder)))
+    found = faults(of_run(read(folder)))
     return [(f.phrase.clause, f.seen, f.bite) for f in found if f.family == "twice"]
 
 

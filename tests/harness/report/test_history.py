@@ -8,8 +8,9 @@ from checkers import check, history
 from checkers.columns import History
 from checkers.history import Op
 from checkers.result import Result
+from harness.diagnosis.operations import Operations
 from harness.report import history_report
-from harness.report.operations import Operations, rows
+from harness.report.history import timeline_rows
 from tests.harness.report import synthetic
 from tests.harness.report.reader import Text
 
@@ -122,8 +123,13 @@ def test_who_comes_after_an_unknown_outcome_has_the_row_of_who_went():
         (6, "invoke", "write", 4),
         (6, "ok", "write", 4),
     ]
-    assert rows(Operations(made(lines))) == {"0": 0, "1": 1, "6": 1}
-    assert rows(Operations(made([*lines, (7, "invoke", "read", None)]))) == {"0": 0, "1": 1, "6": 1, "7": 2}
+    assert timeline_rows(Operations(made(lines))) == {"0": 0, "1": 1, "6": 1}
+    assert timeline_rows(Operations(made([*lines, (7, "invoke", "read", None)]))) == {
+        "0": 0,
+        "1": 1,
+        "6": 1,
+        "7": 2,
+    }
 
 
 def test_of_clients_that_take_turns_all_are_still_seen_when_some_operations_are_left_out():

@@ -17,10 +17,12 @@ from checkers.columns import History
 from checkers.history import NEMESIS, Op
 from checkers.result import Anomaly, Result
 from harness.diagnosis import words
+from harness.diagnosis.operations import Operations
 from harness.errors import UsageError
-from harness.report import columns, folder, run_report
+from harness.report import columns, run_report
 from harness.report.assets import BYTES_MAX
-from harness.report.operations import Operations, rows
+from harness.report.history import timeline_rows
+from harness.storage import run_directory
 from nemeses.registry import FAMILIES
 from tests.harness.report import synthetic
 from tests.harness.report.reader import Text
@@ -268,11 +270,11 @@ def test_threads_and_nodes_of_another_versions_run_are_still_known(tmp_path):
     synthetic.make(tmp_path, "valid", 300, lanes=7)
     path = tmp_path / "run.yaml"
     path.write_text(path.read_text() + "a_field_of_the_future: {}\n")
-    run = folder.read(tmp_path)
+    run = run_directory.read(tmp_path)
     assert run.lanes() == 7
     assert run.nodes() == list(synthetic.NODES)
     path.unlink()
-    run = folder.read(tmp_path)
+    run = run_directory.read(tmp_path)
     assert run.lanes() == len({op.process for op in run.history if op.process != NEMESIS})
     assert run.nodes() == list(synthetic.NODES)
 
@@ -353,7 +355,7 @@ def _varints(data):
 def fit(ops, extra, budget, witnesses):
     """Return ``columns.fit`` for ops whose processes each have their own row in the timeline."""
     operations = Operations(History.from_ops(ops))
-    return columns.fit(operations, rows(operations), extra, budget, witnesses)
+    return columns.fit(operations, timeline_rows(operations), extra, budget, witnesses)
 
 
 def test_columns_hold_every_op():

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from pathlib import Path
 
+from harness.diagnosis.console import run_headline
 from harness.planning.spec import RunSpec
-from harness.report.run import run_headline
 from harness.shrinking.candidates import reseeded, smallest, weaker_faults
 from harness.shrinking.search import fails
 from nemeses.fault import Fault

@@ -8,8 +8,8 @@ from collections.abc import Sequence
 import msgspec
 
 from harness.diagnosis import words
-from harness.report.faults import Fault
-from harness.report.roles import Roles
+from harness.diagnosis.faults import Fault
+from harness.diagnosis.roles import Roles
 
 NEAR_MAX = 2
 """if no fault is proved to be the cause, at most this many of the faults in force at the time of the damage are

@@ -16,8 +16,8 @@ import checkers.faults
 import checkers.runs.bite
 from checkers.result import Result
 from harness.diagnosis import words
-from harness.report.case import Case
-from harness.report.operations import of_nemesis
+from harness.diagnosis.case import Case
+from harness.diagnosis.operations import of_nemesis
 from nemeses import registry
 from nemeses.family import Words
 from nemeses.words import Phrase, mapping

@@ -3,23 +3,23 @@
 from __future__ import annotations
 
 from harness.diagnosis import words
-from harness.report.anomalies import View
-from harness.report.roles import LOOKS
-from harness.report.suspicion import Evidence, Suspicion
+from harness.diagnosis.incidents import Incident
+from harness.diagnosis.roles import LOOKS
+from harness.diagnosis.suspicion import Evidence, Suspicion
 
 POLL_NS = 250_000_000
 """Roles of foreign systems are polled, so a member may lead for this long before the trace says so."""
 
 
-def from_leadership(view: View, run: Evidence) -> Suspicion | None:
+def from_leadership(incident: Incident, run: Evidence) -> Suspicion | None:
     """Attribute the anomaly to a stale leader returning from a crash or pause, or to two simultaneous leaders.
 
     Return None if neither occurred.
     """
-    moment = min(view.seen, run.roles.end - 1)
+    moment = min(incident.seen, run.roles.end - 1)
     for node in _leaders(run, moment, moment + POLL_NS):
         for away in reversed(run.roles.lanes[node]):
-            if LOOKS[away.role] not in ("down", "paused") or not view.start <= away.stop <= moment:
+            if LOOKS[away.role] not in ("down", "paused") or not incident.start <= away.stop <= moment:
                 continue
             if others := _leaders(run, away.start, away.stop - 1):
                 return Suspicion(

@@ -14,40 +14,39 @@ from checkers.columns import INVOKE
 from checkers.record import TraceEvent
 from checkers.requests import deed
 from harness.diagnosis import words
-from harness.report import folder
-from harness.report.anomalies import MISREADS, UNDATED, View
-from harness.report.faults import Fault
-from harness.report.operations import Operation
-from harness.report.roles import LOOKS
-from harness.report.rows import answered_by, end_time, steps_on
-from harness.report.suspicion import Evidence, Suspicion
-from harness.report.wrong_steps import STALE_LEADER, first_sentence
+from harness.diagnosis.faults import Fault
+from harness.diagnosis.incidents import MISREADS, UNDATED, Incident
+from harness.diagnosis.operations import Operation, answered_by, end_time, steps_on
+from harness.diagnosis.protocol_violations import STALE_LEADER, first_sentence
+from harness.diagnosis.roles import LOOKS
+from harness.diagnosis.suspicion import Evidence, Suspicion
+from harness.storage import run_directory
 
 REPEATED = "A request that arrives twice is executed twice."
 
 
-def from_answer(view: View, run: Evidence) -> Suspicion | None:
+def from_answer(incident: Incident, run: Evidence) -> Suspicion | None:
     """Diagnose an anomaly from its wrong response to a client. Return None if no known pattern matches."""
-    wrong = None if view.wrong is None else run.operations.get(view.wrong)
-    if wrong is None or wrong.complete is None or not view.answered or view.type in MISREADS:
+    wrong = None if incident.wrong is None else run.operations.get(incident.wrong)
+    if wrong is None or wrong.complete is None or not incident.answered or incident.type in MISREADS:
         return None
-    if {view.kind, view.type} & {"counter-overshoot", "counter-undershoot"}:
-        return _diagnose_counter(view, run)
-    if view.type in UNDATED:
-        return _diagnose_balances(view, run)
-    found = {o.invoke.index: o for index in view.ops if (o := run.operations.get(index)) is not None}
+    if {incident.kind, incident.type} & {"counter-overshoot", "counter-undershoot"}:
+        return _diagnose_counter(incident, run)
+    if incident.type in UNDATED:
+        return _diagnose_balances(incident, run)
+    found = {o.invoke.index: o for index in incident.ops if (o := run.operations.get(index)) is not None}
     others = [o for o in found.values() if o is not wrong]
     value = _value_read(wrong)
     source = next((o for o in others if value is not None and _value_written(o) == value), None)
     if source is not None and source.complete is not None and source.complete.type == "fail":
-        return _diagnose_dirty_read(view, wrong, source, run)
+        return _diagnose_dirty_read(incident, wrong, source, run)
     missed = max((o for o in others if _replaces(o, value, wrong)), key=end_time, default=None)
     if missed is None or missed.complete is None:
         return None
     decisive = frozenset({wrong.invoke.index, missed.invoke.index})
     if source is not None and (again := _logged_again(source, run)):
         who = run.suspects([again[0]], again[1])
-        how = f"{_describe_retry(source)}, the second time after {_describe_write(missed, view)}."
+        how = f"{_describe_retry(source)}, the second time after {_describe_write(missed, incident)}."
         return Suspicion(
             how=how,
             who=who,
@@ -55,22 +54,22 @@ def from_answer(view: View, run: Evidence) -> Suspicion | None:
             nodes=frozenset({again[0]}),
             decisive=decisive | {source.invoke.index},
         )
-    if source is not None and view.kind.startswith("resurrected"):
-        newer = _describe_write(missed, view)
+    if source is not None and incident.kind.startswith("resurrected"):
+        newer = _describe_write(missed, incident)
         return Suspicion(
             how=f"Either {newer} was undone, or {deed(source.invoke)} took effect again after it.",
             defect="A request is executed twice, or an acknowledged write is taken back.",
             decisive=decisive | {source.invoke.index},
         )
-    return _diagnose_stale_read(view, wrong, missed, run, decisive)
+    return _diagnose_stale_read(incident, wrong, missed, run, decisive)
 
 
-def from_clock(view: View, faults: Sequence[Fault], run: Evidence) -> Suspicion | None:
+def from_clock(incident: Incident, faults: Sequence[Fault], run: Evidence) -> Suspicion | None:
     """Diagnose a write that won over a later one while a clock was wrong. Return None if there is no such write."""
     clocks = [fault for fault in faults if fault.family == "clock"]
     if not clocks or run.roles.leaders:  # a leader orders writes by its log
         return None
-    cited = {o.invoke.index: o for index in view.ops if (o := run.operations.get(index))}.values()
+    cited = {o.invoke.index: o for index in incident.ops if (o := run.operations.get(index))}.values()
     for read, old in product(cited, cited):
         value = _value_read(read)
         if value is None or _value_written(old) != value:
@@ -101,10 +100,10 @@ def _clock_offset(write: Operation, clocks: Sequence[Fault]) -> int:
     return sum(offset for f in active if isinstance(offset := f.detail.get("offset_ns"), int))
 
 
-def _diagnose_balances(view: View, run: Evidence) -> Suspicion:
+def _diagnose_balances(incident: Incident, run: Evidence) -> Suspicion:
     """Diagnose wrong final balances. Suspect the leaders that went down, not the node that served the read."""
-    how = " ".join(first_sentence(part) for part in view.explanation[:2])
-    restarted = [node for node in run.roles.lanes if run.was_down(node, 0, view.seen)]
+    how = " ".join(first_sentence(part) for part in incident.explanation[:2])
+    restarted = [node for node in run.roles.lanes if run.was_down(node, 0, incident.seen)]
     if not restarted:
         return Suspicion(
             how=how, defect="An acknowledged transfer is lost, or a transfer takes effect twice."
@@ -123,13 +122,13 @@ def _diagnose_balances(view: View, run: Evidence) -> Suspicion:
     )
 
 
-def _diagnose_counter(view: View, run: Evidence) -> Suspicion:
+def _diagnose_counter(incident: Incident, run: Evidence) -> Suspicion:
     """Diagnose a wrong counter value. The node that served the read is not blamed, as the error may be another
     node's.
     """
-    how = first_sentence(view.explanation[0]) if view.explanation else ""
+    how = first_sentence(incident.explanation[0]) if incident.explanation else ""
     extra = _unrequested_update(run)
-    if extra is None or extra.time > view.seen:
+    if extra is None or extra.time > incident.seen:
         return Suspicion(how=how, defect="An update is lost, applied late, or counted more than once.")
     return Suspicion(
         how=f"At {words.seconds(extra.time)} s {extra.node} counted more updates than clients had sent it. {how}",
@@ -151,7 +150,7 @@ def _unrequested_update(run: Evidence) -> TraceEvent | None:
             for node in {invoke.node, history[max(begin, end)].node}:
                 requests.setdefault(node, []).append(invoke.time)
     updates: Counter[str] = Counter()
-    for event in folder.trace(run.case.trace, frozenset({"update"}), frozenset(), []):
+    for event in run_directory.trace(run.case.trace, frozenset({"update"}), frozenset(), []):
         if event.data.get("value") == 0:  # the workload's setup adds 0, which the history does not record
             continue
         updates[event.node] += 1
@@ -160,12 +159,12 @@ def _unrequested_update(run: Evidence) -> TraceEvent | None:
     return None
 
 
-def _diagnose_dirty_read(view: View, wrong: Operation, source: Operation, run: Evidence) -> Suspicion:
+def _diagnose_dirty_read(incident: Incident, wrong: Operation, source: Operation, run: Evidence) -> Suspicion:
     """Diagnose a dirty read: the write ``source`` was reported as failed, but ``wrong`` observed its value."""
     node = answered_by(source) or source.invoke.node or ""
-    response = _describe_response(wrong, view)
+    response = _describe_response(wrong, incident)
     return Suspicion(
-        how=f"{node or 'The system'} refused {deed(source.invoke)}, and {view.answered[0]} {response}.",
+        how=f"{node or 'The system'} refused {deed(source.invoke)}, and {incident.answered[0]} {response}.",
         who=run.suspects([node], end_time(source)) if node else "",
         defect="A write that was refused takes effect all the same, or is read before it is undone (dirty read).",
         nodes=frozenset({node}),
@@ -174,12 +173,12 @@ def _diagnose_dirty_read(view: View, wrong: Operation, source: Operation, run: E
 
 
 def _diagnose_stale_read(
-    view: View, wrong: Operation, missed: Operation, run: Evidence, decisive: frozenset[int]
+    incident: Incident, wrong: Operation, missed: Operation, run: Evidence, decisive: frozenset[int]
 ) -> Suspicion:
     """Explain why the node that served the read ``wrong`` did not know of the earlier write ``missed``."""
-    node, seen = view.answered[0], min(end_time(wrong), run.roles.end - 1)
+    node, seen = incident.answered[0], min(end_time(wrong), run.roles.end - 1)
     writer = str(missed.complete.node or missed.invoke.node) if missed.complete is not None else ""
-    what, answer = _describe_write(missed, view), _describe_response(wrong, view)
+    what, answer = _describe_write(missed, incident), _describe_response(wrong, incident)
     leader = run.roles.leader(seen)
     own = next((s for s in run.roles.lanes.get(node, ()) if s.start <= seen < s.stop), None)
     suspect = node
@@ -196,7 +195,7 @@ def _diagnose_stale_read(
             f"{node} still took itself for the {run.leader}, and {answer}."
         )
         defect = STALE_LEADER
-    elif run.was_down(writer, end_time(missed), seen) and (writer == node or view.kind == "lost write"):
+    elif run.was_down(writer, end_time(missed), seen) and (writer == node or incident.kind == "lost write"):
         how = f"{writer} had acknowledged {what}, and was restarted; after that {node} {answer}."
         defect, suspect = "A write is acknowledged before it is safe on disk.", writer
     elif writer != node:
@@ -254,7 +253,7 @@ def _logged_again(operation: Operation, run: Evidence) -> tuple[str, int] | None
     own = (history.process == invoke.process) & (history.type == INVOKE) & (history.index <= invoke.index)
     identity = f"c{invoke.process}:{int(np.count_nonzero(own))}"
     first: dict[str, int] = {}
-    for event in folder.trace(run.case.trace, frozenset({"append"}), frozenset(), []):
+    for event in run_directory.trace(run.case.trace, frozenset({"append"}), frozenset(), []):
         for at, entry in enumerate(_entries(event.data), event.data.get("index", 0)):
             if identity in entry and first.setdefault(event.node, at) != at:
                 return event.node, event.time
@@ -277,16 +276,16 @@ def _describe_retry(operation: Operation) -> str:
     return f"{what[:1].upper()}{what[1:]} was sent again and executed twice"
 
 
-def _describe_write(operation: Operation, view: View) -> str:
+def _describe_write(operation: Operation, incident: Incident) -> str:
     """Describe a write briefly. For a transaction, include only the accesses to keys involved in the anomaly."""
-    steps = steps_on(operation, view.keys)
+    steps = steps_on(operation, incident.keys)
     return words.shorten(", ".join(steps) if steps else deed(operation.invoke), 90)
 
 
-def _describe_response(operation: Operation, view: View) -> str:
+def _describe_response(operation: Operation, incident: Incident) -> str:
     """Say what the wrong answer was, as in ``answered a read of key 3 with 7``."""
     invoke, complete = operation.invoke, operation.complete
-    if steps := steps_on(operation, view.keys):
+    if steps := steps_on(operation, incident.keys):
         return f"answered {words.shorten(', '.join(steps), 90)}"
     if invoke.f == "read" and complete is not None:
         return f"answered a read with {words.shorten(words.compact(complete.value), 60)}"

@@ -9,8 +9,8 @@ import numpy as np
 from checkers.columns import INVOKE, NEMESIS, OK, History
 from checkers.result import Anomaly
 from harness.diagnosis import words
-from harness.report.faults import Fault
-from harness.report.operations import Operations
+from harness.diagnosis.faults import Fault
+from harness.diagnosis.operations import Operation, Operations
 
 BEFORE, AFTER = 2, 6
 """The number of operations to show before and after the start of an outage."""
@@ -44,15 +44,18 @@ def silent_since(history: History, anomaly: Anomaly, faults: Sequence[Fault]) ->
     return min((f.start for f in faults if f.start is not None and last < f.start <= noticed), default=last)
 
 
-def around(operations: Operations, moment: int) -> list[int]:
-    """Return the history indexes of the few operations that completed just before and just after ``moment``."""
+def around(operations: Operations, moment: int) -> list[Operation]:
+    """Return the few operations that completed just before and just after ``moment``."""
     history = operations.history
     done = np.flatnonzero(operations.end >= 0)
     ends = history.time[operations.end[done]]
     order = np.argsort(ends, kind="stable")
     at = int(np.searchsorted(ends[order], moment, side="right"))
     chosen = done[order[max(0, at - BEFORE) : at + AFTER]]
-    return sorted(history.index[operations.begin[chosen]].tolist())
+    return [
+        Operation(history[operations.begin.item(n)], history[operations.end.item(n)])
+        for n in sorted(chosen.tolist())
+    ]
 
 
 def _matching_lines(history: History, field: str, name: object) -> np.ndarray[tuple[int], np.dtype[np.bool_]]:

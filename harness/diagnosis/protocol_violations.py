@@ -12,11 +12,11 @@ import msgspec
 from checkers.record import TraceEvent
 from checkers.requests import ENTRIES
 from checkers.result import Anomaly
-from harness.diagnosis import words
+from harness.diagnosis import log_replicas, words
+from harness.diagnosis.incidents import Incident
 from harness.diagnosis.severity import worst_first
-from harness.report import folder, logs
-from harness.report.anomalies import View
-from harness.report.suspicion import Evidence, Suspicion
+from harness.diagnosis.suspicion import Evidence, Suspicion
+from harness.storage import run_directory
 
 CHARS_MAX = 300
 """length limit for the checker's own explanation"""
@@ -41,7 +41,7 @@ class _Step(NamedTuple):
         return [str(node) for node in named] if isinstance(named, list) else [str(named)]
 
 
-def first_wrong_step(worst: View, run: Evidence) -> Suspicion | None:
+def first_wrong_step(worst: Incident, run: Evidence) -> Suspicion | None:
     """Diagnose ``worst`` from the earliest protocol violation that precedes it. Return None if there is none."""
     found = worst_first(run.case.results)
     all_anomalies = [anomaly for _, anomaly in found]
@@ -139,7 +139,7 @@ def _not_durable(step: _Step, run: Evidence) -> Suspicion:
         how = f"{event.node} had acknowledged {entry}, and came back from its restart without it."
         defect = "An entry is acknowledged before it is safe on disk, or dropped when the log is read again."
         return _suspect(step, run, how, defect)
-    stored, unsynced, removed = logs.copies(
+    stored, unsynced, removed = log_replicas.copies(
         step.anomaly.data["index"], step.anomaly.data.get("term"), event, run
     )
     holders = f" (only {words.listing(stored)})" if stored else ""
@@ -147,7 +147,7 @@ def _not_durable(step: _Step, run: Evidence) -> Suspicion:
     nodes = [append.node for append in unsynced]
     if nodes:
         how += f" {words.listing(nodes)} had it in the log, but had not synced it yet."
-    members = [e.data["voters"] for e in logs.before(event, run, "members") if e.node == event.node]
+    members = [e.data["voters"] for e in log_replicas.before(event, run, "members") if e.node == event.node]
     voters = set(members[-1] if members else run.case.nodes)
     if nodes and 2 * len(voters & {*stored, *nodes}) > len(voters):
         suspects = sorted({*nodes, event.node})
@@ -188,7 +188,7 @@ def _executed_twice(step: _Step, run: Evidence) -> Suspicion:
 def _own_appends(step: _Step, run: Evidence) -> list[TraceEvent]:
     """Return the earlier log ``append`` events of the node that committed the protocol violation ``step``."""
     last = step.events[-1]
-    return [event for event in logs.before(last, run, "append") if event.node == last.node]
+    return [event for event in log_replicas.before(last, run, "append") if event.node == last.node]
 
 
 def _voted_for_outdated(step: _Step, run: Evidence) -> Suspicion:
@@ -273,7 +273,7 @@ def _refutation(member: str, since: int, run: Evidence) -> TraceEvent | None:
     """
     if run.case.trace is None:
         return None
-    events = folder.trace(run.case.trace, frozenset({"member", "started"}), frozenset(), [])
+    events = run_directory.trace(run.case.trace, frozenset({"member", "started"}), frozenset(), [])
     own = (e for e in events if e.node == member and e.data.get("member", member) == member)
     claims = (
         event

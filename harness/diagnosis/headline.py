@@ -13,15 +13,16 @@ import msgspec
 
 from checkers.result import Result
 from harness.diagnosis import words
+from harness.diagnosis.case import Case
+from harness.diagnosis.faults import Fault
+from harness.diagnosis.findings import Findings, is_first
+from harness.diagnosis.guarantees import promise
+from harness.diagnosis.incidents import UNDATED, Incident, count_of_type
+from harness.diagnosis.outages import SILENCES
 from harness.diagnosis.severity import signs, worst_first
-from harness.report.anomalies import UNDATED, View, count_of_type, sentence, sentences
-from harness.report.case import Case
-from harness.report.faults import Fault
-from harness.report.findings import Findings, is_first
-from harness.report.silence import SILENCES
-from harness.report.suspected_faults import describe_fault
-from harness.report.suspicion import Suspicion
-from harness.report.verdict import promise
+from harness.diagnosis.suspected_faults import describe_fault
+from harness.diagnosis.suspicion import Suspicion
+from harness.diagnosis.words import sentence, sentences
 
 KINDS_MAX = 3
 """The maximum number of anomaly types listed in the summary."""
@@ -70,11 +71,11 @@ class Headline(msgspec.Struct):
 
 def headline(case: Case, found: Findings) -> Headline | None:
     """Summarize a failed run. Return None if it did not fail or has no anomalies."""
-    if case.verdict != "invalid" or not found.views:
+    if case.verdict != "invalid" or not found.incidents:
         return None
     return Headline(
-        promise(worst_first(case.results)[0][0], found.views[0].type),
-        _describe_anomalies(case, found.views),
+        promise(worst_first(case.results)[0][0], found.incidents[0].type),
+        _describe_anomalies(case, found.incidents),
         _cause(case, found),
         found.suspicion,
         case.defect,
@@ -99,15 +100,15 @@ def missed_target_warnings(faults: Sequence[Fault]) -> list[str]:
 # --- describing the extent of an anomaly --------------------------------------------------------------------
 
 
-def _describe_anomalies(case: Case, views: Sequence[View]) -> list[str]:
+def _describe_anomalies(case: Case, incidents: Sequence[Incident]) -> list[str]:
     found = worst_first(case.results)
     traced = bool(found[0][1].trace_indexes) and not found[0][1].op_indexes
     descriptions = []
     for sign in signs(case.results):
         result = next(r for r, a in found if f"{r.checker}:{a.type}" == sign)
-        view = next((v for v in views if f"{v.checker}:{v.type}" == sign), None)
-        if view is not None:
-            descriptions.append(_describe_extent(result, view))
+        incident = next((v for v in incidents if f"{v.checker}:{v.type}" == sign), None)
+        if incident is not None:
+            descriptions.append(_describe_extent(result, incident))
     descriptions = list(dict.fromkeys(descriptions))
     if case.is_run and traced:
         descriptions[0] += "; clients saw no wrong answer"
@@ -117,28 +118,28 @@ def _describe_anomalies(case: Case, views: Sequence[View]) -> list[str]:
     )
 
 
-def _describe_extent(result: Result, view: View) -> str:
+def _describe_extent(result: Result, incident: Incident) -> str:
     """Describe an anomaly type and its extent, as in ``4 of 734 acknowledged elements are lost``."""
-    size = _EXTENT_FORMATTERS.get((result.checker, view.type))
-    if size is not None and (text := size(result, view)):
+    size = _EXTENT_FORMATTERS.get((result.checker, incident.type))
+    if size is not None and (text := size(result, incident)):
         return text
-    lead = view.meaning or _first_sentence(result, view.type) or view.type
-    n = count_of_type(result, view.type)
+    lead = incident.meaning or _first_sentence(result, incident.type) or incident.type
+    n = count_of_type(result, incident.type)
     # With several anomalies of this type, use the generic description instead of the first one's details.
     if n > 1:
-        lead = words.meaning(view.kind) or words.meaning(view.type) or lead
+        lead = words.meaning(incident.kind) or words.meaning(incident.type) or lead
     if result.checker == "linearizability":
         keys = result.coverage.get("keys")
         if n > 1 and isinstance(keys, int):
-            kinds = {a.data.get("kind") for a in result.anomalies if a.type == view.type}
+            kinds = {a.data.get("kind") for a in result.anomalies if a.type == incident.type}
             of_keys = f"on {n:,} of {words.count(keys, 'key')}"
             return (
                 f"{of_keys}, {lead}"
                 if len(kinds) == 1
                 else f"answers {of_keys} cannot be right; the first: {lead}"
             )
-    if view.key and n == 1:
-        return f"on key {view.key}, {lead.removeprefix(f'key {view.key}: ')}"
+    if incident.key and n == 1:
+        return f"on key {incident.key}, {lead.removeprefix(f'key {incident.key}: ')}"
     return lead if n < 2 else f"{lead}, in {n:,} cases"
 
 
@@ -148,7 +149,7 @@ def _first_sentence(result: Result, kind: str) -> str:
     return sentences(text)[0].rstrip(".") if text.strip() else ""
 
 
-def _describe_loss(result: Result, view: View) -> str:
+def _describe_loss(result: Result, incident: Incident) -> str:
     """Describe how many of a set's elements were lost, or return an empty string if the checker gave no counts."""
     lost, stable = result.coverage.get("lost"), result.coverage.get("stable")
     if not isinstance(lost, int) or not isinstance(stable, int):
@@ -159,19 +160,19 @@ def _describe_loss(result: Result, view: View) -> str:
     # that no node holds are reported first.
     partly = next((a.data.get("had") for a in result.anomalies if a.type == "lost"), None)
     fate = f"{is_} missing on some members" if partly else f"{is_} lost"
-    if view.was_read:
+    if incident.was_read:
         return f"{lost:,} of {words.count(all_, 'element')} that were acknowledged or read {fate}"
     return f"{lost:,} of {words.count(all_, 'acknowledged element')} {fate}"
 
 
-def _describe_outage(result: Result, _: View) -> str:
+def _describe_outage(result: Result, _: Incident) -> str:
     asked = result.coverage.get("invoked_since_heal")
     if not isinstance(asked, int) or asked < 2 or result.coverage.get("answered_since_heal"):
         return ""
     return f"none of the last {words.count(asked, 'operation')} succeeded, though every fault was healed"
 
 
-_EXTENT_FORMATTERS: dict[tuple[str, str], Callable[[Result, View], str]] = {
+_EXTENT_FORMATTERS: dict[tuple[str, str], Callable[[Result, Incident], str]] = {
     ("set-full", "lost"): _describe_loss,
     ("progress", "no-progress-after-heal"): _describe_outage,
 }
@@ -184,32 +185,34 @@ _EXTENT_FORMATTERS: dict[tuple[str, str], Callable[[Result, View], str]] = {
 def _cause(case: Case, found: Findings) -> str:
     if not case.is_timed:
         return ""
-    view, faults = found.views[0], found.faults
-    when = words.span(view.start, view.stop)
+    incident, faults = found.incidents[0], found.faults
+    when = words.span(incident.start, incident.stop)
     if not (faults or case.is_run):
         return f"This was at {when}."
     if not faults:
         return "No fault led to it: the run fails without any."
-    descriptions = [describe_fault(fault, found.roles) for fault in view.suspects]
+    descriptions = [describe_fault(fault, found.roles) for fault in incident.suspects]
     if case.is_smallest:
         return _proven_cause(descriptions)
-    if found.blamed != view.suspects:
+    if found.blamed != incident.suspects:
         return f"Left after shrinking: {'; '.join(describe_fault(fault, found.roles) for fault in found.blamed)}."
-    earlier = [fault for fault in faults if fault.active(0, view.seen)]
-    if earlier and view.type in UNDATED and found.suspicion.step is None:
+    earlier = [fault for fault in faults if fault.active(0, incident.seen)]
+    if earlier and incident.type in UNDATED and found.suspicion.step is None:
         families = Counter(fault.family for fault in earlier)
         counts = words.listing([words.count(n, f"{family} fault") for family, n in families.items()])
         latest = describe_fault(max(earlier, key=lambda fault: fault.start or 0), found.roles)
         return f"Only the final reads show it, so any fault may be the cause: {counts}. The last: {latest}."
     if not descriptions:
         when = (
-            f"{words.seconds(view.damaged)} s" if view.type in SILENCES or view.damaged < view.start else when
+            f"{words.seconds(incident.damaged)} s"
+            if incident.type in SILENCES or incident.damaged < incident.start
+            else when
         )
-        gaps = [fault.gap(view.damaged) for fault in earlier if fault.active(0, view.damaged)]
+        gaps = [fault.gap(incident.damaged) for fault in earlier if fault.active(0, incident.damaged)]
         ended = f"; the last one had ended {words.duration(min(gaps))} before" if gaps else ""
         return f"No fault was in force then, at {when}{ended}."
-    moment, last = view.damaged, view.suspects[0]
-    if view.type in SILENCES:
+    moment, last = incident.damaged, incident.suspects[0]
+    if incident.type in SILENCES:
         order = "after" if last.stop is not None and last.stop < moment else "when"
         return f"Since {words.seconds(moment)} s, {order} {descriptions[0]}."
     if not last.gap(moment):
@@ -218,7 +221,7 @@ def _cause(case: Case, found: Findings) -> str:
         # The responsible fault may start after ``moment``: it can destroy an earlier, unreplicated write.
         order = "before" if (last.start or 0) > moment else "after"
         text = f"at {words.seconds(moment)} s, {order} {descriptions[0]}"
-    return f"It began {text}." if is_first(found.views) else f"{text[:1].upper()}{text[1:]}."
+    return f"It began {text}." if is_first(found.incidents) else f"{text[:1].upper()}{text[1:]}."
 
 
 def _caveat(case: Case, found: Findings) -> str:

@@ -16,9 +16,9 @@ from checkers import check, read_history
 from checkers.columns import columnar
 from checkers.faults import faults
 from checkers.runs import earlier
-from harness.report.case import Case
-from harness.report.faults import faults as told
-from harness.report.operations import Operations
+from harness.diagnosis.case import Case
+from harness.diagnosis.faults import faults as told
+from harness.diagnosis.operations import Operations
 from nemeses.registry import FAMILIES
 
 STORED = Path(__file__).parent / "earlier"
@@ -36,17 +36,7 @@ def test_the_verdict_on_its_faults_is_what_it_was() -> None:
 
 def test_its_faults_are_told_as_they_were() -> None:
     ops = columnar(read_history(STORED / "history.jsonl"))
-    case = Case(
-        title="",
-        operations=Operations(ops),
-        results=[],
-        verdict="",
-        rows={},
-        nodes=["n0", "n1", "n2", "n3"],
-        commands=[],
-        facts=[],
-        notes=[],
-    )
+    case = Case(operations=Operations(ops), results=[], verdict="", nodes=["n0", "n1", "n2", "n3"])
     found = [
         {"number": f.number, "bite": f.bite, "clause": f.phrase.clause, "what": f.what, "seen": f.seen}
         for f in told(case)

@@ -8,9 +8,9 @@ import msgspec
 
 from checkers.record import TraceEvent
 from harness.diagnosis import words
-from harness.report.case import Case
-from harness.report.operations import Operation
-from harness.report.roles import LOOKS, Roles, Span
+from harness.diagnosis.case import Case
+from harness.diagnosis.operations import Operation
+from harness.diagnosis.roles import LOOKS, Roles, Span
 
 
 class Suspicion(msgspec.Struct, kw_only=True):

@@ -7,13 +7,14 @@ from collections.abc import Sequence
 import msgspec
 
 from harness.diagnosis import words
-from harness.report.anomalies import View
-from harness.report.leadership import from_leadership
-from harness.report.roles import LOOKS
-from harness.report.silence import SILENCES
-from harness.report.suspicion import Evidence, Suspicion
-from harness.report.wrong_answers import REPEATED
-from harness.report.wrong_steps import first_sentence
+from harness.diagnosis.conflicting_leaders import from_leadership
+from harness.diagnosis.incidents import Incident
+from harness.diagnosis.operations import contacted_node, error_of
+from harness.diagnosis.outages import SILENCES
+from harness.diagnosis.protocol_violations import first_sentence
+from harness.diagnosis.roles import LOOKS
+from harness.diagnosis.suspicion import Evidence, Suspicion
+from harness.diagnosis.wrong_responses import REPEATED
 
 LATER_NS = 30_000_000_000
 """An election may explain why a write was lost. One that came later than this after the write is not considered."""
@@ -23,42 +24,45 @@ UNANSWERED_MIN = 3
 """a node that leaves this many messages without a reply counts as silent"""
 
 
-def fallback_suspicion(view: View, run: Evidence, *, is_first: bool = False) -> Suspicion:
+def fallback_suspicion(incident: Incident, run: Evidence, *, is_first: bool = False) -> Suspicion:
     """Blame the node that gave the wrong response, acknowledged the lost write, or stopped responding.
 
-    ``is_first`` is true if ``view`` is the earliest of several similar anomalies; it only affects the wording.
+    ``is_first`` is true if ``incident`` is the earliest of several similar anomalies; it only affects the wording.
     """
-    if view.type in SILENCES:
-        return _diagnose_outage(view, run)
-    moment = min(view.damaged if view.lacking else view.seen, run.roles.end - 1)
-    if not view.answered:
-        if not (view.marks and view.explanation):
+    if incident.type in SILENCES:
+        return _diagnose_outage(incident, run)
+    moment = min(incident.damaged if incident.lacking else incident.seen, run.roles.end - 1)
+    if not incident.answered:
+        if not (incident.marks and incident.explanation):
             return Suspicion()
-        last = max(view.marks)[1]
-        guilty = sorted({node for _, node in view.marks}) if view.type == "disagreement" else [last]
-        how = f"{first_sentence(view.explanation[0])}{_term_regression(view, run)}"
-        cited = [event for event in run.events if event.index in view.events]
-        return Suspicion(how=how, who=run.suspects(guilty, moment), nodes=frozenset(guilty), earlier=cited)
-    who = run.suspects(view.answered, moment)
-    rival = _newer_leader_clause(view.answered, moment, run)
-    if view.lacking:
-        return _diagnose_loss(view, run, who, rival, is_first=is_first)
-    if view.wrong is None:
-        found = from_leadership(view, run) or Suspicion(how=f"It was seen at {who}{rival}.")
-        evidence = [first_sentence(part) for part in view.explanation[:1] if view.ring is None]
-        return msgspec.structs.replace(
-            found, how=" ".join([*evidence, found.how]), decisive=frozenset(view.ops)
+        last = max(incident.marks)[1]
+        guilty = sorted({node for _, node in incident.marks}) if incident.type == "disagreement" else [last]
+        how = f"{first_sentence(incident.explanation[0])}{_term_regression(incident, run)}"
+        return Suspicion(
+            how=how, who=run.suspects(guilty, moment), nodes=frozenset(guilty), earlier=incident.events
         )
-    nodes = frozenset(view.answered)
-    if view.type in _MISREAD_DIAGNOSES and view.written:
-        led, taker = run.roles.leader(view.start), words.listing(view.written)
-        leader = led[0] if led is not None and led[0] not in view.written else ""
+    who = run.suspects(incident.answered, moment)
+    rival = _newer_leader_clause(incident.answered, moment, run)
+    if incident.lacking:
+        return _diagnose_loss(incident, run, who, rival, is_first=is_first)
+    if incident.wrong is None:
+        found = from_leadership(incident, run) or Suspicion(how=f"It was seen at {who}{rival}.")
+        evidence = [
+            first_sentence(part) for part in incident.explanation[:1] if "cycle" not in incident.anomaly.data
+        ]
+        return msgspec.structs.replace(
+            found, how=" ".join([*evidence, found.how]), decisive=frozenset(incident.ops)
+        )
+    nodes = frozenset(incident.answered)
+    if incident.type in _MISREAD_DIAGNOSES and incident.written:
+        led, taker = run.roles.leader(incident.start), words.listing(incident.written)
+        leader = led[0] if led is not None and led[0] not in incident.written else ""
         taken = f"{taker} while {leader} was {run.leader}" if leader else taker
-        how, defect = _MISREAD_DIAGNOSES[view.type]
-        suspects = [leader] if leader else view.written
+        how, defect = _MISREAD_DIAGNOSES[incident.type]
+        suspects = [leader] if leader else incident.written
         return Suspicion(
             how=how.format(taken, who),
-            who=run.suspects(suspects, view.start),
+            who=run.suspects(suspects, incident.start),
             defect=defect,
             nodes=frozenset(suspects),
         )
@@ -83,13 +87,15 @@ that served the read.
 """
 
 
-def _diagnose_loss(view: View, run: Evidence, who: str, rival: str, *, is_first: bool) -> Suspicion:
+def _diagnose_loss(incident: Incident, run: Evidence, who: str, rival: str, *, is_first: bool) -> Suspicion:
     what = "The first of them" if is_first else "It"
-    missing = "no member" if set(view.lacking) >= set(run.roles.lanes) else words.listing(view.lacking)
+    missing = (
+        "no member" if set(incident.lacking) >= set(run.roles.lanes) else words.listing(incident.lacking)
+    )
     had = "had" if missing == "no member" else "did not have"
-    known = "was read at" if view.was_read else "was acknowledged by"
-    next_leader = _next_leader_clause(view, run)
-    if any(run.was_down(node, view.damaged, view.seen) for node in view.answered):
+    known = "was read at" if incident.was_read else "was acknowledged by"
+    next_leader = _next_leader_clause(incident, run)
+    if any(run.was_down(node, incident.damaged, incident.seen) for node in incident.answered):
         defect = "A write is acknowledged before it is safe on disk, or on the disks of enough members."
     elif next_leader:
         defect = "A write is acknowledged before a majority of the members has it."
@@ -99,19 +105,19 @@ def _diagnose_loss(view: View, run: Evidence, who: str, rival: str, *, is_first:
         how=f"{what} {known} {who}{rival}{next_leader}; in the end {missing} {had} it.",
         who=who,
         defect=defect,
-        nodes=frozenset(view.answered),
+        nodes=frozenset(incident.answered),
     )
 
 
-def _diagnose_outage(view: View, run: Evidence) -> Suspicion:
+def _diagnose_outage(incident: Incident, run: Evidence) -> Suspicion:
     """Diagnose an outage by looking for crashed or unresponsive members, a missing leader, or rejected requests."""
     roles = run.roles
-    if crashed := _diagnose_crashes(view, run):
+    if crashed := _diagnose_crashes(incident, run):
         return crashed
     quiet = [(count, since, node) for node, (since, count) in roles.silent.items() if count >= UNANSWERED_MIN]
     if quiet:
         count, since, node = max(quiet)
-        others = "; the others answered no client" if view.type == "no-progress-after-heal" else ""
+        others = "; the others answered no client" if incident.type == "no-progress-after-heal" else ""
         quiet_since = f"{node} said nothing more from {words.seconds(since)} s on"
         return Suspicion(
             how=f"{quiet_since}, though {count:,} messages reached it{others}.",
@@ -120,19 +126,21 @@ def _diagnose_outage(view: View, run: Evidence) -> Suspicion:
             nodes=frozenset({node}),
         )
     leaderless = ""
-    if view.type == "no-progress-after-heal" and roles.leaders and roles.leader(roles.end - 1) is None:
+    if incident.type == "no-progress-after-heal" and roles.leaders and roles.leader(roles.end - 1) is None:
         led = [span.stop for spans in roles.lanes.values() for span in spans if LOOKS[span.role] == "leader"]
         leaderless = f"No member was {run.leader} from {words.seconds(max(led))} s on. " if led else ""
-    requests = [row for row in view.rows if row.process]
-    if view.type == "dead-key" and {row.kind for row in requests[1:]} == {"fail"} and requests[0].open:
+    requests = incident.operations
+    outcomes = {None if o.complete is None else o.complete.type for o in requests[1:]}
+    if incident.type == "dead-key" and outcomes == {"fail"} and requests[0].stop is None:
         first, last = requests[0], requests[-1]
         return Suspicion(
-            how=f"The outcome of the {first.what} at {words.seconds(first.start)} s is unknown "
-            f"({first.error or 'no reply'}); the next requests were refused ({last.error or 'no reason given'}).",
+            how=f"The outcome of the {first.invoke.f} at {words.seconds(first.invoke.time)} s is unknown "
+            f"({error_of(first) or 'no reply'}); the next requests were refused "
+            f"({error_of(last) or 'no reason given'}).",
             defect="A request whose reply was lost took effect, and blocks the key.",
         )
-    contacted = sorted({row.node for row in requests if row.node})
-    errors = sorted({row.error for row in requests if row.error})
+    contacted = sorted({node for o in requests if (node := contacted_node(o))})
+    errors = sorted({error for o in requests if (error := error_of(o))})
     error_text = f" ({words.listing(errors, 3)})" if errors else ""
     how = (
         f"{leaderless}Asked in vain: {words.listing(contacted)}{error_text}."
@@ -142,14 +150,14 @@ def _diagnose_outage(view: View, run: Evidence) -> Suspicion:
     return Suspicion(how=how, defect="The members elect no leader." if leaderless else "")
 
 
-def _diagnose_crashes(view: View, run: Evidence) -> Suspicion | None:
+def _diagnose_crashes(incident: Incident, run: Evidence) -> Suspicion | None:
     """Blame the members that exited by themselves and stayed down. Return None if there are none."""
     last = {event.node: event for event in run.events if event.kind in ("started", "panic")}
-    asked = {row.node for row in view.rows if row.process}
+    asked = {contacted_node(operation) for operation in incident.operations}
     nodes = sorted(
         node
         for node, event in last.items()
-        if event.kind == "panic" and (view.type == "no-progress-after-heal" or node in asked)
+        if event.kind == "panic" and (incident.type == "no-progress-after-heal" or node in asked)
     )
     if not nodes:
         return None
@@ -168,9 +176,9 @@ def _diagnose_crashes(view: View, run: Evidence) -> Suspicion | None:
     )
 
 
-def _term_regression(view: View, run: Evidence) -> str:
+def _term_regression(incident: Incident, run: Evidence) -> str:
     """Return a sentence naming the nodes that restarted with a lower term, or an empty string."""
-    time = max(view.marks)[0]
+    time = max(incident.marks)[0]
     forgot, latest = [], 0
     for node, lane in run.roles.lanes.items():
         spans = [span for span in lane if span.start <= time]
@@ -195,9 +203,12 @@ def _newer_leader_clause(answered: Sequence[str], time: int, run: Evidence) -> s
     return f", while {led[0]} was already {run.leader} of {run.term(led[1])}"
 
 
-def _next_leader_clause(view: View, run: Evidence) -> str:
+def _next_leader_clause(incident: Incident, run: Evidence) -> str:
     """Return ", and n1 became leader at 3.000 s" if the leader changed after the lost write, else ""."""
     for time, node, _ in run.roles.leaders:
-        if view.damaged < time < min(view.seen, view.damaged + LATER_NS) and node not in view.answered:
+        if (
+            incident.damaged < time < min(incident.seen, incident.damaged + LATER_NS)
+            and node not in incident.answered
+        ):
             return f", and {node} became {run.leader} at {words.seconds(time)} s"
     return ""

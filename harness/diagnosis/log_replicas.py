@@ -6,14 +6,14 @@ from collections.abc import Iterator
 from itertools import takewhile
 
 from checkers.record import TraceEvent
-from harness.report import folder
-from harness.report.suspicion import Evidence
+from harness.diagnosis.suspicion import Evidence
+from harness.storage import run_directory
 
 
 def before(step: TraceEvent, run: Evidence, *kinds: str) -> Iterator[TraceEvent]:
     """Yield the trace events of these kinds that precede ``step``."""
     if run.case.trace is not None:
-        events = folder.trace(run.case.trace, frozenset(kinds), frozenset(), [])
+        events = run_directory.trace(run.case.trace, frozenset(kinds), frozenset(), [])
         yield from takewhile(lambda event: event.index < step.index, events)
 
 

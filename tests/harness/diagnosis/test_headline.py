@@ -12,10 +12,10 @@ import yaml
 from checkers import history, registry
 from checkers.history import NEMESIS, Op
 from checkers.result import Anomaly, Result
+from harness.diagnosis.console import run_headline
+from harness.diagnosis.guarantees import promise
 from harness.diagnosis.severity import signs
 from harness.report import run_report
-from harness.report.run import run_headline
-from harness.report.verdict import promise
 from tests.harness.report.reader import Text
 
 S = 1_000_000_000

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Collection
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import msgspec
 import numpy as np
 
-from checkers.columns import INFO, INVOKE, NEMESIS, TYPES, History, Int64
+from checkers.columns import INVOKE, NEMESIS, TYPES, History, Int64
 from checkers.history import Op
+from harness.diagnosis import words
 
 GOLDEN = 0x9E3779B9
 """2**32 divided by the golden ratio: the multiplier of the Fibonacci hash used to sample operations."""
@@ -113,27 +113,55 @@ def last_time(history: History) -> int:
     return int(history.time.max()) if len(history) else 0
 
 
-def rows(operations: Operations) -> dict[str, int]:
-    """Map each client process to a timeline row.
+def history_indexes(operation: Operation) -> list[int]:
+    """Return the history indexes of the invocation and, if there is one, the completion."""
+    complete = operation.complete
+    return [operation.invoke.index] if complete is None else [operation.invoke.index, complete.index]
 
-    A Jepsen client gets a new process id after an indeterminate (``info``) result, so new processes reuse the rows of
-    retired ones.
+
+def end_time(operation: Operation) -> int:
+    """Return the time in ns of the completion, or of the invocation if the operation never completed."""
+    return operation.invoke.time if operation.complete is None else operation.complete.time
+
+
+def contacted_node(operation: Operation) -> str:
+    """Return the node to which the client sent the request, or "" if the history does not say."""
+    return operation.invoke.node or (operation.complete and operation.complete.node) or ""
+
+
+def error_of(operation: Operation) -> str:
+    """Return the error with which the operation completed, in words, or ""."""
+    return "" if operation.complete is None else words.shorten(words.error(operation.complete.error), 120)
+
+
+def answered_by(operation: Operation) -> str:
+    """Return the responding node if it differs from the node that the client first contacted, else ""."""
+    contacted, done = operation.invoke.node, operation.complete
+    return done.node if contacted and done is not None and done.node and done.node != contacted else ""
+
+
+def steps_on(operation: Operation, keys: Collection[str]) -> list[str]:
+    """Format a transaction's reads and writes of ``keys``. Return an empty list if the operation is not a
+    transaction.
     """
-    history = operations.history
-    lines = np.flatnonzero(history.process != NEMESIS)
-    processes, first = np.unique(history.process[lines], return_index=True)
-    last = lines[len(lines) - 1 - np.unique(history.process[lines][::-1], return_index=True)[1]]
-    crashed = history.type[last] == INFO
-    retired: deque[tuple[int, int]] = deque()
-    ends = deque(sorted(zip(last[crashed].tolist(), processes[crashed].tolist(), strict=True)))
-    row_owner: dict[int, int] = {}
-    for at in np.argsort(first).tolist():
-        process, begin = processes.item(at), lines.item(first.item(at))
-        while ends and ends[0][0] < begin:
-            retired.append(ends.popleft())
-        row_owner[process] = row_owner[retired.popleft()[1]] if retired else process
-    row = {process: number for number, process in enumerate(sorted(set(row_owner.values())))}
-    return {
-        str(process if process >= 0 else history.names[-1 - process]): row[first_of_row]
-        for process, first_of_row in row_owner.items()
-    }
+    done = operation.complete
+    value = done.value if done is not None and done.value is not None else operation.invoke.value
+    steps = [s for s in value if words.is_step(s)] if isinstance(value, list) else []
+    answered = done is not None and done.type == "ok"
+    return [
+        words.brief("txn", [[*step[:2], _abbreviate_to_duplicate(step[2])]])
+        + (" = nothing" if answered and step[0] == "r" and not step[2] else "")
+        for step in steps
+        if words.compact(step[1]) in keys
+    ]
+
+
+def _abbreviate_to_duplicate(value: Any) -> Any:
+    """Abbreviate a long list to the part around its first duplicate element. Return other values unchanged."""
+    if isinstance(value, list) and len(value) > 5:
+        again = next((i for i, item in enumerate(value) if item in value[:i]), None)
+        if again is not None:
+            first = value.index(value[again])
+            between = value[first:again] if again - first < 3 else [value[again], "\u2026"]
+            return ["\u2026", *between, value[again]]
+    return value

@@ -5,20 +5,22 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from harness.diagnosis import words
-from harness.report.anomalies import View, sentence
-from harness.report.faults import Fault
-from harness.report.rows import answered_by, end_time, trace_words
-from harness.report.suspected_faults import targeted_leader
-from harness.report.suspicion import Evidence, Suspicion
+from harness.diagnosis.event_words import trace_words
+from harness.diagnosis.faults import Fault
+from harness.diagnosis.incidents import Incident
+from harness.diagnosis.operations import answered_by, end_time
+from harness.diagnosis.suspected_faults import targeted_leader
+from harness.diagnosis.suspicion import Evidence, Suspicion
+from harness.diagnosis.words import sentence
 
 FAULTS_MAX = 3
 ELECTION_NS = 1_000_000_000
 """An election that ends within this time after a fault on the leader is reported with that fault."""
 
 
-def effects(faults: Sequence[Fault], view: View, suspicion: Suspicion, run: Evidence) -> str:
-    """Return one sentence on what ``faults`` did before the anomaly ``view``, or "" if the record shows nothing."""
-    until = view.seen if suspicion.step is None else suspicion.step.time
+def effects(faults: Sequence[Fault], incident: Incident, suspicion: Suspicion, run: Evidence) -> str:
+    """Return one sentence on what ``faults`` did before ``incident``, or "" if the record shows nothing."""
+    until = incident.seen if suspicion.step is None else suspicion.step.time
     if suspicion.votes is not None and (elected := run.elected(suspicion.votes)):
         until = max(until, elected[0])
     before = [fault for fault in faults if fault.active(0, until)][-FAULTS_MAX:]

@@ -1,0 +1,136 @@
+"""The input of a diagnosis: a history, the checkers' results, and metadata about the run."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from copy import copy
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from checkers.columns import NIL, History
+from checkers.result import Result, merge
+from harness.diagnosis import untimed, words
+from harness.diagnosis.operations import Operations, last_time
+from harness.planning.spec import RunSpec
+from harness.storage import run_directory
+from harness.storage.run_directory import Run
+from harness.storage.shrunk import FOLDER, read_shrunk
+from nemeses.words import mapping
+from nodes.description import LED, Roles
+from nodes.systems import SYSTEMS, System
+
+
+class Case(msgspec.Struct, kw_only=True):
+    """A checked history, and what is known of the run that produced it."""
+
+    operations: Operations
+    results: list[Result]
+    verdict: str
+    nodes: list[str]
+    spares: int = 0
+    """how many more nodes run outside the cluster, ready to join it"""
+    trace: Path | None = None
+    roles: Roles = LED
+    """the roles that members of the system can have; by default those of Raft"""
+    schedule: list[dict[str, Any]] = []
+    means: dict[str, str] = {}
+    """Maps each fault family to the mechanism that injected it, such as ``netem``."""
+    is_shrunk: bool = False
+    """True if this run is the result of shrinking, even if the search did not finish."""
+    is_smallest: bool = False
+    """True if shrinking verified that the failure disappears when any one of the faults is removed."""
+    smallest: Case | None = None
+    """the result of shrinking this run"""
+    defect: str = ""
+    """the bug that was planted in the system, in words"""
+    is_led: bool = False
+    """whether members pass requests on to the leader, which decides on the answer"""
+    is_run: bool = True
+    """True for a run made by the harness, False for an imported history."""
+    is_timed: bool = True
+    """whether the history has real times; otherwise each op counts as one second"""
+
+    @property
+    def history(self) -> History:
+        return self.operations.history
+
+    @property
+    def size(self) -> str:
+        """Return the run's size, as in ``3 operations, 2 nodes and no fault``."""
+        faults = words.count(len(self.schedule), "fault") if self.schedule else "no fault"
+        spares = f" (plus {words.count(self.spares, 'spare')})" if self.spares else ""
+        return words.listing(
+            [
+                words.count(len(self.operations), "operation"),
+                words.count(len(self.nodes), "node") + spares,
+                faults,
+            ]
+        )
+
+    @property
+    def has_keys(self) -> bool:
+        return bool((self.history.key.kind != NIL).any())
+
+    @property
+    def begin(self) -> int:
+        """Return the start time of the report's timeline, in ns."""
+        return 0 if self.is_run or not len(self.history) else int(self.history.time.min())
+
+    @property
+    def end(self) -> int:
+        """Return the time of the last op in ns."""
+        return last_time(self.history)
+
+
+def of_run(run: Run) -> Case:
+    """Return the case of a stored run, including the result of shrinking it."""
+    shrunk, smallest = read_shrunk(run.folder), run.folder / FOLDER
+    system = system_of(run.spec)
+    bug = None if system is None else system.bugs.get(str(run.spec.get("bug")))
+    means = mapping(mapping(run.summary.get("world")).get("means"))
+    return Case(
+        operations=Operations(run.history),
+        results=run.results,
+        verdict=run.verdict,
+        nodes=run.nodes(),
+        spares=spares if isinstance(spares := run.spec.get("spares"), int) else 0,
+        trace=run.folder / "trace.jsonl",
+        roles=LED if system is None else system.roles,
+        schedule=run.schedule,
+        means={str(family): str(how) for family, how in means.items()},
+        is_shrunk=shrunk is not None,
+        is_smallest=shrunk is not None and shrunk.complete and shrunk.repeats == 1,
+        smallest=None if read_shrunk(smallest) is None else of_run(run_directory.read(smallest)),
+        defect="" if bug is None else f"{bug.defect} ({bug.name})",
+        is_led=system is not None and system.roles.leader is not None,
+    )
+
+
+def of_history(history: History, results: Sequence[Result], trace: Path | None = None) -> Case:
+    """Return the case of a standalone history, such as one recorded by another tool."""
+    is_timed = untimed.is_timed(history)
+    if not is_timed:
+        history, results = _with_synthetic_times(history), [untimed.told(result) for result in results]
+    return Case(
+        operations=Operations(history),
+        results=list(results),
+        verdict=merge(results),
+        nodes=run_directory.nodes_in(history),
+        trace=trace,
+        is_run=False,
+        is_timed=is_timed,
+    )
+
+
+def _with_synthetic_times(history: History) -> History:
+    """Return a copy of an untimed history with synthetic timestamps, one second apart."""
+    found = copy(history)
+    found.time = history.index * words.SECOND
+    return found
+
+
+def system_of(spec: Mapping[str, Any]) -> System | None:
+    """Return the definition of the tested system, or None if it is an external program or is not installed."""
+    return None if spec.get("bin") else SYSTEMS.get(str(spec.get("system", RunSpec().system)))

@@ -1,0 +1,122 @@
+"""Describe trace events in words."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from typing import Any
+
+from checkers.record import TraceEvent
+from checkers.requests import SETUP_CLIENT, ordinal, parse
+from harness.diagnosis import words
+
+
+def _request(identity: str) -> str:
+    """Describe a client request id: ``c4:12`` gives ``process 4's 12th operation``."""
+    if found := parse(str(identity)):
+        return f"process {found[0]}'s {ordinal(found[1])} operation"
+    return "a setup request" if str(identity).startswith(f"{SETUP_CLIENT}:") else identity
+
+
+def _update(identity: str) -> str:
+    """Describe an update by its origin and number: ``n3/65fc39a4:6`` gives ``n3's update no. 6``."""
+    found = re.fullmatch(r"([^/:]+)(?:/\w+)?:(\d+)", str(identity))
+    return f"{found[1]}'s update no. {found[2]}" if found else f"update {identity}"
+
+
+def _describe_statement(event: TraceEvent) -> str:
+    """Describe a signed proposal or vote: the node's own, or one that it received."""
+    data = event.data
+    did = "signed a" if data["by"] == event.node else f"heard {data['by']}'s"
+    block = f"block {data['value'][:8]}" if data["value"] else "no block"
+    return f"{did} {data['kind']} for {block} in round {data['round']} of height {data['height']}"
+
+
+def _appended(data: dict[str, Any]) -> str:
+    entries, first = data.get("entries", []), data.get("index", 0)
+    shown = [
+        f"{first + n} (term {term}{f', {_request(who)}' if who else ''})"
+        for n, (term, who) in enumerate(entries)
+    ]
+    return f"appended {'entry' if len(shown) == 1 else 'entries'} {words.listing(shown, 5)}"
+
+
+def _started(data: dict[str, Any]) -> str:
+    begun = f"started (incarnation {data.get('incarnation', '?')})"
+    if "last_index" not in data:
+        return begun
+    return (
+        f"{begun} with term {data.get('term', '?')}"
+        f" and a log up to entry {data.get('last_index', '?')} of term {data.get('last_term', '?')}"
+    )
+
+
+def _describe_membership(event: TraceEvent) -> str:
+    """Describe a membership event, in which one node marks another as alive, suspect or dead."""
+    data = event.data
+    if data["member"] == event.node:
+        return f"declared itself {data['state']} (incarnation {data['incarnation']})"
+    by = f", by word of {data['from']}" if data.get("from") not in (None, event.node) else ""
+    return f"took {data['member']} for {data['state']} (incarnation {data['incarnation']}{by})"
+
+
+_EVENT_FORMATTERS: dict[str, Callable[[dict[str, Any]], str]] = {
+    "role": lambda d: (
+        "no longer said whether it leads"
+        if d["role"] == "unknown"
+        else " in ".join(
+            [
+                f"became {d['role']}",
+                *(
+                    f"{name} {value}"
+                    for name, value in d.items()
+                    if name != "role" and (name, value) != ("term", 0)
+                ),
+            ]
+        )
+    ),
+    "unsynced": lambda d: (
+        f"lost {d['lost_bytes']:,} bytes of {d['lost_writes']:,} writes, and {d['lost_names']} names; "
+        f"it had asked for {d['syncs']:,} syncs"
+    ),
+    "believes": lambda d: f"knew {d['master']} as the master",
+    "vote": lambda d: f"voted for {d['for']} in term {d['term']}",
+    "append": _appended,
+    "truncate": lambda d: f"removed the entries after {d['after']} from its log",
+    "snapshot": lambda d: f"took a snapshot in the place of its log up to entry {d['last_index']}",
+    "commit": lambda d: f"committed up to entry {d['index']} (of term {d['entry_term']}) in term {d['term']}",
+    "apply": lambda d: f"applied its log up to entry {d['index']}",
+    "started": _started,
+    "decide": lambda d: (
+        f"decided block {d['id'][:8]} in round {d['round']} of height {d['height']}: "
+        f"{words.listing([_request(one) for one in d['value']] or ['no request'], 6)}"
+    ),
+    "update": lambda d: (
+        f"accepted {'add' if d['f'] == 'count' else d['f']} {words.compact(d['value'])} as {_update(d['id'])}"
+    ),
+    "learned": lambda d: f"received {_update(d['id'])} from {d['from']}",
+    "forgot": lambda d: f"dropped its record of a remove ({_update(d['id'])})",
+    "usage": lambda d: (
+        f"held {d['data_bytes'] or 0:,} bytes of data and {d['log_bytes']:,} of log, and had sent {d['sent_bytes']:,}"
+    ),
+    "panic": lambda d: f"crashed: {d['why']}",
+    "state": lambda d: f"held data with checksum {d['state']} after entry {d['index']}",
+    "killed": lambda _: "killed",
+    "disk_lost": lambda d: f"lost its disk, and {d.get('lost_bytes', 0):,} bytes with it",
+    "power_lost": lambda d: f"lost power and {d.get('lost_bytes', 0):,} unsynced bytes",
+    "paused": lambda _: "paused",
+    "resumed": lambda _: "resumed",
+}
+
+
+def trace_words(event: TraceEvent) -> str:
+    """Describe an event, as in ``became leader in term 3``. Unknown events are shown as JSON."""
+    formatter = _EVENT_FORMATTERS.get(event.kind)
+    try:
+        if event.kind == "member":
+            return _describe_membership(event)
+        if event.kind == "heard":
+            return _describe_statement(event)
+        return formatter(event.data) if formatter else words.compact(event.data)
+    except (KeyError, TypeError, ValueError):
+        return words.compact(event.data)

@@ -1,0 +1,79 @@
+"""Describe a run's verdict in one sentence."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+
+import msgspec
+
+from checkers.byzantine.evidence import Guilty
+from checkers.result import Result
+from harness.diagnosis import words
+from harness.diagnosis.case import Case
+from harness.diagnosis.faults import Fault
+
+NOTHING_CHECKED = "nobody was judged"
+"""The prefix of ``Result.why`` that marks a valid result whose checker had nothing to check."""
+
+_RUN_QUALITY_CHECKERS = frozenset({"availability", "bite", "progress", "startup", "stats"})
+
+
+def sentence(case: Case, faults: Sequence[Fault]) -> str:
+    """Summarize the run in one sentence, which the page prints after "Valid:", "Invalid:" or "Unknown:"."""
+    if case.verdict == "invalid":
+        blamed = [result for result in case.results if result.verdict == "invalid"]
+        why = "; ".join(_strip_period(result.why) for result in blamed if result.why)
+        return f"{why or 'a checker says so, without naming an anomaly'}."
+    if case.verdict == "unknown":
+        return _unknown(case.results)
+    untested = next((_strip_period(r.why) for r in case.results if r.checker == "takeover" and r.why), "")
+    return f"{untested}. Besides, {judged(case, faults)}" if untested else judged(case, faults)
+
+
+def _strip_period(text: str) -> str:
+    return text.strip().rstrip(".")
+
+
+def _unknown(results: Sequence[Result]) -> str:
+    reasons = [
+        f"{_strip_period(result.why)} ({result.checker})"
+        for result in results
+        if result.verdict == "unknown" and result.why
+    ]
+    if reasons:
+        return (
+            f"{'; '.join(reasons[:3])}{f'; and {len(reasons) - 3} more reasons' if len(reasons) > 3 else ''}."
+        )
+    return (
+        "no checker judged this run." if not results else "a checker could not decide, and does not say why."
+    )
+
+
+def judged(case: Case, faults: Sequence[Fault]) -> str:
+    """Summarize a valid run: how many operations were checked, by which checkers, and under which faults."""
+    ok = case.operations.outcomes()["ok"]
+    # List the correctness checkers that ran. Fall back to those that assess test quality, such as ``stats``.
+    names = [result.checker for result in case.results if not result.why.startswith(NOTHING_CHECKED)]
+    checkers = words.listing([name for name in names if name not in _RUN_QUALITY_CHECKERS] or names)
+    operations_ = words.count(len(case.operations), "operation")
+    head = f"{operations_} ({ok:,} ok) were judged by {checkers}, and nothing was broken"
+    proofs = next((r.coverage.get("guilty") for r in case.results if r.checker == "accountability"), None)
+    if proofs:
+        head += (
+            f", though {words.listing([one.member for one in msgspec.convert(proofs, list[Guilty])])} lied"
+        )
+    if not faults and not case.is_run:
+        return f"{head}."
+    if not faults:
+        return f"{head}; no fault was planned, so this says nothing about its behaviour under faults."
+    bit = [fault for fault in faults if fault.bite == "bit"]
+    kinds = Counter(fault.family for fault in bit)
+    named = f" ({words.listing([f'{kinds[family]} {family}' for family in sorted(kinds)])})" if bit else ""
+    hidden = sum(fault.bite == "hidden" for fault in faults)
+    behind = (
+        f", and {hidden} of the rest {'was' if hidden == 1 else 'were'} hidden behind others"
+        if hidden
+        else ""
+    )
+    return f"{head}, while {len(bit)} of {words.count(len(faults), 'fault')} bit{named}{behind}."
