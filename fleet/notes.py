@@ -18,6 +18,8 @@ from nodes.description import System, builder
 from nodes.gossip.config import GossipConfig
 from nodes.gossip.core import Gossip
 from nodes.gossip.messages import GossipMessage, GossipRecord
+from nodes.gossip.validation import unstorable
+from nodes.kv import NESTED_MAX
 
 Body = dict[str, Any]
 REGISTER = "lww-register"
@@ -28,8 +30,12 @@ class Notes(Gossip):
     """A gossip node that serves the board's ``put``, ``get`` and ``list`` requests."""
 
     def _answer(self, body: Body) -> Body:
-        if body.get("type") not in TYPES:
+        kind = body.get("type")
+        if not isinstance(kind, str) or kind not in TYPES:
             return super()._answer(body)
+        why = unstorable(body, NESTED_MAX)
+        if why:
+            return kernel.error(kernel.MALFORMED_REQUEST, f"{kind}: {why}")
         try:
             match parse(body):
                 case Put(if_revision=None) as put:

@@ -13,15 +13,13 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-import msgspec
-
 from nodes import kernel
 from nodes.gossip.crdt import READS, Key
 from nodes.gossip.replica import Replica
+from nodes.gossip.validation import unstorable
+from nodes.kv import NESTED_MAX
 
 Body = dict[str, Any]
-
-_encode = msgspec.msgpack.Encoder().encode
 
 FIELDS: dict[str, tuple[str, ...]] = {
     "read": (),
@@ -44,8 +42,11 @@ WRITES = {"lww-register": "write", "mv-register": "assign"}
 
 def refuse(body: Body) -> Body | None:
     """Return an error reply for an invalid request, else None."""
-    kind = body["type"]
-    if kind not in FIELDS:
+    why = unstorable(body, NESTED_MAX)
+    if why:
+        return kernel.error(kernel.MALFORMED_REQUEST, why)
+    kind = body.get("type")
+    if not isinstance(kind, str) or kind not in FIELDS:
         return kernel.error(kernel.NOT_SUPPORTED, f"unknown request type {kind!r}")
     missing = [name for name in FIELDS[kind] if name not in body]
     why = f"{kind} lacks {', '.join(missing)}" if missing else _malformed(kind, body)
@@ -58,16 +59,12 @@ def _malformed(kind: str, body: Body) -> str | None:
         return "a key is a string or an integer"
     if kind == "write" and crdt not in (None, *WRITES):
         return f"a write takes as crdt one of {', '.join(WRITES)}"
-    if crdt is not None and crdt not in READS:
+    if crdt is not None and crdt not in tuple(READS):
         return f"crdt is one of {', '.join(READS)}"
     if kind == "add" and ("element" in body) == ("delta" in body):
         return "add takes an element, or a delta"
     if kind == "add" and type(body.get("delta", 0)) is not int:
         return "a delta is an integer"
-    try:
-        _encode(body)
-    except OverflowError:
-        return "an integer does not fit in 64 bits"
     return None
 
 

@@ -7,9 +7,11 @@ from pathlib import Path
 
 import pytest
 
+from fleet.notes import Notes
 from nodes.files import RealFiles
 from nodes.gossip.messages import Claim, GossipRecord, News
 from nodes.kernel import Persist
+from nodes.kv import NESTED_MAX
 from nodes.wal import Wal
 from tests.nodes.gossip.one import Few, One
 
@@ -67,3 +69,42 @@ def test_one_dead_member_does_not_keep_what_the_others_overwrite():
         few.timer("probe", 1000)
         few.timer("reconnect", 1000)
     assert few.members["n0"].core.replica.log.size <= 200
+
+
+def nested(levels):
+    value = 1
+    for _ in range(levels):
+        value = [value]
+    return value
+
+
+@pytest.mark.parametrize(
+    ("body", "code"),
+    [
+        ({"type": "read", "crdt": ["or-set"]}, 12),
+        ({"type": "add", "element": 1, "crdt": {}}, 12),
+        ({"type": ["read"]}, 10),
+        ({"type": "write", "key": "k", "value": nested(NESTED_MAX - 1)}, 12),
+        ({"type": "write", "key": "k", "value": nested(980)}, 12),
+        ({"type": "put", "key": "k", "value": nested(5000)}, 12),
+        ({"type": "add", "element": {1: 2}}, 12),
+        ({"type": "broadcast", "message": ["\ud800"]}, 12),
+        ({"type": "add", "element": [1 << 64]}, 12),
+    ],
+)
+def test_a_malformed_request_is_rejected_before_it_is_logged(body, code):
+    one = One(n=1, core=Notes)
+    logged = len(one.disk)
+    assert one.ask(**body).get("code") == code
+    assert len(one.disk) == logged
+
+
+def test_the_deepest_value_that_is_accepted_can_be_read_back(tmp_path):
+    one, value = One(n=1), nested(NESTED_MAX - 2)
+    assert one.ask(type="write", key="k", value=value)["type"] == "write_ok"
+    files = RealFiles(tmp_path)
+    wal = Wal(files, GossipRecord)
+    wal.recover()
+    wal.append(one.disk)
+    assert read(One(n=1, records=Wal(files, GossipRecord).recover()), key="k") == value
+    files.close()
