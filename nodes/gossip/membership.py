@@ -206,7 +206,8 @@ class Membership:
             if claim.state != "alive":  # the accuser has not heard the refutation yet: send it again
                 self.news.put(self.members.me, self.members.claim(self.members.me))
             return
-        if claim.state != "alive" or claim.incarnation > self.incarnation:
+        # Other tags under the same incarnation are from before a restart. memberlist refutes them too.
+        if claim.state != "alive" or claim.incarnation > self.incarnation or claim.tags != self._tags():
             self.adjust_health(claim.state in ("suspect", "dead"))
             self.renew(claim.incarnation)
         if claim.state in GONE:
@@ -222,7 +223,10 @@ class Membership:
     def announce(self, state: State) -> None:
         """Gossip this member's own state."""
         me = self.members.me
-        claim = Claim(me, state, self.incarnation, me, tuple(sorted(self._config.tags.items())))
+        claim = Claim(me, state, self.incarnation, me, self._tags())
         self.members.believe(claim)
         self._out.trace("member", trace_data(claim))
         self.news.put(me, claim)
+
+    def _tags(self) -> tuple[tuple[str, str], ...]:
+        return tuple(sorted(self._config.tags.items()))

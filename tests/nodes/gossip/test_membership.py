@@ -425,3 +425,14 @@ def test_a_removal_is_forgotten_some_probes_after_all_have_it():
     assert not any(one.core.replica.log.has_tombstones for one in few.members.values())
     effects = [e for one in few.members.values() for e in one.timer("probe", 1000)]
     assert not any(m.same for m in messages(effects, Ping))
+
+
+def test_a_node_that_restarts_empty_with_other_tags_replaces_its_old_ones():
+    few = Few(3, tags={"version": "old"})
+    for _ in range(5):
+        few.timer("gossip")
+    few.members["n1"] = again = One("n1", seed=2, tags={"version": "new"})
+    few.deliver("n1", again.started)
+    few.timer("gossip")
+    seen = [few.ask(node, type="members")["members"]["n1"]["tags"] for node in few.members]
+    assert seen == 3 * [{"version": "new"}]
