@@ -109,9 +109,19 @@ class Data:
         else:
             self._doomed.discard(update.dot)
             replaced.append(update)
-        if not slot:
-            del cell[name]
+        self._prune((form.crdt, update.key), name)
         return replaced
+
+    def _prune(self, place: tuple[str, Key], name: Any) -> None:
+        """Delete a slot if it is empty, and its key with the last slot.
+
+        Reads must depend on live updates alone: a node that starts empty may never get the tombstones.
+        """
+        cell = self._cells[place]
+        if not cell[name]:
+            del cell[name]
+        if not cell:
+            del self._cells[place]
 
     def settle(self, has: Callable[[Dot], bool]) -> None:
         """Stop tracking updates that were overwritten before they arrived, once ``has`` reports them as received."""
@@ -120,11 +130,9 @@ class Data:
     def drop(self, update: Update) -> None:
         """Remove an update that another one has replaced."""
         form = FORMS[update.f]
-        cell = self._cells[form.crdt, update.key]
-        name = form.slot(update.origin, update.value)
-        del cell[name][update.dot]
-        if not cell[name]:
-            del cell[name]
+        place, name = (form.crdt, update.key), form.slot(update.origin, update.value)
+        del self._cells[place][name][update.dot]
+        self._prune(place, name)
 
     def seen(self, f: str, key: Key, origin: str, value: Any) -> Iterable[Update]:
         """Return the live updates that a new update with these fields would overwrite."""
@@ -132,11 +140,11 @@ class Data:
         return self._cells.get((form.crdt, key), {}).get(form.slot(origin, value), {}).values()
 
     def knows(self, crdt: str, key: Key) -> bool:
-        """Return whether an update of the CRDT type ``crdt`` was ever applied to ``key``."""
+        """Return whether ``key`` holds a value of the CRDT type ``crdt``."""
         return (crdt, key) in self._cells
 
     def keys(self, crdt: str) -> list[Key]:
-        """Return all keys that have ever had an update of the CRDT type ``crdt``."""
+        """Return all keys that hold a value of the CRDT type ``crdt``."""
         return [key for kind, key in self._cells if kind == crdt]
 
     def last(self, crdt: str, key: Key) -> Update | None:

@@ -108,3 +108,18 @@ def test_the_deepest_value_that_is_accepted_can_be_read_back(tmp_path):
     wal.append(one.disk)
     assert read(One(n=1, records=Wal(files, GossipRecord).recover()), key="k") == value
     files.close()
+
+
+def test_an_emptied_set_reads_the_same_on_a_node_that_never_saw_its_elements():
+    few = Few(3)
+    few.ask("n0", type="add", key="s", element=1)
+    few.ask("n0", type="remove", key="s", element=1)
+    few.ask("n0", type="add", key="other", element=1)
+    for _ in range(6):
+        few.timer("gossip")
+        few.timer("probe", 1000)
+    assert few.members["n0"].core.replica.log.size == 1, "the tombstones are collected"
+    few.members["n1"] = again = One("n1", seed=2)
+    few.deliver("n1", again.started)
+    assert [few.ask(node, type="read", key="s").get("code") for node in few.members] == 3 * [20]
+    assert [few.ask(node, type="read", key="s", crdt="or-set")["value"] for node in few.members] == 3 * [[]]
