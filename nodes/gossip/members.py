@@ -71,8 +71,10 @@ class Members:
 
     @property
     def neighbours(self) -> int:
-        """How many neighbours ``me`` has."""
-        return len(self.near) - (len(self.near) == len(self.names))
+        """How many of the initial members are neighbours of ``me``."""
+        if len(self.near) == len(self.names):
+            return len(self._start) - (self.me in self._start)
+        return sum(name in self._start for name in self.near)
 
     # --- updating the membership view ---------------------------------------------------------------------
 
