@@ -41,6 +41,7 @@ from nodes.gossip.outbox import MS, Outbox
 from nodes.gossip.replica import Replica
 from nodes.gossip.requests import Requests, refuse
 from nodes.gossip.suspicion import trace_data
+from nodes.gossip.youth import ASKED_MAX
 from nodes.kernel import Effect, Message, Now
 
 GOSSIP, PUSH_PULL, RECONNECT = "gossip", "push_pull", "reconnect"
@@ -86,7 +87,7 @@ class Gossip:
         self.out = Outbox()
         self.members = Members(node_id, node_ids, config)
         self.membership = self.membership_type(self.members, config, self.out, self._given_up)
-        self.replica = self.replica_type(node_id, config, self.out, self.members.neighbours)
+        self.replica = self.replica_type(node_id, config, self.out, self.members)
         self.requests = Requests(self.replica)
         self.clocks = Clocks(config.clock_off_max_ms, alone=len(node_ids) == 1)
         self.detector: Detector
@@ -301,7 +302,11 @@ class Gossip:
             self._exchange(member, answer=True)
         if not self.membership.left and self.members.of(self.id)[1] == "left":
             self._contact_one_gone()  # this node is joining, and all initial members may have been replaced
+        elif young:
+            for member in self.members.outsiders(ASKED_MAX, self.choices):
+                self._exchange(member, answer=True)  # it may have joined before this node lost its disk
         if young:
+            self.replica.asked_for_data()
             self._tick(PUSH_PULL, self.config.gossip_interval_ms * MS)
         elif self.joined:
             rarer = max(1, (self.members.size - 1).bit_length() - PUSH_PULL_SCALE.bit_length() + 2)
@@ -367,7 +372,7 @@ class Gossip:
             reply = kernel.error(kernel.TEMPORARILY_UNAVAILABLE, f"{self.id} has left the cluster")
         if reply is None:
             own = OWN_REQUESTS.get(body["type"])
-            if self.replica.young and self.members.size > 1 and body["type"] in NEED_DATA:
+            if self.replica.young and body["type"] in NEED_DATA:
                 own = "_wait"
             reply = getattr(self, own)(body) if own else self.requests.answer(body, self._time())
         return reply

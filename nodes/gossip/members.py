@@ -69,12 +69,17 @@ class Members:
         """Yield the other members that are alive or suspect."""
         return (name for name in self.names if name != self.me and self.of(name)[1] not in GONE)
 
-    @property
-    def neighbours(self) -> int:
-        """How many of the initial members are neighbours of ``me``."""
-        if len(self.near) == len(self.names):
-            return len(self._start) - (self.me in self._start)
-        return sum(name in self._start for name in self.near)
+    def is_listed(self, name: str) -> bool:
+        """Return whether the address book has this name."""
+        return name in self._places
+
+    def is_founder(self, name: str) -> bool:
+        """Return whether the cluster started with this member."""
+        return name in self._start
+
+    def has_left(self, name: str) -> bool:
+        """Return whether a node has left, was removed, or is not known to have joined."""
+        return self.of(name)[1] == "left"
 
     # --- updating the membership view ---------------------------------------------------------------------
 
@@ -117,6 +122,20 @@ class Members:
             found.append(rest.pop(choices.below(len(rest))))
         return found
 
+    def outsiders(self, count: int, choices: Choices) -> list[str]:
+        """Pick up to ``count`` distinct random neighbours that are not known to have ever joined."""
+        rest = self._outsiders()
+        return [rest.pop(choices.below(len(rest))) for _ in range(min(count, len(rest)))]
+
+    def _outsiders(self) -> list[str]:
+        if len(self._start) == len(self.names):
+            return []
+        return [
+            name
+            for name in self.near
+            if name != self.me and name not in self._start and name not in self._differing
+        ]
+
     def one_gone(self, choices: Choices) -> str | None:
         """Pick a random neighbour that is dead, has left, or is not known to have joined; None if there is none.
 
@@ -124,8 +143,7 @@ class Members:
         replaced all initial members without this member's knowledge.
         """
         gone = [name for name, claim in self._differing.items() if claim.state in GONE]
-        if len(self._start) < len(self.names):
-            gone += [name for name in self.near if name not in self._start and name not in self._differing]
+        gone += self._outsiders()
         is_mesh = len(self.near) == len(self.names)
         gone = [name for name in gone if name != self.me and (is_mesh or name in self.near)]
         return gone[choices.below(len(gone))] if gone else None

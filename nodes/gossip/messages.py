@@ -159,6 +159,7 @@ class Compare(Message, frozen=True, tag="compare", omit_defaults=True, gc=False)
     - ``replaced``: a partial list of overwritten or removed updates, as id ranges.
     - ``ask_replaced``: whether the receiver should reply with its full list of such updates.
     - ``young``: whether the sender started empty and still awaits its initial sync.
+    - ``also_young``: some other nodes that a young sender knows to be young.
     """
 
     have: Have
@@ -167,6 +168,7 @@ class Compare(Message, frozen=True, tag="compare", omit_defaults=True, gc=False)
     replaced: tuple[Span, ...] = ()
     ask_replaced: bool = False
     young: bool = False
+    also_young: tuple[str, ...] = ()
 
 
 class Missing(Message, frozen=True, tag="missing", omit_defaults=True, gc=False):

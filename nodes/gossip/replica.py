@@ -19,6 +19,7 @@ from nodes.gossip.config import GossipConfig
 from nodes.gossip.crdt import Data, Key, order
 from nodes.gossip.dissemination import Queue, parts
 from nodes.gossip.log import Checksum, Log, joined, merge
+from nodes.gossip.members import Members
 from nodes.gossip.messages import Born, Claim, Compare, GossipRecord, Have, Missing, Span, Update, text
 from nodes.gossip.outbox import Outbox
 from nodes.gossip.youth import Youth
@@ -37,10 +38,11 @@ class Replica:
     __slots__ = (
         "_agreed",
         "_before",
+        "_config",
         "_heard_of",
         "_held",
         "_me",
-        "_neighbours",
+        "_members",
         "_others",
         "_out",
         "_room",
@@ -55,9 +57,10 @@ class Replica:
         "origin",
     )
 
-    def __init__(self, me: str, config: GossipConfig, out: Outbox, neighbours: int = 0) -> None:
+    def __init__(self, me: str, config: GossipConfig, out: Outbox, members: Members | None = None) -> None:
         self._me = me
-        self._neighbours = neighbours
+        self._config = config
+        self._members = members or Members(me, (me,), config)
         self._out = out
         self._room = config.message_bytes_max
         self.news: Queue[Update] = Queue()
@@ -65,7 +68,7 @@ class Replica:
 
     def begin(self, origin: str, *, young: bool = False) -> None:
         """Reset to an empty replica with the writer id ``origin``. ``young``: whether to wait for an initial sync."""
-        self._youth = Youth(self._neighbours, lasts=young)
+        self._youth = Youth(self._members, self._config, lasts=young)
         self.origin = origin
         self.log = self._new_log()
         self.data = Data()
@@ -174,6 +177,11 @@ class Replica:
             self._out.persist(fresh)
             self._settle()
             self._finish_initial_sync()
+
+    def asked_for_data(self) -> None:
+        """Count a round in which this young member asked its peers for data."""
+        self._youth.asked()
+        self._finish_initial_sync()
 
     def _finish_initial_sync(self) -> None:
         """Finish the initial sync once a peer's data has arrived, so that this member serves all requests.
@@ -297,7 +305,8 @@ class Replica:
             self._others[member] = self._others.pop(member)
         replaced = tuple(self.log.replaced_next())
         have = dict(self.log.have)
-        self._out.send_stored(to, Compare(have, answer, others, replaced, ask_replaced, self.young))
+        message = Compare(have, answer, others, replaced, ask_replaced, self.young, self._youth.others())
+        self._out.send_stored(to, message)
 
     def compared(self, src: str, message: Compare) -> None:
         """Handle a peer's version vector: send the updates that the peer lacks, and request those missing here."""

@@ -1,48 +1,90 @@
 """The initial sync: decides how long a member that starts empty waits for its peers' data.
 
 A waiting member is called *young*. It waits because it may have lost its disk, and cannot remove or overwrite values
-that it has not fetched yet. If half of its neighbours (or ``ASKED_MAX`` of them) are young too, the cluster is
-assumed to be new and the wait ends.
+that it has not fetched yet. The wait ends when it has caught up with a peer that is not young, or when the cluster
+turns out to be new: no live peer is known to have data, and either
+
+- a majority of the address book is young, or
+- a majority of the founders and of the current members is young, and the other nodes of the address book, which may
+  have joined and hold the data, have had a probe interval to respond.
+
+Young members pass on the names of other young ones, so the count does not depend on the overlay.
 """
 
 from __future__ import annotations
 
+from nodes.gossip.config import GossipConfig
 from nodes.gossip.log import Log
+from nodes.gossip.members import Members
 from nodes.gossip.messages import Compare, Have
 
 ASKED_MAX = 8
-"""if this many other members have no data either, a new member concludes that the whole cluster is new"""
+"""if this many other members have no data either, they count as a majority, however large the cluster is"""
+
+
+def _is_majority(some: int, of: int) -> bool:
+    return 2 * some > of or some > ASKED_MAX
 
 
 class Youth:
-    """The state of the initial sync, in which a member that starts empty waits for its peers' data.
+    """The state of the initial sync. ``lasts`` is true while the member is waiting."""
 
-    ``neighbours`` is the number of peers that the member gossips with. ``lasts`` is true while the member is waiting.
-    """
+    __slots__ = ("_aim", "_members", "_rounds", "_source", "_young", "lasts")
 
-    __slots__ = ("_aim", "_needed", "_young", "lasts")
-
-    def __init__(self, neighbours: int, *, lasts: bool) -> None:
+    def __init__(self, members: Members, config: GossipConfig, *, lasts: bool) -> None:
         self.lasts = lasts
-        self._needed = min((neighbours + 1) // 2, ASKED_MAX)
-        self._young: set[str] = set()
-        """other new members, which wait for data as well"""
+        self._members = members
+        self._young = {members.me}
+        """the nodes that are known to wait for data"""
         self._aim: Have | None = None
         """the version vector last received from a peer that has data; the wait ends when this member has caught up to
         it
         """
+        self._source = ""
+        """the peer that sent ``_aim``"""
+        self._rounds = 1 + config.probe_interval_ms // config.gossip_interval_ms
+        """how many more rounds of asking pass before silent nodes outside the cluster count as not started"""
+
+    def others(self) -> tuple[str, ...]:
+        """Return the other young nodes to tell a peer about."""
+        return tuple(sorted(self._young - {self._members.me})[:ASKED_MAX]) if self.lasts else ()
 
     def hear(self, member: str, message: Compare) -> None:
         if not self.lasts:
             return
         if message.young:
-            self._young.add(member)
-        else:
-            self._aim = message.have
+            self._young.update(filter(self._members.is_listed, (member, *message.also_young)))
+            if member == self._source:
+                self._aim = None  # it has lost its data too
+        elif member != self._members.me:
+            self._young.discard(member)
+            self._aim, self._source = message.have, member
+
+    def asked(self) -> None:
+        """Count a round in which this member asked its peers for data."""
+        self._rounds -= 1
 
     def is_over(self, log: Log) -> bool:
         """Return whether the initial sync is over: this member has caught up with a peer, or the cluster is new."""
-        return len(self._young) >= self._needed or (self._aim is not None and not log.lacks(self._aim))
+        if self._aim is not None:
+            if not log.lacks(self._aim):
+                return True
+            if self._members.may_reach(self._source, ("alive", "suspect")):
+                return False
+        return self._is_new()
+
+    def _is_new(self) -> bool:
+        members, young = self._members, self._young
+        if _is_majority(len(young), len(members.names)):
+            return True
+        if self._rounds > 0:
+            return False
+        current = [name for name in members.names if name in young or not members.has_left(name)]
+        founders = [name for name in current if members.is_founder(name)]
+        return all(
+            _is_majority(len(young.intersection(group)), len(group)) for group in (current, founders) if group
+        )
 
     def end(self) -> None:
         self.lasts = False
+        self._young, self._aim = set(), None

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from nodes.gossip.messages import Claim, Compare, News
 from tests.nodes.gossip.one import Few, One
 
 
@@ -32,3 +33,65 @@ def test_a_new_cluster_does_not_wait_for_nodes_that_have_yet_to_join(founders, r
     start(few, *members[:running], n=7, members=members)
     rounds(few, 6)
     assert reads(few) == running * [[]]
+
+
+def holding_x(n, **config):
+    few = Few(n, **config)
+    rounds(few, 8)
+    few.ask("n0", type="add", element="x")
+    rounds(few, 8)
+    assert reads(few) == n * [["x"]]
+    return few
+
+
+@pytest.mark.parametrize(
+    ("n", "config", "losers"),
+    [
+        (3, {"members": ["n0"]}, ("n1",)),
+        (7, {"members": ["n0"]}, ("n1", "n2")),
+        (10, {"overlay": "ring"}, ("n4", "n5")),
+        (10, {"overlay": "star"}, ("n0", "n5")),
+    ],
+)
+def test_a_minority_that_lost_its_disks_waits_for_the_data(n, config, losers):
+    few = holding_x(n, **config)
+    few.part(*losers)
+    start(few, *losers, n=n, **config)
+    rounds(few, 10)
+    assert reads(few, *losers) == len(losers) * [11]
+    assert few.ask(losers[0], type="remove", element="x")["code"] == 11
+    few.cut = set()
+    rounds(few, 3)
+    assert reads(few) == n * [["x"]]
+
+
+@pytest.mark.parametrize("founders", [("n0",), ("n0", "n1")])
+def test_founders_that_lost_their_disks_ask_the_nodes_that_may_have_joined(founders):
+    few = holding_x(5, members=founders)
+    few.part(*founders)
+    start(few, *founders, n=5, members=founders)
+    assert reads(few, "n0") == [11]
+    few.cut = set()
+    few.deliver("n0", few.members["n0"].timer("push_pull", 200))
+    assert reads(few, "n0") == [["x"]]
+
+
+def test_data_that_a_live_peer_is_known_to_have_count_for_more_than_an_empty_majority():
+    one = One("n0", n=3)
+    one.receive("n2", Compare({"n2/1": 1}, answer=False))
+    one.receive("n1", Compare({}, answer=False, young=True))
+    assert one.ask(type="read")["code"] == 11
+    one.receive("n1", News((Claim("n2", "dead", 0, "n1"),)))
+    one.timer("push_pull", 200)
+    assert one.ask(type="read")["value"] == []
+
+
+def test_a_node_stops_waiting_for_founders_that_were_removed():
+    few = Few(0)
+    start(few, "n0", n=3)
+    rounds(few, 10)
+    assert reads(few) == [11]
+    for member in ("n1", "n2"):
+        few.ask("n0", type="force_leave", member=member)
+    rounds(few, 1)
+    assert reads(few) == [[]]
