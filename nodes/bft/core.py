@@ -7,6 +7,7 @@ members.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from itertools import chain
 from typing import Any
 
 from msgspec.structs import replace
@@ -20,15 +21,18 @@ from nodes.bft.messages import (
     PRECOMMIT,
     PREVOTE,
     PROPOSAL,
+    BftRecord,
     Certificate,
     Checkpoint,
     Chunk,
     ChunkRequest,
     Command,
     Decided,
+    Locked,
     Offer,
     Proposal,
     Requests,
+    Spoke,
     Statement,
     Status,
 )
@@ -58,6 +62,8 @@ class Tendermint(Rules):
         self.resting = False
         """whether the next tick is far off, because there was nothing to do at the last one"""
         self.sync = self._new_sync()
+        self.recovered: dict[int, list[Spoke | Locked]] = {}
+        """height -> the votes and locks that the log had for it at the start, until this member gets there"""
 
     def _new_sync(self) -> StateSync:
         return self.state_sync(tuple(member for member in self.members if member != self.id))
@@ -103,15 +109,26 @@ class Tendermint(Rules):
 
     def _on_start(self, recovered: tuple[Any, ...]) -> None:
         """Recover from the write-ahead log, including this member's votes and lock at the undecided height."""
-        self.ledger, own, locks = recover(recovered, self.config.snapshot_heights)
+        self.ledger, self.recovered = recover(recovered, self.config.snapshot_heights)
         self.pool = Pool(self.ledger.sessions)
         self._reset()
+        self._resume()
+        self._trace("started", {"height": self.height, "round": self.round})
+        self._take_role()
+        self._send_to_peers(self._status())
+        self._tick()
+
+    def _resume(self) -> None:
+        """Restore the round, step and lock that this member had at the current height before it restarted."""
+        records = self.recovered.pop(self.height, [])
+        own = [record.statement for record in records if isinstance(record, Spoke)]
+        locks = {
+            record.certificate.value: record.certificate for record in records if isinstance(record, Locked)
+        }
         self.round = max((said.round for said in own), default=0)
         votes = [said for said in own if said.kind != PROPOSAL]
         self.step = votes[-1].kind if votes and votes[-1].round == self.round else PROPOSE
         self.proposed = max((said.round for said in own if said.kind == PROPOSAL), default=NO_ROUND)
-        self._trace("started", {"height": self.height, "round": self.round})
-        self._take_role()
         self.kept.update(locks)
         for proof in locks.values():
             self.values[proof.value] = (proof.batch, proof.state)
@@ -119,8 +136,6 @@ class Tendermint(Rules):
         self.locked_round = self._valid_round()
         for said in votes:
             self._broadcast(said)
-        self._send_to_peers(self._status())
-        self._tick()
 
     def _on_request(self, event: kernel.Request) -> None:
         """Queue a client request, or answer it at once. ``Member`` has already verified its signature."""
@@ -252,10 +267,17 @@ class Tendermint(Rules):
         self.ledger.load(state)
         # Write the checkpoint twice to replace the log's fallback checkpoint as well. The old fallback is useless,
         # because the decisions between it and this snapshot are missing.
-        self._persist((state,), compacts="whole")
-        self._persist((state,), compacts="whole")
+        self._compact((state,))
+        self._compact((state,))
         self._trace("restored", {"height": state.height, "certified": state.proof.height})
         self._go_on(self.pool.move(self.ledger.sessions))
+
+    def _compact(self, summary: tuple[BftRecord, ...]) -> None:
+        """Replace the log with ``summary``, keeping this member's votes at heights that it has yet to reach again."""
+        self.recovered = {
+            height: own for height, own in self.recovered.items() if height > self.ledger.height
+        }
+        self._persist((*summary, *chain.from_iterable(self.recovered.values())), compacts="whole")
 
     def _tick(self) -> None:
         """Broadcast this member's status if it has stalled since the last tick, and forward long-pending requests."""
@@ -299,7 +321,7 @@ class Tendermint(Rules):
         self.pace.decided(self._now_ns, full=len(decided.batch) >= self.config.batch_max)
         executed = self.ledger.add(decided)
         if self.ledger.certified and self.ledger.certified[-1].proof is decided:
-            self._persist(self.ledger.summary(), compacts="whole")
+            self._compact(self.ledger.summary())
         self._go_on(self.pool.settle(executed))
 
     def _go_on(self, replies: list[Reply]) -> None:
@@ -308,7 +330,9 @@ class Tendermint(Rules):
         self._trace("apply", {"index": self.ledger.height, "state": self.ledger.machine.digest})
         self.asked = False
         self._reset()
-        self._start_round(0)
+        if self.height in self.recovered:
+            self._resume()
+        self._start_round(self.round)
 
 
 RECEIVERS: dict[type, Callable[[Tendermint, str, Any], bool]] = {

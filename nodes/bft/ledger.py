@@ -25,7 +25,6 @@ from nodes.bft.messages import (
     Locked,
     Offer,
     Spoke,
-    Statement,
     chunk_digest,
     digest_of,
 )
@@ -179,29 +178,25 @@ class Ledger:
         return (latest, *(Decided(decided) for decided in after))
 
 
-def recover(
-    records: Iterable[BftRecord], interval: int
-) -> tuple[Ledger, list[Statement], dict[str, Certificate]]:
-    """Replay the write-ahead log.
+def recover(records: Iterable[BftRecord], interval: int) -> tuple[Ledger, dict[int, list[Spoke | Locked]]]:
+    """Replay the write-ahead log. Return the ledger, and this member's votes and locks by undecided height.
 
-    Return the ledger, plus this member's own votes, proposals and locks at the first undecided height.
+    The log has a gap if a fetched snapshot was torn or damaged while the records after it survived. Decisions beyond
+    the gap are skipped, and fetched again. Votes beyond it are returned, because they may have been sent.
     """
     ledger = Ledger(interval)
-    said: list[Statement] = []
-    locks: dict[str, Certificate] = {}
+    own: dict[int, list[Spoke | Locked]] = {}
     for record in records:
         match record:
             case Spoke():
-                said.append(record.statement)
+                own.setdefault(record.statement.height, []).append(record)
             case Locked():
-                locks[record.certificate.value] = record.certificate
-            case Decided():
-                decided = record.certificate
-                if decided.value in locks:
-                    decided = replace(decided, batch=locks[decided.value].batch)
+                own.setdefault(record.certificate.height, []).append(record)
+            case Decided(decided) if decided.height == ledger.height + 1:
+                for earlier in own.pop(decided.height, ()):
+                    if isinstance(earlier, Locked) and earlier.certificate.value == decided.value:
+                        decided = replace(decided, batch=earlier.certificate.batch)
                 ledger.add(decided)
-                said, locks = [], {}
             case Checkpoint():
                 ledger.load(record)
-                said, locks = [], {}
-    return ledger, said, locks
+    return ledger, {height: found for height, found in own.items() if height > ledger.height}

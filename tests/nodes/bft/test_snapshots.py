@@ -238,3 +238,52 @@ def test_a_chain_of_the_first_release_goes_on_and_is_pruned(tmp_path, every):
     grow(chain, 10)
     kept = {len(member.core.ledger.decisions) for member in chain.members.values()}
     assert (max(kept) < 6) == (every == 1)
+
+
+def tear_the_fetched_snapshot(chain, name, before):
+    """Restart a node from the log that it had ``before`` it fetched a snapshot, and what it logged after that."""
+    assert isinstance(chain.disks[name][0], Checkpoint)
+    chain.disks[name] = [*before, *chain.disks[name][1:]]
+    chain.start(name)
+
+
+def test_decisions_after_a_snapshot_that_a_power_loss_tore_are_not_executed():
+    chain = grown(3)
+    before, state = list(chain.disks["n3"]), chain.members["n3"].core.ledger.machine.dump()
+    chain.away = {"n3"}
+    grow(chain, 5 * EVERY - 1)
+    chain.away = set()
+    for _ in range(3):
+        chain.pass_time("status")
+    assert len(chain.disks["n3"]) > 1, "it has decisions after the snapshot"
+    tear_the_fetched_snapshot(chain, "n3", before)
+    assert (chain.heights()["n3"], chain.members["n3"].core.ledger.machine.dump()) == (4, state)
+    for _ in range(3):
+        chain.pass_time("status")
+    chain.start("n3")
+    assert len(set(chain.heights().values())) == len(states(chain)) == 1
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_votes_after_a_lost_snapshot_still_bind_the_node(restarts):
+    chain = grown(3)
+    before = list(chain.disks["n3"])
+    chain.away = {"n3"}
+    grow(chain, 5 * EVERY - 1)
+    chain.away = set()
+    for _ in range(3):
+        chain.pass_time("status")
+    height = chain.heights()["n3"]
+    chain.lost = lambda _, __, m: isinstance(m, Statement)
+    chain.ask("c9", 1, write(1))
+    tear_the_fetched_snapshot(chain, "n3", before)
+    chain.lost = lambda _, __, m: isinstance(m, Statement | Proposal)
+    for _ in range(3):
+        chain.pass_time("status")
+    if restarts:
+        chain.start("n3")
+    assert chain.heights()["n3"] == height
+    chain.ask("c9", 2, write(2), "n3")
+    chain.pass_time("propose", "n3")
+    votes = {m for src, _, m in chain.said if src == "n3" and isinstance(m, Statement) and m.height == height}
+    assert [(vote.kind, vote.value is not None) for vote in votes] == [("prevote", True)]
