@@ -45,7 +45,9 @@ OPTIONS: dict[str, OptionType] = {
     **dict.fromkeys(("false_positives_max", "leader_changes_max", "panics_max"), NUMBER),
     **dict.fromkeys(("rounds_max", "terms_max"), NUMBER),
     **dict.fromkeys(("balance", "total", "total_amount"), AMOUNT),
-    **dict.fromkeys(("answers", "asks_all", "one_clock", "quiet", "realtime", "whole"), TRUTH),
+    **dict.fromkeys(
+        ("answers", "asks_all", "exceptions_only", "one_clock", "quiet", "realtime", "whole"), TRUTH
+    ),
     **dict.fromkeys(("at_least_once", "crashed_take", "gaps", "leases", "repeats", "ww_deps"), TRUTH),
     **dict.fromkeys(("linearizable", "negative_balances", "ordered_reads"), TRUTH),
     **dict.fromkeys(("linearizable_keys", "sequential_keys", "wfr_keys"), TRUTH),
@@ -92,7 +94,7 @@ READ: dict[str, tuple[str, ...]] = {
     "sessions": ("guarantees", "initial", "version_order"),
     "set-full": ("linearizable",),
     "spreading": ("byzantine", "max_convergence_s", "nodes"),
-    "startup": ("answers", "byzantine", "nodes", "panics_max", "startup_s"),
+    "startup": ("answers", "byzantine", "exceptions_only", "nodes", "panics_max", "startup_s"),
     "state-divergence": ("byzantine", "nodes"),
     "stats": ("min_ok_fraction",),
     "takeover": ("leader", "patience_s"),

@@ -71,7 +71,7 @@ def parse(arguments: list[str] | None) -> Options:
     system = SYSTEMS[given.system]
     try:
         config = parameters(given.config)
-        system.build("n0", ("n0",), given.bug, config)
+        system.check(given.bug, config)
         settings = Settings(
             build=lambda node_id, members, spares: system.core(node_id, members, spares, given.bug, config),
             messages=system.messages,

@@ -237,6 +237,24 @@ class System(msgspec.Struct, frozen=True):
             return self.build(node_id, members, bug, config)
         return self.build(node_id, (*members, *spares), bug, {**config, **self.membership.settings(members)})
 
+    def check(
+        self,
+        bug: str | None,
+        config: dict[str, Any],
+        members: tuple[str, ...] = ("n0",),
+        spares: tuple[str, ...] = (),
+    ) -> None:
+        """Raise ValueError if the protocol rejects these settings.
+
+        Any other exception in ``build`` is a defect, which a node reports with its traceback when it starts.
+        """
+        try:
+            self.core(members[0], members, spares, bug, config)
+        except ValueError:
+            raise
+        except Exception:  # noqa: BLE001
+            return
+
     def log(self, bug: str | None) -> type[Wal]:
         """Return the WAL class to use with the planted bug ``bug``, if any. Raises ValueError for an unknown bug."""
         return planted(self.bugs, bug).log if bug else Wal

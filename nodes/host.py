@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from queue import Empty, SimpleQueue
 from typing import Any
 
-from nodes import usage
+from nodes import panics, usage
 from nodes.clock import Clock, real_ns
 from nodes.kernel import (
     BatchingCore,
@@ -110,8 +110,8 @@ class Host:
 
     Output goes to ``send``, ``reply`` and ``trace``. ``flush_trace`` is called before each log write, so that a
     SIGKILL cannot lose the matching trace events. ``synced`` receives each sync's duration in ns. ``measured``
-    enables ``usage`` trace events (usage.py). An exception from the core or the disk is passed to ``failed`` and
-    stops the host.
+    enables ``usage`` trace events (usage.py). An exception from the core or the disk stops the host: it is traced
+    as a ``panic`` and passed to ``failed``.
     """
 
     def __init__(
@@ -142,9 +142,10 @@ class Host:
         self._report_sync = synced
         self._syncs = self._sync_ns = 0
         self._dead = False
+        self._disk_error: Exception | None = None
         self._loop = asyncio.get_running_loop()
         self._born = self._loop.time()
-        self._syncer = Syncer(wal, self._synced, self._fail)
+        self._syncer = Syncer(wal, self._synced, self._disk_failed)
         self._measured = measured
         self.sent_bytes = 0
         """bytes sent to other members; the encoder of messages counts them"""
@@ -273,7 +274,15 @@ class Host:
             self._dead = True
             for _, handle in self._timers.values():
                 handle.cancel()
-            self._failed(error)
+            deliberate = error is self._disk_error or isinstance(error, MemoryError)
+            try:
+                self._trace(Trace(panics.KIND, panics.of_host(error) if deliberate else panics.raised(error)))
+            finally:
+                self._failed(error)
+
+    def _disk_failed(self, error: Exception) -> None:
+        self._disk_error = error
+        self._fail(error)
 
     def _send_or_hold(self, effect: Send | Reply) -> None:
         if effect.after is not None and effect.after > self.stored:
@@ -282,8 +291,12 @@ class Host:
             self._leave[type(effect)](effect)
 
     def _persist(self, effect: Persist) -> None:
-        self._flush_trace()
-        self._wal.write(effect.records, effect.compacts)
+        try:
+            self._flush_trace()
+            self._wal.write(effect.records, effect.compacts)
+        except OSError as e:
+            self._disk_error = e
+            raise
         self.issued = effect.token
         if effect.sync:
             self._syncer.ask(effect.token)
@@ -302,7 +315,7 @@ class Host:
         try:
             self._wal.mark_synced()
         except OSError as e:
-            self._fail(e)
+            self._disk_failed(e)
             return
         self._advance(token)
 
@@ -316,8 +329,11 @@ class Host:
         self.stored = token
         self._unsynced = {t for t in self._unsynced if t > token}
         held, self._held = self._held, deque()
-        for effect in held:
-            self._send_or_hold(effect)
+        try:
+            for effect in held:
+                self._send_or_hold(effect)
+        except Exception as e:  # noqa: BLE001  a held message may be unencodable
+            self._fail(e)
         self.handle(Stored(token))
 
     def _set_timer(self, effect: SetTimer) -> None:

@@ -8,6 +8,7 @@ from typing import Any
 
 import msgspec
 
+from nodes import panics
 from nodes.bad_disk import Trouble, TroubledFiles
 from nodes.clock import Clock
 from nodes.description import LED, Roles
@@ -68,20 +69,33 @@ def open_host(
     """Build a node's ``Host`` and return it with the recovered log records for ``Host.start``. Raises
     CannotOpenError.
     """
+
+    def panic(data: dict[str, Any]) -> None:
+        trace(Trace(panics.KIND, data))
+        flush_trace()
+
     try:
         core = settings.build(node_id, members, spares)
+    except Exception as e:
+        data = panics.raised(e)
+        panic(data)
+        raise CannotOpenError(str(e) if isinstance(e, ValueError) else data["why"]) from e
+    try:
         if settings.signing_keys is not None:
             if not isinstance(core, SigningCore):
                 raise ValueError("--signing-keys: members of this system sign nothing")  # noqa: TRY301
             core.read_keys(settings.signing_keys)
+    except (OSError, ValueError) as e:
+        raise CannotOpenError(str(e)) from e
+    try:
         path = settings.data.replace("{node}", node_id)
         files = RealFiles(path) if trouble is None else TroubledFiles(path, trouble)
         wal = settings.log(files, settings.records)
         recovered = wal.recover()
-    except WalCorruptError as e:
-        raise CannotOpenError(f"{files.path}/{e}") from e
-    except (OSError, ValueError) as e:
-        raise CannotOpenError(str(e)) from e
+    except Exception as e:
+        why = f"{files.path}/{e}" if isinstance(e, WalCorruptError) else str(e)
+        panic({**panics.of_host(e), "why": why})
+        raise CannotOpenError(why) from e
     host = Host(
         core,
         wal,

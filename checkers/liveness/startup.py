@@ -1,15 +1,16 @@
-"""Does every started node begin to work? ("startup")
+"""Does every started node begin to work, and does none crash on an exception? ("startup")
 
 | anomaly | what was seen |
 |---|---|
+| exception | a protocol raised an exception (a ``panic`` with that ``cause``), even if the node was restarted |
 | never-started | a member of the cluster never reported a start, and never answered, though others did |
 | stuck-startup | a node started and did nothing more for ``startup_s`` without a fault: no event, no answer |
 | panic | a node stopped by itself and was not started again, though all faults were healed |
 | panic-loop | a node stopped by itself ``panics_max`` times in a row, and did nothing in between |
 
-A panic is ignored, and resets the ``panic-loop`` count, if a ``disk`` or ``resource`` fault is active or being
-injected on the node. Faults are recorded only after injection, so online checking waits ``startup_s`` before it
-reports a ``panic-loop``.
+If ``panics_max`` is given, an exception counts only as a panic like any other. A panic is ignored, and resets the
+``panic-loop`` count, if a ``disk`` or ``resource`` fault is active or being injected on the node. Faults are recorded
+only after injection, so online checking waits ``startup_s`` before it reports a ``panic-loop``.
 
 The trace events ``started``, ``panic``, ``killed`` and ``power_lost`` show when a node starts and stops. Any other
 event of a node except ``paused``, ``resumed``, ``clock``, ``synced``, ``usage`` and ``members`` shows that it works,
@@ -33,7 +34,7 @@ from checkers.words import plural, seconds
 STARTUP_S = 10.0
 PANICS_MAX = 3
 SHOWN_MAX = 5
-"""how many starts of other nodes an anomaly lists"""
+"""how many trace events an anomaly lists"""
 
 OUTSIDE = frozenset({"paused", "resumed", "clock", "synced", "usage", "members"})
 """kinds of events that do not show that a node works: somebody else causes or writes them, or they are part of every
@@ -54,16 +55,32 @@ class _Life(msgspec.Struct, gc=False):
     why: str = ""
 
 
+def _origin(panic: Mapping[str, Any]) -> str:
+    """Return the type of an exception and where it was raised. Panics with the same origin are one anomaly."""
+    return f"{str(panic.get('why')).partition(':')[0]} {(panic.get('traceback') or [])[-1:]}"
+
+
+def _exception(events: list[TraceEvent]) -> Anomaly:
+    first = events[0]
+    why, frames = first.data.get("why", "no reason given"), first.data.get("traceback") or []
+    lines = [f"{f['file']}:{f['line']} in {f['function']}: {f['code']}".rstrip(": ") for f in frames]
+    where = f"in {frames[-1]['file']}:{frames[-1]['line']}" if frames else "while its effects were performed"
+    again = f" It was raised {len(events)} times in all." if len(events) > 1 else ""
+    text = f"{first.node} crashed at {seconds(first.time)} on an exception {where}: {why}.{again}"
+    data = {"node": first.node, "exception": why, "count": len(events), "traceback": lines}
+    return Anomaly("exception", [], [event.index for event in events[:SHOWN_MAX]], text, data)
+
+
 class Startup(Stepwise):
     """Checks that every node that was started begins to work.
 
     Options: ``nodes``: all members. ``startup_s`` (10), ``panics_max`` (3). ``answers`` (true): treat a reply as
     proof that the addressed node works; disable this if clients fail over to other nodes. ``byzantine``: nodes whose
-    events do not count.
+    events do not count. ``exceptions_only`` (false): check nothing else, for protocols that do not trace their work.
     """
 
     name = "startup"
-    anomalies = ("never-started", "stuck-startup", "panic", "panic-loop")
+    anomalies = ("never-started", "stuck-startup", "panic", "panic-loop", "exception")
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
@@ -71,6 +88,9 @@ class Startup(Stepwise):
         self._panics_max = max(1, int(number(self.options, "panics_max", PANICS_MAX)))
         self._liars = frozenset(names(self.options, "byzantine"))
         self._asked = bool(self.options.get("answers", True))
+        self._tolerant = "panics_max" in self.options
+        self._exceptions_only = bool(self.options.get("exceptions_only"))
+        self._exceptions: dict[str, list[TraceEvent]] = {}  # where it was raised -> panics
         self._lives: dict[str, _Life] = {}
         self._answers: dict[str, int] = {}  # node -> time of its last answer
         self._voters = Voters()
@@ -110,6 +130,8 @@ class Startup(Stepwise):
 
     def _panic(self, node: str, life: _Life, event: TraceEvent) -> None:
         self._panics += 1
+        if event.data.get("cause") == "exception" and not self._tolerant:
+            self._exceptions.setdefault(_origin(event.data), []).append(event)
         if life.worked and life.state == UP:
             self._done(node, life)
         life.state, life.event, life.time, life.worked = PANICKED, event.index, event.time, False
@@ -148,6 +170,8 @@ class Startup(Stepwise):
         return best
 
     def violated(self) -> bool:
+        if self._exceptions or self._exceptions_only:
+            return bool(self._exceptions)
         rows = [panics for _, panics, _ in self._rows] + [life.panics for life in self._lives.values()]
         if all(len(panics) < self._panics_max for panics in rows):
             return False
@@ -162,12 +186,15 @@ class Startup(Stepwise):
             "nodes": len(self._lives),
             "worked": sum(self._works(node, life) for node, life in self._lives.items()),
         }
+        raised = [_exception(events) for events in self._exceptions.values()][:KEPT_MAX]
+        if self._exceptions_only:
+            return self._verdict({"panics": self._panics, "exceptions_only": True}, "", raised)
         if not self._starts and not self._panics:
             return Result("unknown", self.name, why="the trace tells of no node's start", coverage=coverage)
         since, calm = self._since()
         found = [a for node in sorted(self._lives) if (a := self._judged(node, since, calm=calm)) is not None]
         return self._verdict(
-            coverage, "", [*self._loops()[:KEPT_MAX], *found, *(self._absent(since) if calm else ())]
+            coverage, "", [*raised, *self._loops()[:KEPT_MAX], *found, *(self._absent(since) if calm else ())]
         )
 
     def _works(self, node: str, life: _Life) -> bool:
@@ -181,6 +208,8 @@ class Startup(Stepwise):
 
     def _judged(self, node: str, since: int, *, calm: bool) -> Anomaly | None:
         life = self._lives[node]
+        if any(e.node == node for events in self._exceptions.values() for e in events):
+            return None  # reported already
         if life.state == PANICKED and calm and len(self._unexcused(node, life.panics)) < self._panics_max:
             text = f"{node} gave up at {seconds(life.time)} and was not seen again: {life.why}"
             return Anomaly("panic", [], [life.event], text, {"node": node})

@@ -25,6 +25,15 @@
     - [n0, panic, {why: the log is corrupt at byte 17}]
     - [n0, started, {}]
   twin_trace: {3: null}
+- anomaly: exception
+  ops: []
+  trace:
+    - [n0, started, {}]
+    - [n0, role, {role: leader, term: 1}]
+    - [n0, panic, {why: "OSError: no space left", cause: disk}]
+    - [n0, started, {}]
+    - [n0, role, {role: follower, term: 1}]
+  twin_trace: {2: [n0, panic, {why: AssertionError, cause: exception}]}
 - anomaly: panic-loop
   ops: []
   trace:

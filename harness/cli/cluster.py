@@ -277,7 +277,7 @@ def _config(system: str, text: str) -> dict[str, Any]:
 
     try:
         found = msgspec.json.decode(text, type=dict[str, Any])
-        SYSTEMS[system].build("n0", ("n0",), None, found)
+        SYSTEMS[system].check(None, found)
     except ValueError as e:  # msgspec's errors are ValueErrors
         raise UsageError(f"cluster up: --config: {one_line(str(e))}") from e
     return found

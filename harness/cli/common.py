@@ -71,5 +71,7 @@ def say_results(verdict: Verdict, results: Sequence[Result], first: Sequence[str
         for anomaly in result.anomalies[:EXPLANATIONS_MAX]:
             words = anomaly.explanation.replace("\n", "\n      ")
             say(f"    {anomaly.type}: {words}")
+            for frame in anomaly.data.get("traceback", ()) if result.checker == "startup" else ():
+                say(f"      {frame}")
         if len(result.anomalies) > EXPLANATIONS_MAX:
             say(f"    and {len(result.anomalies) - EXPLANATIONS_MAX} more")

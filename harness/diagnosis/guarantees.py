@@ -45,7 +45,7 @@ _PROMISES = {
     "set": "The final read shows every acknowledged element, and none that nobody added.",
     "set-full": "An element that was acknowledged is seen by every later read.",
     "spreading": "What one member took comes to all others, in the time that is allowed.",
-    "startup": "A node that is started comes to work.",
+    "startup": "A node that is started comes to work, and does not crash on an exception.",
     "state-divergence": "Members that applied the same log have the same state.",
     "stats": "Enough operations succeed for the run to say something.",
     "storm": "Nodes come to rest between requests.",

@@ -44,6 +44,8 @@ def worst_first(results: Sequence[Result], verdict: str = "invalid") -> list[tup
 
 
 def _rank(result: Result, anomaly: Anomaly) -> tuple[bool, bool, bool, bool]:
+    if (result.checker, anomaly.type) == ("startup", "exception"):
+        return False, True, True, True  # after safety violations, before the outages that it causes
     traced = bool(anomaly.trace_indexes) and result.checker not in _EXPLAINING
     return result.checker in _LATE, traced, anomaly.type in _MILDER, anomaly.type in _STEPS
 

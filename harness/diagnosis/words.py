@@ -122,6 +122,7 @@ _MEANINGS: dict[str, str] = {
     "unproved": "an honest member believed a proposal that rests on votes which nobody gave",
     "framed": "an honest member accused another one without a proof",
     "forged": "a member believed something in the name of another that this one never said",
+    "exception": "a node crashed on an exception in its protocol",
     "toomanyrounds": "members went on voting without a decision, though nothing disturbed them",
     "currenttermchange": "a leader changed the members before it had committed an entry of its own term",
     "latestconfiguration": "a member went by an outdated list of members",

@@ -39,6 +39,7 @@ from harness.systems.port import UNANSWERED, UNSERVED
 from nemeses.disk import LOST
 from nemeses.port import Damage, DiskTrouble, Lie, Link, LinkCount, LinkRule, NodeState
 from nodes.description import minority, nobody
+from nodes.panics import EXCEPTION
 from workloads.port import CallTimeoutError
 
 CONTROL = "c-splitbrain"
@@ -124,7 +125,7 @@ class LiveCluster(LiveRuntime):
     async def start_all(self) -> None:
         """Start every node, and start the run's clock once all have answered ``init``. Raises StartError."""
         awake = [state for name, state in self._states.items() if name not in self._roster.asleep]
-        tasks = [asyncio.ensure_future(self._start(state)) for state in awake]
+        tasks = [asyncio.ensure_future(self._start_first(state)) for state in awake]
         try:
             await asyncio.gather(*tasks)
         finally:
@@ -134,6 +135,14 @@ class LiveCluster(LiveRuntime):
         self.begin()
         if self.traced:
             self.spawn(self._follow())
+
+    async def _start_first(self, state: MemberState) -> None:
+        """Start a node for the first time. An exception in the protocol is a finding, so the run goes on."""
+        try:
+            await self._start(state)
+        except StartError:
+            if self._follower.panicked.get(state.member.name) != EXCEPTION:
+                raise
 
     async def close(self) -> None:
         """Kill every node and release its resources."""
@@ -290,7 +299,8 @@ class LiveCluster(LiveRuntime):
         if state.losing_power:
             return  # ``power_loss`` writes the event to the trace, once it knows how much data was lost
         if by_itself:
-            self._note(node, "panic", {"why": state.end})
+            if node not in self._follower.panicked:
+                self._note(node, "panic", {"why": state.end})
             self._ended_by_itself(state)
         else:
             self._note(node, "killed", {"exit_status": status})

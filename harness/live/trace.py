@@ -70,10 +70,13 @@ class Follower:
         self._roles = roles
         self._tails: dict[str, Tail] = {}
         self._leading: dict[str, int] = {}
+        self.panicked: dict[str, str] = {}
+        """node -> ``cause``, if its latest process wrote a ``panic`` event itself"""
 
     def started(self, node: str, path: Path) -> None:
         """Begin tailing the trace file of a newly started node process."""
         self.ended(node)
+        self.panicked.pop(node, None)
         self._tails[node] = Tail(path)
 
     def ended(self, node: str) -> None:
@@ -103,6 +106,8 @@ class Follower:
                 self._leading.pop(node, None)
                 if self._roles.leads(line.data):
                     self._leading[node] = line.time
+            elif line.kind == "panic":
+                self.panicked[node] = line.data.get("cause", "")
             self._hear(node, line)
 
 

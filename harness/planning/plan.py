@@ -151,7 +151,7 @@ def _check_system(subject: Subject) -> None:
             hint = nearest(name, checkers.names())
             raise UsageError(f"system: {spec.system!r} is watched by {name!r}, which is no checker{hint}")
     try:
-        system.core("n0", spec.member_names(), spec.node_names()[spec.nodes :], spec.bug, subject.config)
+        system.check(spec.bug, subject.config, spec.member_names(), spec.node_names()[spec.nodes :])
     except ValueError as e:
         raise UsageError(f"options.config: {e}") from e
 

@@ -105,7 +105,7 @@ def _config(spec: RunSpec, system: System, drawn: dict[str, Any]) -> dict[str, A
         return drawn
     for config in ({**drawn, **stated}, stated):
         try:
-            system.build(names[0], names, None, config)
+            system.check(None, config, names)
         except ValueError as e:
             refusal = one_line(str(e))
         else:

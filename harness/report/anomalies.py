@@ -31,6 +31,7 @@ class Card(msgspec.Struct):
     is_compressed: bool
     data: list[tuple[str, str]]
     ring: Ring | None
+    traceback: list[str]
 
 
 def card(incident: Incident, faults: Sequence[Fault]) -> Card:
@@ -42,8 +43,11 @@ def card(incident: Incident, faults: Sequence[Fault]) -> Card:
     drawn_to = max([incident.stop, *(row.start + int(row.width) for row in shown)])
     bands, ticks, is_compressed = lay_out(shown, around, drawn_from, drawn_to)
     drawn = ring(incident.anomaly.data.get("cycle"))
-    data = _details(incident.anomaly, exclude=() if drawn is None else ("cycle",))
-    return Card(incident, shown, left_out, bands, ticks, is_compressed, data, drawn)
+    frames = incident.anomaly.data.get("traceback", []) if incident.checker == "startup" else []
+    data = _details(
+        incident.anomaly, exclude=("traceback",) if frames else () if drawn is None else ("cycle",)
+    )
+    return Card(incident, shown, left_out, bands, ticks, is_compressed, data, drawn, frames)
 
 
 def by_relevance(faults: Sequence[Fault]) -> list[Fault]:

@@ -55,6 +55,7 @@ def options_of(planned: Plan) -> dict[str, Any]:
         "answers": system is None or not system.sessions,
         "catch_up_s": CATCH_UP_S if system is None else OWN_CATCH_UP_S,
         **({"startup_s": SILENT_S} if system is None else {}),
+        **({"exceptions_only": True} if system is not None and "startup" not in system.monitors else {}),
         # Allow any number of panics if a supervisor restarts crashed nodes. A node that is still down at the end of
         # the run is reported regardless.
         **({"panics_max": SUPERVISED} if planned.adapter and planned.adapter.restart_s is not None else {}),
@@ -74,10 +75,14 @@ def _standstill_s(planned: Plan) -> float:
 
 
 def watchers(system: System | None) -> tuple[str, ...]:
-    """Return the names of a system's trace checkers. Leader-based systems also get the ``takeover`` checker."""
+    """Return the names of a system's trace checkers.
+
+    Every protocol is watched for exceptions by ``startup``, and leader-based ones also by ``takeover``.
+    """
     if system is None:
         return ("startup", "takeover", "catch-up")
-    return system.monitors if system.roles.leader is None else (*system.monitors, "takeover")
+    always = ("startup",) if system.roles.leader is None else ("startup", "takeover")
+    return tuple(dict.fromkeys((*system.monitors, *always)))
 
 
 class Monitors:
@@ -93,8 +98,12 @@ class Monitors:
         if not self._witnesses.believes(node, kind):
             return
         event = TraceEvent(index, time, node, kind, data)
-        for monitor in self.all:
-            monitor.observe_trace(event)
+        try:
+            for monitor in self.all:
+                monitor.observe_trace(event)
+        except Exception as e:
+            what = f"checker {monitor.name}: cannot read the {kind!r} event of {node}"
+            raise HarnessError(f"{what}: {type(e).__name__}: {one_line(str(e))}") from e
 
     def counted(self) -> dict[str, Sequence[str]]:
         """Map each monitor's name to the event kinds that it counts, for verifying that it missed no trace event."""

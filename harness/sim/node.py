@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from harness.errors import HarnessError
 from harness.sim.network import ActiveFaults, SimLink
 from harness.sim.pace import Pace
 from harness.sim.processor import Processor
@@ -21,12 +22,12 @@ from harness.sim.timers import Timers
 from harness.sim.world import World
 from nemeses.disk import LOST
 from nemeses.port import Damage, DiskTrouble, NodeState
-from nodes import kernel, usage
+from nodes import kernel, panics, usage
 from nodes.kernel import CancelTimer, Core, Lie, Persist, Receive, Reply, Request, Send, SetTimer, Stored
 from nodes.liar import Liar, Way, shelled
-from nodes.wal import WalCorruptError
 
 _encode = msgspec.msgpack.Encoder().encode
+_encode_reply = msgspec.json.Encoder().encode
 
 SIGKILL = -9
 """exit status of a node that was killed or lost power, as ``subprocess`` reports it"""
@@ -83,7 +84,6 @@ class SimNode:
         """frames that came from links"""
         self.sent_bytes = 0
         """size of the frames sent in this incarnation, as msgpack"""
-        self.panic: str | None = None
         self._born = self._usage_due = 0
         self._world = world
         self._program = program
@@ -93,7 +93,7 @@ class SimNode:
         self._reply = reply
         self._timers_first = timers_first
         self._timers = Timers(world, self.clock, world.streams.stream("timer", name), self._timer_due)
-        self._storage = Storage(world, name, latency, self._stored, self._disk_failed)
+        self._storage = Storage(world, name, latency, self._stored, self._failed)
         self._processor = Processor(world, lambda: self.up, self._go_on)
         self._headroom: int | None = None
         self._memory_left = 0
@@ -138,13 +138,14 @@ class SimNode:
         self._memory_left = self._headroom or 0
         try:
             recovered = self._storage.open(self._program.wal, self._program.records)
-        except WalCorruptError as e:
-            self._die(PANIC, "panic", {"why": str(e)})
+        except Exception as e:  # noqa: BLE001  a node dies of any exception
+            self._failed(e)
             return
-        except OSError as e:
-            self._disk_failed(e)
+        try:
+            self._core = self._program.build()
+        except Exception as e:  # noqa: BLE001
+            self._die(PANIC, panics.KIND, panics.raised(e))
             return
-        self._core = self._program.build()
         self._durable_token = self.sent_bytes = 0
         self._born = self._usage_due = self._world.time
         self._handle(kernel.Start(recovered, self._world.streams.stream("choices", self.name)))
@@ -286,8 +287,12 @@ class SimNode:
             self.waited += 1
             self._backlog.append(event)
         elif type(event) is Stored:
-            self._release(event.token)
-            self._handle(event)
+            try:
+                self._release(event.token)
+            except Exception as e:  # noqa: BLE001  a held message may be unencodable
+                self._failed(e)
+            else:
+                self._handle(event)
         else:
             self._handle(event)
 
@@ -300,26 +305,27 @@ class SimNode:
         try:
             effects = self._core.handle(event, self.clock.read(self._world.time))
         except Exception as e:  # noqa: BLE001  a node dies of any exception of its core
-            self.panic = f"{type(e).__name__}: {e}"
-            self._die(PANIC, "panic", {"why": self.panic})
+            self._die(PANIC, panics.KIND, panics.raised(e))
             return
         perform = self._perform
         try:
             for effect in effects:
                 perform[type(effect)](effect)
-        except OSError as e:
-            self._disk_failed(e)
-        except MemoryError:
-            self._die(SIGKILL, "killed", {"why": "out of memory"})
+        except Exception as e:  # noqa: BLE001
+            self._failed(e)
         if self._world.time >= self._usage_due and self._core is not None:
             sample = usage.usage(self._core, self._storage.log_bytes, self.sent_bytes)
             self._world.trace(self.name, usage.KIND, sample)
             self._usage_due = self._world.time + usage.pause_ns(sample, self._world.time - self._born)
 
-    def _disk_failed(self, error: OSError) -> None:
-        """Crash the node after a disk error, as a real node does (nodes/host.py)."""
-        self.panic = f"OSError: {error}"
-        self._die(PANIC, "panic", {"why": self.panic})
+    def _failed(self, error: Exception) -> None:
+        """Crash the node after an error in its log or in performing an effect, as nodes/host.py does."""
+        if isinstance(error, HarnessError):
+            raise error
+        if isinstance(error, MemoryError):
+            self._die(SIGKILL, "killed", {"why": "out of memory"})
+        else:
+            self._die(PANIC, panics.KIND, panics.of_host(error))
 
     # --- effects ------------------------------------------------------------------------------------------
 
@@ -332,8 +338,8 @@ class SimNode:
             link = self.links[effect.to]
         except KeyError:
             return  # no node has that name: a client may have asked to add an unknown member
-        self.sent += 1
         self.sent_bytes += len(_encode(effect.message))
+        self.sent += 1
         link.send(effect.message)
 
     def _answer(self, effect: Reply) -> None:
@@ -341,6 +347,7 @@ class SimNode:
         if after is not None and after > self._durable_token:
             self._held.append((after, effect))
         else:
+            _encode_reply(effect.body)  # fails where a real node would
             self._reply(self.name, effect.client, effect.msg_id, effect.body)
 
     def _release(self, token: int) -> None:

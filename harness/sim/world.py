@@ -78,14 +78,14 @@ class World:
     def trace(self, node: str, kind: str, data: dict[str, Any]) -> None:
         """Write an event to the trace and tell the observers."""
         index = self._traced
-        self._traced = index + 1
-        for observe in self._observers:
-            observe(index, self.time, node, kind, data)
-        if self._trace is not None:
+        if self._trace is not None:  # first, so that an event that cannot be encoded is not counted
             event = TraceEvent(index, self.time, node, kind, data, self.steps, self.hash)
             self._lines.append(self._encode(event))
             if len(self._lines) >= FLUSH_LINES:
                 self.flush()
+        self._traced = index + 1
+        for observe in self._observers:
+            observe(index, self.time, node, kind, data)
 
     def flush(self) -> None:
         if self._trace is not None and self._lines:

@@ -142,3 +142,20 @@ def test_a_member_that_was_removed_has_nothing_to_do() -> None:
     assert types(judge(Startup(), *STUCK, *before, *removed, ops=ops())) == []
     # one of two voters is no majority: that change was never decided
     assert types(judge(Startup(), *STUCK, *before, removed[0], ops=ops())) == ["stuck-startup"]
+
+
+@pytest.mark.parametrize(
+    ("data", "options", "found"),
+    [
+        ({"cause": "exception"}, {}, ["exception"]),
+        ({"cause": "exception"}, {"panics_max": 3}, []),
+        ({"cause": "disk"}, {}, []),
+        ({"cause": "corrupt-log"}, {}, []),
+        ({}, {}, []),
+    ],
+)
+def test_a_restart_does_not_excuse_an_exception(data: dict, options: dict, found: list[str]) -> None:
+    crash = ("n0", "panic", {"why": "AssertionError", **data}, 5)
+    assert (
+        types(judge(Startup(), started("n0", 0), crash, started("n0", 9), role("n0", 10), **options)) == found
+    )

@@ -179,7 +179,8 @@ def test_a_core_that_raises_is_dead_and_says_why():
         assert await stage.ask("n0", "say", to="n1", text="x")
 
     stage.play(scene)
-    assert stage.of("panic")[0][3] == {"why": "ValueError: told to fail"}
+    panic = stage.of("panic")[0][3]
+    assert (panic["why"], panic["cause"]) == ("ValueError: told to fail", "exception")
 
 
 def test_a_cancelled_or_rearmed_timer_does_not_ring():
