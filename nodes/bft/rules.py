@@ -157,11 +157,8 @@ class Rules:
             if self._shares_locks():
                 self._send_to_peers(self.valid)
         else:
-            # Only round 0 proposes a snapshot digest, so that disagreement about it cannot block consensus.
-            batch, state = (
-                self.pool.next(self.config.batch_max, self._waiting_max()),
-                "" if self.round else self.ledger.uncertified(),
-            )
+            batch = self.pool.next(self.config.batch_max, self._waiting_max())
+            state = self.ledger.uncertified() if self._certifies() else ""
         value = value_of(batch, state)
         said = Statement(self.id, PROPOSAL, self.height, self.round, value, self._valid_round())
         token = self._persist((Spoke(said),))
@@ -292,6 +289,14 @@ class Rules:
     def _proposer(self, height: int, round_: int) -> str:
         """Return the proposer, chosen round-robin by height plus round."""
         return self.members[(height + round_) % len(self.members)]
+
+    def _certifies(self) -> bool:
+        """Return whether a new proposal in this round names the snapshot that awaits certification.
+
+        Every other round after the first names none, so that disagreement about the snapshot cannot block consensus.
+        Which rounds those are alternates with the height, because on slow links all heights end in the same round.
+        """
+        return self.round == 0 or (self.height + self.round) % 2 == 0
 
     def _has_work(self) -> bool:
         """Return whether there is something to decide: a request is pending, or f+1 members are active at this

@@ -204,7 +204,7 @@ def test_a_proposal_of_a_false_state_or_of_one_that_is_certified_gets_no_vote(ce
 
 
 def test_members_that_disagree_on_the_state_go_on():
-    """Half of them compute another state. From the second round on proposals name none."""
+    """Half of them compute another state. Every other round proposes no digest."""
     chain = grown(EVERY)
     for name in ("n0", "n1"):
         ledger_ = chain.members[name].core.ledger
@@ -287,3 +287,18 @@ def test_votes_after_a_lost_snapshot_still_bind_the_node(restarts):
     chain.pass_time("propose", "n3")
     votes = {m for src, _, m in chain.said if src == "n3" and isinstance(m, Statement) and m.height == height}
     assert [(vote.kind, vote.value is not None) for vote in votes] == [("prevote", True)]
+
+
+@pytest.mark.parametrize("late_rounds", [1, 2])
+def test_snapshots_are_certified_although_the_first_rounds_always_time_out(late_rounds):
+    chain = Chain(
+        lost=lambda _, __, m: isinstance(m, Proposal) and m.statement.round < late_rounds, snapshot_heights=2
+    )
+    for number in range(12):
+        chain.ask("c1", number, write(number))
+        for timer in ("propose", "prevote", "precommit") * late_rounds:
+            chain.pass_time(timer)
+    for member in chain.members.values():
+        assert member.core.ledger.height == 12
+        assert {decided.round for decided in member.core.ledger.decisions} == {late_rounds}
+        assert len(member.core.ledger.decisions) <= 8
