@@ -152,7 +152,7 @@ def test_a_run_in_real_time_is_repeated_and_counted_from_any_folder(
     call: Call, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for name in ("desk.py", "desk_client.py"):
-        (tmp_path / name).write_text((Path(__file__).parents[3] / "docs" / name).read_text())
+        (tmp_path / name).write_text((Path(__file__).parents[2] / "docs" / name).read_text())
     monkeypatch.chdir(tmp_path)
     flags = (
         "--system",
