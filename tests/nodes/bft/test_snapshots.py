@@ -11,7 +11,17 @@ from msgspec.structs import replace
 from harness.planning.random_streams import Streams
 from nodes.bft import ledger, state_sync
 from nodes.bft.lies import FALSE_STATE
-from nodes.bft.messages import PROPOSAL, BftRecord, Checkpoint, Chunk, Offer, Proposal, Statement, value_of
+from nodes.bft.messages import (
+    PROPOSAL,
+    BftRecord,
+    Checkpoint,
+    Chunk,
+    ChunkRequest,
+    Offer,
+    Proposal,
+    Statement,
+    value_of,
+)
 from nodes.bft.system import sign
 from nodes.files import RealFiles
 from nodes.kernel import Receive, Request
@@ -302,3 +312,25 @@ def test_snapshots_are_certified_although_the_first_rounds_always_time_out(late_
         assert member.core.ledger.height == 12
         assert {decided.round for decided in member.core.ledger.decisions} == {late_rounds}
         assert len(member.core.ledger.decisions) <= 8
+
+
+@pytest.mark.parametrize("ticks", [3, 20])
+def test_a_snapshot_arrives_although_each_chunk_takes_longer_than_the_timeout(monkeypatch, ticks):
+    monkeypatch.setattr(ledger, "CHUNK", 100)
+    chain = grown(3 * EVERY + 2, away={"n3"})
+    chunks = len(chain.members["n0"].core.ledger.offer().chunks)
+    flight = {}
+
+    def delayed(src, _, m):
+        if isinstance(m, Chunk):
+            flight.setdefault(now + ticks, []).append(Receive(src, m))
+        return isinstance(m, Chunk)
+
+    chain.away, chain.lost = set(), delayed
+    for now in range(chunks * ticks + 3):
+        for event in flight.pop(now, ()):
+            chain.give("n3", event)
+        chain.pass_time("status", "n3")
+    assert len(chain.told("n3", "restored")) == len(states(chain)) == 1
+    requests = sum(isinstance(m, ChunkRequest) for _, _, m in chain.said)
+    assert requests < chunks + ticks, "the timeout adapts"
