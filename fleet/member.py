@@ -102,7 +102,6 @@ class Member(Raft):
     def _fail_waiting(self) -> None:
         """Reject pending long-polling requests, except those already in the Raft log, which may still commit."""
         waiting, self.waiting = self.waiting, {}
-        refusal = kernel.error(kernel.TEMPORARILY_UNAVAILABLE, f"{self.id} leads no more")
         for (client, msg_id), request in waiting.items():
             if not request.in_log:
-                self._answer(client, msg_id, refusal, request.origin)
+                self._decline(client, msg_id, f"{self.id} leads no more", request.origin)

@@ -54,7 +54,9 @@ class Changes(Elections):
             self._answer(client, msg_id, self.sessions.reply(client, msg_id), origin)
         elif last is not None and (last.client, last.msg_id) == (client, msg_id):
             self.pending[client, msg_id] = origin
-        elif (refusal := self._not_now(at, members) or self._invalid_change(body, members)) is not None:
+        elif why := self._not_now(at, members):
+            self._decline(client, msg_id, why, origin)
+        elif (refusal := self._invalid_change(body, members)) is not None:
             self._answer(client, msg_id, refusal, origin)
         else:
             self.pending[client, msg_id] = origin
@@ -67,19 +69,15 @@ class Changes(Elections):
             change = Change(client, msg_id, kind, joins, leaves)
             self._propose(Configuration(members.voters, {joins: address}, change))
 
-    def _not_now(self, at: int, members: Configuration) -> dict[str, Any] | None:
-        """Return a temporary error if a membership change cannot start right now, else None."""
+    def _not_now(self, at: int, members: Configuration) -> str:
+        """Return why a membership change cannot start right now, or "" if it can."""
         if self.edition < 1:
-            why = "members of an earlier release are there still"
-        elif self.successor:
-            why = f"{self.id} hands over to {self.successor}"
-        elif members.under_way or at > self.commit:
-            why = "another change of members is under way"
-        elif not self._may_change_members():
-            why = f"{self.id} has only begun to lead"
-        else:
-            return None
-        return kernel.error(kernel.TEMPORARILY_UNAVAILABLE, why)
+            return "members of an earlier release are there still"
+        if self.successor:
+            return f"{self.id} hands over to {self.successor}"
+        if members.under_way or at > self.commit:
+            return "another change of members is under way"
+        return "" if self._may_change_members() else f"{self.id} has only begun to lead"
 
     def _invalid_change(self, body: dict[str, Any], members: Configuration) -> dict[str, Any] | None:
         """Return an error if the membership change is invalid, such as removing a non-member; else None."""

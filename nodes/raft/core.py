@@ -213,9 +213,7 @@ class Raft(Changes):
         elif self.role is LEADER:
             self._serve(client, msg_id, body, origin)
         elif origin is not None:
-            # Reply with TIMEOUT (outcome unknown): this may be a retry of a request that can still commit.
-            refusal = kernel.error(kernel.TIMEOUT, f"{self.id} does not lead")
-            self._out.append(Send(origin, Forwarded(client, msg_id, refusal)))
+            self._decline(client, msg_id, f"{self.id} does not lead", origin)
         elif self.leader is not None:
             self._forward(client, msg_id, body)
         else:
@@ -230,21 +228,17 @@ class Raft(Changes):
             self._change_members(client, msg_id, body, origin)
         elif self._is_duplicate(client, msg_id):
             self._answer(client, msg_id, self.sessions.reply(client, msg_id), origin)
-        elif self.successor:
-            refusal = kernel.error(
-                kernel.TEMPORARILY_UNAVAILABLE, f"{self.id} hands over to {self.successor}"
-            )
-            self._answer(client, msg_id, refusal, origin)
-        elif (client, msg_id) not in self.pending and not self._has_capacity():
-            refusal = kernel.error(
-                kernel.TEMPORARILY_UNAVAILABLE, f"too much waits for a majority to store what {self.id} has"
-            )
-            self._answer(client, msg_id, refusal, origin)
-        else:
-            asked_before = (client, msg_id) in self.pending
+        elif (client, msg_id) in self.pending:
             self.pending[client, msg_id] = origin
-            if not asked_before:
-                self._append_own(client, msg_id, body)
+        elif self.successor:
+            self._decline(client, msg_id, f"{self.id} hands over to {self.successor}", origin)
+        elif not self._has_capacity():
+            self._decline(
+                client, msg_id, f"too much waits for a majority to store what {self.id} has", origin
+            )
+        else:
+            self.pending[client, msg_id] = origin
+            self._append_own(client, msg_id, body)
 
     def _on_forward(self, src: str, m: Forward) -> None:
         self._on_request(m.client, m.client_msg_id, m.body, src)

@@ -24,6 +24,15 @@ class Service(Member):
         else:
             self._out.append(Send(origin, Forwarded(client, msg_id, reply)))
 
+    def _decline(self, client: str, msg_id: int, why: str, origin: str | None) -> None:
+        """Reject a request that cannot be appended to the log right now.
+
+        The outcome of a forwarded request is unknown: the follower or the network may have repeated it, and another
+        copy can commit, before or after this one.
+        """
+        code = kernel.TEMPORARILY_UNAVAILABLE if origin is None else kernel.TIMEOUT
+        self._answer(client, msg_id, kernel.error(code, why), origin)
+
     def _fail_clients(self) -> None:
         """Fail all pending client requests after a leader change.
 

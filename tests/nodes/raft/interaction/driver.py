@@ -238,7 +238,10 @@ class Conversation:
 
     def feed(self, member: Member, event: kernel.Event) -> None:
         assert member.core is not None
-        for effect in member.core.handle(event, self.now):
+        self.perform(member, member.core.handle(event, self.now))
+
+    def perform(self, member: Member, effects: list[kernel.Effect]) -> None:
+        for effect in effects:
             after = getattr(effect, "after", None)
             if isinstance(effect, Persist):
                 member.written.append(effect)

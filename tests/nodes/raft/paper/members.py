@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from nodes import kernel
+from nodes.host import Draws
 from nodes.kernel import (
     CancelTimer,
     Now,
@@ -153,3 +154,57 @@ class Cluster(Conversation):
 
     def leaders(self):
         return [n for n, m in self.members.items() if m.core and m.core.role == "leader"]
+
+
+class Timed(Cluster):
+    """A cluster whose timers fire by themselves while ``run`` lets time pass. It records replies and writes."""
+
+    def __init__(self, *arguments, **settings):
+        self.due, self.replies, self.writes = {}, [], []
+        self.draws = Draws(1)
+        super().__init__(*arguments, **settings)
+
+    def perform(self, member, effects):
+        for effect in effects:
+            if isinstance(effect, SetTimer):
+                delay = self.draws.between(effect.delay_ns_min, effect.delay_ns_max)
+                self.due[member.name, effect.name] = self.now.monotonic_ns + delay
+            elif isinstance(effect, CancelTimer):
+                self.due.pop((member.name, effect.name), None)
+            elif isinstance(effect, Persist):
+                self.writes.append((member.name, effect))
+        super().perform(member, effects)
+
+    def release(self, member, effect):
+        if isinstance(effect, Reply):
+            self.replies.append(effect)
+        super().release(member, effect)
+
+    def advance(self, ms):
+        """Move the clocks on, and fire the timers that are due."""
+        self.do_pass(ms)
+        for name, timer in sorted(self.due, key=self.due.get):
+            if self.core(name) and self.due.get((name, timer), 1 << 62) <= self.now.monotonic_ns:
+                del self.due[name, timer]
+                self.feed(self.members[name], Timer(timer))
+
+    def run(self, ms, *group):
+        """Let time pass with instant disks and links. Nodes outside a given ``group`` are cut off."""
+        for _ in range(ms // 10):
+            self.advance(10)
+            self.do("settle " + " ".join(group))
+
+    def hop(self, ms=1):
+        """Let ``ms`` pass, in which every write is stored and every message in flight arrives."""
+        self.advance(ms)
+        self.script(*(f"stored {name}" for name in self.members if self.core(name)), "deliver *>*")
+
+    def boot(self, leader="n0"):
+        """Elect a leader, and wait until all nodes use the current protocol version."""
+        self.elect(leader)
+        self.run(200)
+        return self
+
+    def answers(self, client):
+        """Return the type of each reply to a client, or its code if it is an error."""
+        return [r.body.get("code", r.body["type"]) for r in self.replies if r.client == client]

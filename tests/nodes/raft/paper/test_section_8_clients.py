@@ -5,7 +5,17 @@ from __future__ import annotations
 import pytest
 
 from nodes.raft.messages import Append, Appended, Forward, Forwarded, Heartbeat
-from tests.nodes.raft.paper.members import Cluster, One, entries_of, entry, messages, replies, sent, values_of
+from tests.nodes.raft.paper.members import (
+    Cluster,
+    One,
+    Timed,
+    entries_of,
+    entry,
+    messages,
+    replies,
+    sent,
+    values_of,
+)
 
 CAS = "cas key=x from=1 to=2"
 
@@ -141,3 +151,24 @@ def test_8_what_is_no_request_is_refused_and_never_reaches_the_log(body, code):
     before = one.core.log.last_index
     assert replies(one.request(body))[0]["code"] == code
     assert one.core.log.last_index == before
+
+
+def test_8_a_request_that_is_in_the_log_is_not_rejected_during_a_leadership_transfer():
+    cluster = Timed(3).boot()
+    write = "request n0 c1:1 write key=x value=1"
+    cluster.script(write, "request n0 c2:1 transfer_leadership", write, "request n0 c3:1 write key=y value=1")
+    cluster.run(100)
+    assert cluster.answers("c1") == ["write_ok"]
+    assert cluster.answers("c3") == [11]
+
+
+@pytest.mark.parametrize("request_", ["write key=x value=1", "remove_member member=n2"])
+def test_8_a_forwarded_request_is_not_reported_as_failed_while_a_copy_may_take_effect(request_):
+    cluster = Timed(3).boot()
+    cluster.script("request n0 c2:1 transfer_leadership", "drop n0>*", f"request n2 c1:1 {request_}")
+    (late,) = cluster.flight
+    cluster.run(500)
+    cluster.arrive(*late)
+    cluster.run(100)
+    assert cluster.core("n0").sessions.has_seen("c1", 1), "the transfer timed out, and the copy was executed"
+    assert cluster.answers("c1") == [0]
