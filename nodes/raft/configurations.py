@@ -62,6 +62,13 @@ class Configurations:
         """Return the configuration in effect at ``index``, as (index of its log entry, configuration)."""
         return next((found for found in reversed(self._known) if found[0] <= index), self._known[0])
 
+    def address(self, name: str) -> str:
+        """Return a node's address from the latest configuration that has one, or ""."""
+        for _, members in reversed(self._known):
+            if address := members.voters.get(name) or members.learners.get(name):
+                return address
+        return ""
+
     def committed(self, index: int) -> None:
         """Remove configurations before the last committed one."""
         while len(self._known) > 1 and self._known[1][0] <= index:

@@ -183,7 +183,7 @@ class Raft(Changes):
             return
         self._accept_leader(src, m.term)
         if m.addresses:
-            self.introduced = m.addresses
+            self.introduced.update(m.addresses)
         if m.commit > self.commit:
             self._commit_to(m.commit)
         if m.edition > self.edition:

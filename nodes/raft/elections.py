@@ -25,12 +25,16 @@ class Elections(Replication):
         self._forget_leader()
         self.pre_votes = {self.id}
         self._reset_election_timer()
-        request = RequestPreVote(self.term + 1, self.log.last_index, self.log.last_term)
+        request = RequestPreVote(
+            self.term + 1, self.log.last_index, self.log.last_term, self.address(self.id)
+        )
         for peer in self.peers:
             self._out.append(Send(peer, request))
         self._count_pre_votes()
 
     def _on_request_pre_vote(self, src: str, m: RequestPreVote) -> None:
+        if m.address:
+            self.introduced[src] = m.address
         granted = (
             m.term > self.term
             and self._is_up_to_date(m.last_index, m.last_term)
@@ -65,7 +69,9 @@ class Elections(Replication):
         self._trace("role", {"role": CANDIDATE, "term": self.term})
         self._trace("vote", {"term": self.term, "for": self.id})
         self._reset_election_timer()
-        request = RequestVote(self.term, self.log.last_index, self.log.last_term, asked)
+        request = RequestVote(
+            self.term, self.log.last_index, self.log.last_term, asked, self.address(self.id)
+        )
         for peer in self.peers:
             self._out.append(Send(peer, request, self._durable(self.term_token)))
         self._count_votes()
@@ -76,6 +82,8 @@ class Elections(Replication):
             self._lead()
 
     def _on_request_vote(self, src: str, m: RequestVote) -> None:
+        if m.address:
+            self.introduced[src] = m.address
         removal = self._removal_of(src)
         if removal:
             # Tell the candidate that it was removed. Only a pre-vote reply can carry that notice, so send one

@@ -63,7 +63,7 @@ class Member:
         self.book: Mapping[str, str] = {}
         """node name -> address, as configured at startup"""
         self.introduced: dict[str, str] = {}
-        """name of a member -> its address, as a leader reported; needed only until this member has the log"""
+        """name of a member -> its address, as a leader or a candidate reported it; the log takes precedence"""
         self.removed = False
         """whether another member has reported that this one was removed from the cluster"""
         self.forwarded: dict[tuple[str, int], tuple[dict[str, Any], int]] = {}
@@ -133,6 +133,10 @@ class Member:
         self.own_vote = int(self.id in members.voters)
         self.unsettled = members.under_way is not None or not self.own_vote
         """whether a change of the members is unfinished, or this leader must hand over, as it has no vote now"""
+
+    def address(self, name: str) -> str:
+        """Return the address of the node ``name``, or "" if this member has not learned it."""
+        return self.configurations.address(name) or self.introduced.get(name, "")
 
     def _is_majority(self, names: Iterable[str]) -> bool:
         """Return whether ``names`` include a majority of the voters."""

@@ -80,11 +80,6 @@ class Membership(Service):
             origin = self.pending.pop((change.client, change.msg_id))
             self._answer(change.client, change.msg_id, change.reply, origin)
 
-    def address(self, name: str) -> str:
-        """Return the address of the node ``name``, or "" if this member has not learned it."""
-        members = self.members
-        return members.voters.get(name) or members.learners.get(name) or self.introduced.get(name, "")
-
     # --- removed members (thesis 4.2.3) -------------------------------------------------------------------
 
     def _removal_of(self, name: str) -> int:

@@ -35,12 +35,14 @@ class Entry(msgspec.Struct, frozen=True, array_like=True, gc=False):
         return f"{self.client}:{self.msg_id}" if self.client else ""
 
 
-class RequestVote(Message, frozen=True, tag="request_vote", gc=False):
+class RequestVote(Message, frozen=True, tag="request_vote", gc=False, omit_defaults=True):
     term: int
     last_index: int
     last_term: int
     asked: bool = False
     """whether the present leader has asked the candidate to take over"""
+    address: str = ""
+    """the candidate's address, for a voter whose log does not have it yet (thesis 4.1)"""
 
 
 class TakeOver(Message, frozen=True, tag="take_over", gc=False):
@@ -54,12 +56,14 @@ class Vote(Message, frozen=True, tag="vote", gc=False):
     granted: bool
 
 
-class RequestPreVote(Message, frozen=True, tag="request_pre_vote", gc=False):
+class RequestPreVote(Message, frozen=True, tag="request_pre_vote", gc=False, omit_defaults=True):
     """Asks whether the receiver would vote for the sender in ``term``, without changing any term (thesis 9.6)."""
 
     term: int
     last_index: int
     last_term: int
+    address: str = ""
+    """as in ``RequestVote``"""
 
 
 class PreVote(Message, frozen=True, tag="pre_vote", gc=False):

@@ -80,15 +80,16 @@ class Service(Member):
 
     def _begin_round(self) -> None:
         self.rounds.begin(self.now_ns)
+        configured = self.configurations.at(self.log.last_index)[0]
         for peer in self.peers:
             match = self.match[peer]
-            addresses = {} if match else self._addresses()
+            addresses = {} if match and match >= configured and self.own_vote else self._addresses()
             beat = Heartbeat(self.term, self.rounds.number, min(match, self.commit), self.edition, addresses)
             self._out.append(Send(peer, beat))
 
     def _addresses(self) -> dict[str, str]:
-        """Return the known member addresses, which let a new member reply before it has received the log."""
-        known = {**self.members.voters, **self.members.learners}
+        """Return the known member addresses, for a follower whose log may lack them or this leader's."""
+        known = {self.id: self.address(self.id), **self.members.voters, **self.members.learners}
         return {name: address for name, address in known.items() if address}
 
     def _finish_reads(self) -> None:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.nodes.raft.paper.members import Cluster
+from nodes.kernel import Send, Start
+from tests.nodes.raft.paper.members import Cluster, Timed
 
 TICKS_MAX = 100
 
@@ -166,3 +167,47 @@ def test_the_last_member_answers_reads_that_waited_for_the_one_before():
     cluster = Changing(2)
     cluster.script("request n0 c2:1 read key=x", "request n0 c3:1 remove_member member=n1")
     assert cluster.ask("n0", "read", "key=x", among=("n0",)) == "read_ok value=1"
+
+
+class Addressed(Timed):
+    """A cluster in which a node reaches only the founders, and nodes whose addresses it has learned."""
+
+    def __init__(self, n):
+        self.book = {f"n{i}": f"n{i}:1" for i in range(n)}
+        super().__init__(n, append_entries_max=1)
+
+    def feed(self, member, event):
+        super().feed(member, Start(event.recovered, None, self.book) if isinstance(event, Start) else event)
+
+    def release(self, member, effect):
+        if not isinstance(effect, Send) or effect.to in self.book or member.core.address(effect.to):
+            super().release(member, effect)
+
+
+def away_while_n3_replaced_n0():
+    cluster = Addressed(3).boot()
+    cluster.script("spare n3", "kill n2", "request n0 c3:1 write key=x value=1")
+    cluster.do("request n0 c1:1 replace_member member=n0 by=n3 address=n3:1")
+    cluster.run(500)
+    assert cluster.answers("c1") == ["replace_member_ok"]
+    return cluster
+
+
+def test_4_1_a_node_that_was_away_can_vote_for_a_member_that_it_does_not_know():
+    cluster = away_while_n3_replaced_n0()
+    cluster.script("kill n0", "kill n1", "kill n3", "restart n2", "restart n3")
+    cluster.run(1000)
+    assert cluster.leaders() == ["n3"]
+
+
+def test_4_1_a_follower_that_restarts_while_it_catches_up_can_reach_a_leader_that_it_does_not_know():
+    cluster = away_while_n3_replaced_n0()
+    if cluster.leaders() != ["n3"]:
+        cluster.script("request n1 c2:1 transfer_leadership", "settle")
+    cluster.do("restart n2")
+    while cluster.core("n2").log.last_index < 2:
+        cluster.hop()
+    cluster.script("stored n2", "deliver n2>n3", "kill n2", "settle", "restart n2")
+    assert not cluster.core("n2").address("n3")
+    cluster.script("timer n3 heartbeat", "settle")
+    assert cluster.core("n2").address("n3") == "n3:1"
