@@ -216,8 +216,12 @@ class Member:
         return self.configurations.at(index)[1]
 
     def _may_stand(self) -> bool:
-        """Return whether this node may campaign: it is a voter, or its removal is uncommitted (thesis 4.2.2)."""
-        committed = self.configurations.at(self.commit)[1]
+        """Return whether this node may campaign: it is a voter, or its removal is uncommitted (thesis 4.2.2).
+
+        Only the last configuration can be uncommitted. The commit index does not tell the one before: it is volatile.
+        """
+        at = self.configurations.at(self.log.last_index)[0]
+        committed = self.configurations.at(max(self.commit, at - 1))[1]
         return not self.removed and (self.id in self.members.voters or self.id in committed.voters)
 
     def _first_new(self, prev_index: int, entries: tuple[Entry, ...]) -> int:

@@ -211,3 +211,15 @@ def test_4_1_a_follower_that_restarts_while_it_catches_up_can_reach_a_leader_tha
     assert not cluster.core("n2").address("n3")
     cluster.script("timer n3 heartbeat", "settle")
     assert cluster.core("n2").address("n3") == "n3:1"
+
+
+def test_4_2_2_a_leader_that_joined_later_and_removes_itself_campaigns_after_a_restart():
+    cluster = Timed(1).boot()
+    cluster.script("spare n1", "request n0 c1:1 add_member member=n1")
+    cluster.run(200)
+    cluster.script("request n0 c1:2 transfer_leadership", "settle")
+    cluster.script("request n1 c1:3 remove_member member=n1", "drop n1>*", "kill n1", "restart n1")
+    assert list(cluster.core("n1").members.voters) == ["n0"]
+    cluster.run(1500)
+    assert cluster.leaders() == ["n0"]
+    assert list(cluster.core("n0").members.voters) == ["n0"]
