@@ -216,13 +216,16 @@ class Member:
         return self.configurations.at(index)[1]
 
     def _may_stand(self) -> bool:
-        """Return whether this node may campaign: it is a voter, or its removal is uncommitted (thesis 4.2.2).
+        """Return whether this node may campaign: it is a member, or its removal is uncommitted (thesis 4.2.2).
+
+        A learner campaigns too, without a vote of its own. Another node's log may have promoted it already, and that
+        node cannot win without the learner's vote, which a better log denies it.
 
         Only the last configuration can be uncommitted. The commit index does not tell the one before: it is volatile.
         """
         at = self.configurations.at(self.log.last_index)[0]
         committed = self.configurations.at(max(self.commit, at - 1))[1]
-        return not self.removed and (self.id in self.members.voters or self.id in committed.voters)
+        return not self.removed and (self.id in self.members or self.id in committed)
 
     def _first_new(self, prev_index: int, entries: tuple[Entry, ...]) -> int:
         """Return the position in ``entries`` of the first one that the log lacks (Figure 2, AppendEntries 3 and 4).

@@ -101,7 +101,7 @@ class Membership(Service):
         """Return an "unavailable" error that says why: this node is a spare, was removed, or knows no leader."""
         if not self.members.voters:
             why = f"{self.id} is a spare: it belongs to no cluster yet"
-        elif not self._may_stand() and self.id not in self.members.learners:
+        elif not self._may_stand():
             why = f"{self.id} was removed from the cluster"
         else:
             why = "no leader is known"

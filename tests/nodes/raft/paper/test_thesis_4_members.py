@@ -223,3 +223,19 @@ def test_4_2_2_a_leader_that_joined_later_and_removes_itself_campaigns_after_a_r
     cluster.run(1500)
     assert cluster.leaders() == ["n0"]
     assert list(cluster.core("n0").members.voters) == ["n0"]
+
+
+def test_4_2_1_a_learner_with_the_best_log_campaigns_and_finishes_its_own_promotion():
+    cluster = Timed(3).boot()
+    cluster.script("spare n3", "request n0 c1:1 add_member member=n3")
+    while "n3" not in cluster.core("n0").members.voters:
+        cluster.hop()
+    cluster.script("drop *>*", "kill n0", "timer n1 election")
+    while not cluster.leaders():
+        cluster.script("stored n1", "stored n2", "deliver n1>n2", "deliver n2>n1")
+    cluster.script("drop n1>n2", "drop n1>n0", "deliver n1>n3", "kill n1", "settle", "restart n0")
+    assert [cluster.core(n).log.last_term for n in ("n0", "n2", "n3")] == [1, 1, 2]
+    cluster.run(2000)
+    assert cluster.leaders() == ["n3"]
+    assert sorted(cluster.core("n0").members.voters) == ["n0", "n1", "n2", "n3"]
+    assert cluster.core("n3").commit == cluster.core("n3").log.last_index
