@@ -184,7 +184,7 @@ class Elections(Replication):
         for peer in self.peers:
             match = self.match[peer]
             if match == self.match_at_tick[peer] and match < self.last_at_tick:
-                self.next[peer] = max(match + 1, min(self.next[peer], self.term_start))
+                self.next[peer] = match + 1 if match else min(self.next[peer], self.term_start)
                 self._replicate(peer)
             self.match_at_tick[peer] = match
         self._keep_time()

@@ -84,7 +84,7 @@ class Append(Message, frozen=True, tag="append_entries", gc=False):
     commit: int
 
 
-class Appended(Message, frozen=True, tag="append_entries_ok", gc=False):
+class Appended(Message, frozen=True, tag="append_entries_ok", gc=False, omit_defaults=True):
     """The reply to AppendEntries.
 
     If ``ok``, the follower's log is durable and matches the leader's through ``index``. Otherwise the leader should
@@ -94,6 +94,8 @@ class Appended(Message, frozen=True, tag="append_entries_ok", gc=False):
     term: int
     ok: bool
     index: int
+    rejected: int = 0
+    """the ``prev_index`` of the message that was rejected; 0 from nodes of earlier releases"""
 
 
 class Snapshot(Record, frozen=True, tag="snapshot", gc=False):

@@ -72,7 +72,9 @@ class Replication(Compaction):
             self._out.append(Send(src, Appended(m.term, ok=True, index=log.start), self._durable(self.token)))
             return
         if prev > log.last_index or log.term_at(prev) != m.prev_term:
-            self._out.append(Send(src, Appended(m.term, ok=False, index=self._match_below(prev))))
+            self._out.append(
+                Send(src, Appended(m.term, ok=False, index=self._match_below(prev), rejected=prev))
+            )
             return
         known = self._first_new(prev, m.entries)
         if known < len(m.entries):
@@ -116,8 +118,10 @@ class Replication(Compaction):
             for _ in range(2):
                 if self.next[src] <= self.log.last_index and self._may_send(src):
                     self._replicate(src)
-        elif match <= m.index < self.next[src] - 1:
-            self.next[src] = m.index + 1
+        elif (m.rejected > match or m.index >= match) and max(m.index, match) < self.next[src] - 1:
+            # A rejection is stale if the follower has acknowledged that entry since. Its hint skips a whole term, and
+            # so can be below the match index even if it is not stale (etcd's ``MaybeDecrTo``).
+            self.next[src] = max(m.index, match) + 1
             self._replicate(src)
 
     def _count_stored(self, token: int) -> None:

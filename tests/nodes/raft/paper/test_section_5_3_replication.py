@@ -10,6 +10,7 @@ from tests.disk import Disk
 from tests.nodes.raft.paper.members import (
     Cluster,
     One,
+    Timed,
     entry,
     log,
     messages,
@@ -257,3 +258,34 @@ def test_5_3_a_message_holds_so_many_bytes_and_one_entry_at_least():
     (second,) = messages(one.receive("n1", Appended(1, ok=True, index=2)), Append)
     assert first.entries == (one.core.log[2],), "it is larger, and goes alone"
     assert second.entries == (one.core.log[3], one.core.log[4])
+
+
+def repairing():
+    """Return a leader whose follower n1 has a long tail of an old term, and matches the log up to index 2."""
+    one = One(3, term=2, terms=(1,) * 4 + (2,) * 6, config={"append_entries_max": 2})
+    one.elect()
+    one.receive("n1", Appended(3, ok=False, index=0))
+    assert [m.prev_index for m in messages(one.receive("n1", Appended(3, ok=True, index=2)), Append)] == [
+        2,
+        4,
+    ]
+    return one
+
+
+def test_5_3_one_lost_append_does_not_stop_the_repair_of_a_log():
+    shared = ",".join(["1"] * 5)
+    logs = [f"n0 term=2 log={shared},2,2,2,2,2", f"n1 term=2 log={shared},{shared},{shared}"]
+    cluster = Timed(3, prepared=logs, append_entries_max=2)
+    cluster.script("kill n2", "timer n0 election")
+    while not (lost := [f for f in cluster.flight if getattr(f[2], "prev_index", 0) == 4]):
+        cluster.hop()
+    cluster.flight.remove(lost[0])
+    cluster.script("request n0 c1:1 write key=x value=1", "settle")
+    assert cluster.answers("c1") == ["write_ok"], "the rejection of the next message is enough"
+
+
+def test_5_3_a_follower_that_stalls_is_sent_the_entries_after_those_that_it_acknowledged():
+    one = repairing()
+    one.timer("heartbeat")
+    appends = [e.message for e in sent(one.timer("heartbeat"), Append) if e.to == "n1"]
+    assert [m.prev_index for m in appends] == [2]
