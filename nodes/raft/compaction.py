@@ -155,6 +155,8 @@ class Compaction(Membership):
             self._stop_sending(peer)
             self.sent[peer] = outgoing = self._outgoing()
             outgoing.take(self.config.snapshot_piece_bytes)
+        else:
+            outgoing.repeated = True
         self._send_piece(peer, outgoing)
 
     def _answers(self, peer: str) -> bool:
@@ -168,17 +170,20 @@ class Compaction(Membership):
         self._out.append(Send(peer, InstallSnapshot(self.term, outgoing.piece, outgoing.done)))
 
     def _on_snapshot_arrived(self, src: str, m: SnapshotArrived) -> None:
-        """Handle a snapshot chunk acknowledgement: send the next chunk, or start over if the follower has none."""
+        """Handle a snapshot chunk acknowledgement: send the next chunk, or start over if the follower lost some."""
         if self.role is not LEADER or m.term != self.term:
             return
         outgoing = self.sent.get(src)
         if outgoing is None or outgoing.piece is None:
             if m.number == 0 and self._may_read():
                 self._send_snapshot(src)
-        elif m.index == outgoing.index and m.number == outgoing.piece.number:
+        elif m.index != outgoing.index:
+            return
+        elif m.number >= outgoing.piece.number and not outgoing.done:
             outgoing.take(self.config.snapshot_piece_bytes)
             self._send_piece(src, outgoing)
-        elif m.number == 0 and m.index == outgoing.index and outgoing.piece.number > 1:
+        elif m.number < outgoing.piece.number - 1 and (outgoing.repeated or not m.number):
+            # Until the chunk has been repeated, a low number is more likely a late acknowledgement than a loss.
             self._stop_sending(src)
             self._send_snapshot(src)
 
@@ -193,7 +198,8 @@ class Compaction(Membership):
                 # index is still behind.
                 return
             if not self._add_piece(piece):
-                have = self.incoming.number if self.incoming and self.incoming.index == piece.index else 0
+                held = self.incoming
+                have = held.number if held and (held.leader_term, held.index) == (m.term, piece.index) else 0
                 arrived = SnapshotArrived(m.term, piece.index, have)
                 self._out.append(Send(src, arrived, self._durable(self.token)))
                 return
@@ -207,11 +213,16 @@ class Compaction(Membership):
 
     def _add_piece(self, piece: Snapshot) -> bool:
         """Add a chunk to the incoming snapshot. Return False if the chunk is out of sequence."""
+        incoming = self.incoming
+        if incoming is not None and incoming.leader_term == self.term and piece.index <= incoming.index:
+            return incoming.take(
+                piece
+            )  # a late first chunk, of this snapshot or an earlier one, starts nothing
         if piece.number > 1:
-            return self.incoming is not None and self.incoming.take(piece)
+            return False
         self._stop_saving()
         self._persist(self._essentials(), compacts="begins")
-        self.incoming = Incoming(piece, self.machine_type(), self.config.session_ms)
+        self.incoming = Incoming(piece, self.machine_type(), self.config.session_ms, self.term)
         return True
 
     def _install(self) -> None:

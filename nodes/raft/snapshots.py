@@ -25,7 +25,7 @@ _decode_text = msgspec.json.Decoder(tuple[list[Any], dict[str, tuple[int, dict[s
 class Outgoing:
     """A point-in-time snapshot that is encoded chunk by chunk while the state machine keeps running."""
 
-    __slots__ = ("_figures", "_image", "_members", "bytes", "index", "piece", "since_ns", "term")
+    __slots__ = ("_figures", "_image", "_members", "bytes", "index", "piece", "repeated", "since_ns", "term")
 
     def __init__(
         self, index: int, term: int, members: Configuration | None, machine: Machine, sessions: Sessions
@@ -40,6 +40,8 @@ class Outgoing:
         self.bytes = 0
         self.since_ns = 0
         """when the latest piece was sent to the follower"""
+        self.repeated = False
+        """whether that piece was sent again, as its acknowledgement was overdue"""
 
     @property
     def done(self) -> bool:
@@ -54,6 +56,7 @@ class Outgoing:
             state = self._image.take(size)
             self.piece = Snapshot(self.index, self.term, state, number=self.piece.number + 1)
         self.bytes += len(self.piece.state)
+        self.repeated = False
         return self.piece
 
     def close(self) -> None:
@@ -66,9 +69,11 @@ class Incoming:
     The chunks are loaded into ``machine``, which must be empty. ``number`` identifies the last chunk loaded.
     """
 
-    __slots__ = ("bytes", "index", "machine", "members", "number", "sessions", "term")
+    __slots__ = ("bytes", "index", "leader_term", "machine", "members", "number", "sessions", "term")
 
-    def __init__(self, first: Snapshot, machine: Machine, session_ms: int) -> None:
+    def __init__(self, first: Snapshot, machine: Machine, session_ms: int, leader_term: int = 0) -> None:
+        self.leader_term = leader_term
+        """the term of the leader that sends it. Two leaders may cut the same state into different chunks"""
         self.index, self.term, self.number, self.members = (
             first.index,
             first.term,

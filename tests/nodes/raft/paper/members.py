@@ -196,8 +196,8 @@ class Timed(Cluster):
 
     def hop(self, ms=1):
         """Let ``ms`` pass, in which every write is stored and every message in flight arrives."""
+        self.script("deliver *>*", *(f"stored {name}" for name in self.members if self.core(name)))
         self.advance(ms)
-        self.script(*(f"stored {name}" for name in self.members if self.core(name)), "deliver *>*")
 
     def boot(self, leader="n0"):
         """Elect a leader, and wait until all nodes use the current protocol version."""

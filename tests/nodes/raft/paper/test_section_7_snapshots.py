@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
-from tests.nodes.raft.paper.members import Cluster
+import pytest
+
+from nodes.raft.messages import InstallSnapshot
+from tests.nodes.raft.paper.members import Cluster, Timed
 
 
 def state(cluster, name):
@@ -28,3 +31,54 @@ def test_7_who_got_a_snapshot_while_clients_write_gets_what_follows_it_too():
     lines = cluster.script("drop n0>n2", *("timer n0 heartbeat", "settle") * 3)
     assert not [line for line in lines if "-> n2 install_snapshot" in line]
     assert state(cluster, "n2") == state(cluster, "n1") == state(cluster, "n0")
+
+
+def write(cluster, count, *group):
+    for n in range(count):
+        cluster.do(f"request n0 w{cluster.now.monotonic_ns}:1 write key=k{n % 20} value={n}")
+        cluster.run(10, *group)
+
+
+def behind():
+    """Return a cluster in which n2 has just restarted, and needs a snapshot of many chunks."""
+    cluster = Timed(3, log_entries_max=4, snapshot_piece_bytes=100).boot()
+    cluster.do("kill n2")
+    cluster.run(3100)
+    write(cluster, 20)
+    cluster.do("restart n2")
+    return cluster
+
+
+def chunk(cluster, number):
+    """Run until this chunk of a snapshot is in flight, and return it as (sender, receiver, message)."""
+    for _ in range(1000):
+        for item in cluster.flight:
+            if isinstance(item[2], InstallSnapshot) and item[2].piece.number == number:
+                return item
+        cluster.hop()
+    raise AssertionError(f"chunk {number} is never sent")
+
+
+def files_begun(cluster, name):
+    return sum(node == name and effect.compacts == "begins" for node, effect in cluster.writes)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_7_a_late_copy_of_the_first_chunk_does_not_stall_the_transfer(restarts):
+    cluster = behind()
+    first = chunk(cluster, 1)
+    chunk(cluster, 4)
+    if restarts:
+        cluster.script("kill n2", "restart n2")
+    cluster.arrive(*first)
+    cluster.run(1000)
+    assert state(cluster, "n2") == state(cluster, "n0")
+    assert files_begun(cluster, "n2") == 1 + restarts
+
+
+def test_7_chunks_of_two_leaders_are_never_mixed():
+    cluster = behind()
+    _, _, first = chunk(cluster, 1)
+    chunk(cluster, 4)
+    cluster.arrive("n1", "n2", InstallSnapshot(first.term + 1, first.piece, last=False))
+    assert cluster.core("n2").incoming.number == 1
