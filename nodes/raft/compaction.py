@@ -151,8 +151,7 @@ class Compaction(Membership):
             return
         if outgoing is not None and self.now_ns - outgoing.since_ns < self.config.election_ms_max * MS:
             return
-        if outgoing is None or outgoing.piece is None or outgoing.piece.number == 1:
-            self._stop_sending(peer)
+        if outgoing is None:
             self.sent[peer] = outgoing = self._outgoing()
             outgoing.take(self.config.snapshot_piece_bytes)
         else:
@@ -178,7 +177,8 @@ class Compaction(Membership):
             if m.number == 0 and self._may_read():
                 self._send_snapshot(src)
         elif m.index != outgoing.index:
-            return
+            if m.index > outgoing.index:
+                self._stop_sending(src)  # it is too old; the follower will ask again
         elif m.number >= outgoing.piece.number and not outgoing.done:
             outgoing.take(self.config.snapshot_piece_bytes)
             self._send_piece(src, outgoing)
@@ -194,8 +194,9 @@ class Compaction(Membership):
         piece = m.piece
         if self.lacks_state or not (piece.index <= self.commit or self.log.has(piece.index, piece.term)):
             if piece.index < self.log.start:
-                # Ignore a snapshot that ends before the local log starts. A new leader can send one while its commit
-                # index is still behind.
+                # This snapshot ends before the local log starts, so ask for a later one. A new leader can send it
+                # while its commit index is still behind.
+                self._out.append(Send(src, SnapshotArrived(m.term, self.log.start, 0)))
                 return
             if not self._add_piece(piece):
                 held = self.incoming
@@ -209,7 +210,12 @@ class Compaction(Membership):
                 self._out.append(Send(src, arrived, self._durable(token)))
                 return
             self._install()
-        self._out.append(Send(src, Appended(m.term, ok=True, index=piece.index), self._durable(self.token)))
+        self._acknowledge(src, piece.index)
+
+    def _acknowledge(self, leader: str, index: int) -> None:
+        """Tell the leader that the log matches its own up to ``index``, once that is durable."""
+        answer = Appended(self.term, ok=True, index=index, lacks_state=self.lacks_state)
+        self._out.append(Send(leader, answer, self._durable(self.token)))
 
     def _add_piece(self, piece: Snapshot) -> bool:
         """Add a chunk to the incoming snapshot. Return False if the chunk is out of sequence."""

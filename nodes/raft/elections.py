@@ -186,6 +186,8 @@ class Elections(Replication):
             if match == self.match_at_tick[peer] and match < self.last_at_tick:
                 self.next[peer] = match + 1 if match else min(self.next[peer], self.term_start)
                 self._replicate(peer)
+            if peer in self.sent:
+                self._send_snapshot(peer)
             self.match_at_tick[peer] = match
         self._keep_time()
         self._begin_round()

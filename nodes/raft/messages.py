@@ -96,6 +96,8 @@ class Appended(Message, frozen=True, tag="append_entries_ok", gc=False, omit_def
     index: int
     rejected: int = 0
     """the ``prev_index`` of the message that was rejected; 0 from nodes of earlier releases"""
+    lacks_state: bool = False
+    """whether the follower needs a snapshot although it has these entries: its own snapshots are damaged"""
 
 
 class Snapshot(Record, frozen=True, tag="snapshot", gc=False):
@@ -121,7 +123,10 @@ class InstallSnapshot(Message, frozen=True, tag="install_snapshot", gc=False):
 
 
 class SnapshotArrived(Message, frozen=True, tag="install_snapshot_ok", gc=False):
-    """An acknowledgement of snapshot ``index`` up to chunk ``number``. If both are 0, it requests a snapshot."""
+    """An acknowledgement of snapshot ``index`` up to chunk ``number``.
+
+    With ``number`` 0 it requests a snapshot that ends at ``index`` or later.
+    """
 
     term: int
     index: int

@@ -69,7 +69,7 @@ class Replication(Compaction):
         log, prev = self.log, m.prev_index
         # Entries up to ``log.start`` are compacted, hence committed, so they must match the leader's.
         if prev < log.start:
-            self._out.append(Send(src, Appended(m.term, ok=True, index=log.start), self._durable(self.token)))
+            self._acknowledge(src, log.start)
             return
         if prev > log.last_index or log.term_at(prev) != m.prev_term:
             self._out.append(
@@ -91,7 +91,7 @@ class Replication(Compaction):
         matched = prev + len(m.entries)
         if m.commit > self.commit:
             self._commit_to(self._known_committed(m.commit, matched))
-        self._out.append(Send(src, Appended(m.term, ok=True, index=matched), self._durable(self.token)))
+        self._acknowledge(src, matched)
 
     def _match_below(self, prev: int) -> int:
         """Return the index from which the leader should retry after a mismatch at ``prev``, skipping the whole
@@ -108,7 +108,7 @@ class Replication(Compaction):
         """Note how much of the leader's log the follower ``src`` has, and send it the next entries."""
         match = self.match[src]
         if m.ok:
-            if src in self.sent and m.index >= self.sent[src].index:
+            if src in self.sent and m.index >= self.sent[src].index and not m.lacks_state:
                 self._stop_sending(src)
             if m.index > match:
                 self.match[src] = m.index

@@ -82,3 +82,48 @@ def test_7_chunks_of_two_leaders_are_never_mixed():
     chunk(cluster, 4)
     cluster.arrive("n1", "n2", InstallSnapshot(first.term + 1, first.piece, last=False))
     assert cluster.core("n2").incoming.number == 1
+
+
+def damaged():
+    """Return a cluster in which n2 has just restarted with its log, but without a readable snapshot."""
+    cluster = Timed(3, log_entries_max=10, snapshot_piece_bytes=100).boot()
+    write(cluster, 25)
+    cluster.script("kill n2", "rot n2", "restart n2")
+    assert cluster.core("n2").lacks_state
+    cluster.writes.clear()
+    return cluster
+
+
+@pytest.mark.parametrize("loses", [0, 1, 3])
+def test_7_a_node_with_damaged_snapshots_gets_a_state_while_clients_write(loses):
+    cluster = damaged()
+    if loses:
+        cluster.flight.remove(chunk(cluster, loses))
+    for n in range(200):
+        cluster.do(f"request n0 c1:{n} write key=x value={n}")
+        cluster.hop(5)
+        if not cluster.core("n2").lacks_state:
+            break
+    assert not cluster.core("n2").lacks_state
+    assert files_begun(cluster, "n2") <= 2, "the leader's snapshot, and its own of what it has applied since"
+    cluster.run(100)
+    assert state(cluster, "n2") == state(cluster, "n0")
+
+
+def test_7_a_slow_disk_does_not_make_the_leader_begin_one_snapshot_after_another():
+    cluster = behind()
+    chunk(cluster, 1)
+    for n in range(20):
+        cluster.advance(50)
+        cluster.do(f"request n0 c1:{n} write key=x value={n}")
+        cluster.script("deliver *>*", "stored n0", "stored n1", "deliver *>*")
+    assert files_begun(cluster, "n2") == 1
+
+
+def test_7_a_node_that_dies_while_it_gets_a_state_does_not_keep_the_leader_from_compacting():
+    cluster = damaged()
+    _, _, message = chunk(cluster, 2)
+    cluster.script("drop n0>n2", "kill n2")
+    cluster.run(3100)
+    write(cluster, 20)
+    assert cluster.core("n0").log.start > message.piece.index
