@@ -16,6 +16,11 @@ class Elections(Replication):
 
     def _on_election_timeout(self) -> None:
         """Handle an election timeout: start a pre-vote, or a real election if pre-vote is disabled."""
+        if self._hears_a_leader():
+            # The timer fell due before the last heartbeat was handled. The leader's lease counts on this node not to
+            # vote for a whole time-out after that, not even for itself (thesis 6.4.1).
+            self._reset_election_timer()
+            return
         if self.lacks_state or not self._may_stand():
             self._forget_leader()
             return

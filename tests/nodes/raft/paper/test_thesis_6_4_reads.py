@@ -4,8 +4,19 @@ from __future__ import annotations
 
 import pytest
 
+from nodes.kernel import Timer
 from nodes.raft.messages import Appended, Heartbeat, HeartbeatReply, RequestVote
-from tests.nodes.raft.paper.members import Cluster, One, messages, names, persisted, replies, sent, values_of
+from tests.nodes.raft.paper.members import (
+    Cluster,
+    One,
+    Timed,
+    messages,
+    names,
+    persisted,
+    replies,
+    sent,
+    values_of,
+)
 
 READ = {"type": "read", "key": "k"}
 
@@ -131,3 +142,14 @@ def test_6_4_the_word_of_a_follower_waits_for_its_term_to_be_stored():
     assert sent(one.receive("n1", Heartbeat(3, 1, 0)))[0].after == one.core.token
     one.stored()
     assert sent(one.receive("n1", Heartbeat(3, 2, 0)))[0].after is None
+
+
+def test_6_4_1_an_election_timer_that_a_heartbeat_overtook_does_not_break_the_lease():
+    cluster = Timed(3, reads="lease").boot()
+    cluster.script("pass 160", "timer n0 heartbeat", "drop n0>n2", "deliver n0>n1", "deliver n1>n0")
+    cluster.feed(cluster.members["n1"], Timer("election"))  # it fell due while n1 was paused
+    cluster.script("settle n1 n2", "request n0 c1:1 read key=x")
+    assert cluster.answers("c1") == [20], "n0 holds the lease"
+    assert cluster.leaders() == ["n0"]
+    cluster.run(1000, "n1", "n2")
+    assert cluster.leaders() in (["n1"], ["n2"])
