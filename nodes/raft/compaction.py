@@ -81,7 +81,7 @@ class Compaction(Membership):
         """Return the records needed to recover without a snapshot: term, vote, commit point and uncommitted
         entries.
         """
-        hard, at = HardState(self.term, self.vote, self.edition), self.commit
+        hard, at = HardState(self.term, self.vote, self.edition, self.fresh), self.commit
         rest = self.log.slice(at + 1)
         beginning = Beginning(at, self.log.term_at(at), self._members_at(at))
         return (hard, beginning, *((Entries(at + 1, rest),) if rest else ()))

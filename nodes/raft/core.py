@@ -118,6 +118,7 @@ class Raft(Changes):
         found = recover(event.recovered, self.machine_type, self.config.session_ms)
         self.term, self.vote, self.log = found.term, found.vote, found.log
         self.edition = max(found.edition, self.first_edition)
+        self.fresh = found.fresh and not self.edition
         self._trace(
             "started",
             {
@@ -190,7 +191,8 @@ class Raft(Changes):
             self._upgrade_protocol(m.edition)
         self._ask_again()
         self._ask_for_state()
-        self._out.append(Send(src, HeartbeatReply(m.term, m.round, EDITION), self._durable(self.term_token)))
+        answer = HeartbeatReply(m.term, m.round, EDITION, self.fresh)
+        self._out.append(Send(src, answer, self._durable(self.term_token)))
 
     def _on_heartbeat_reply(self, src: str, m: HeartbeatReply) -> None:
         if m.term > self.term:
@@ -200,6 +202,8 @@ class Raft(Changes):
             if src in self.members.voters:
                 self.rounds.answer(src, m.round)
                 self._finish_reads()
+            if m.fresh:
+                self.fresh_peers.add(src)
             if m.edition > self.edition:
                 self.editions[src] = m.edition
                 self._upgrade_protocol(min(self.editions.get(peer, 0) for peer in self.peers))

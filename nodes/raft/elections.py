@@ -169,7 +169,8 @@ class Elections(Replication):
         self.term_start = last + 1
         self.ahead_ns = max(self.log.last_time, self.sessions.now) * MS - self.now_ns
         self.successor, self.take_over_sent = "", False
-        self.editions = {}
+        self.editions, self.elected_ns = {}, self.now_ns
+        self.fresh_peers = {self.id} if self.fresh else set()
         self.catch_up = None
         self.rounds.reset(self.quorum - self.own_vote, self.now_ns)
         self.lease_after = self.rounds.number
@@ -182,7 +183,7 @@ class Elections(Replication):
         if self._lost_majority():
             self._follow(self.term, None)
             return
-        if not self.peers:
+        if not self.peers or (not self.edition and self._is_new_cluster()):
             self._upgrade_protocol(EDITION)
         if self.now_ns > self.transfer_until_ns:
             self.successor = ""  # abort any leadership transfer that has timed out
@@ -198,6 +199,18 @@ class Elections(Replication):
         self._begin_round()
         self.last_at_tick = self.log.last_index
         self._out.append(self._heartbeat_timer)
+
+    def _is_new_cluster(self) -> bool:
+        """Return whether the upgrade from version 0 need not wait for founders that do not answer.
+
+        A cluster of which a majority has never run the first release was not founded by that release. The others get
+        an election timeout to object.
+        """
+        return (
+            self.now_ns - self.elected_ns > self.config.election_ms_max * MS
+            and self._is_majority(self.fresh_peers)
+            and all(peer in self.editions for peer in self.answered_ns)
+        )
 
     def _reset_election_timer(self) -> None:
         self._out.append(self._election_timer)

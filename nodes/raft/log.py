@@ -95,6 +95,7 @@ class Recovered(msgspec.Struct):
     term: int = 0
     vote: str | None = None
     edition: int = 0
+    fresh: bool = True
     state: Incoming | None = None
     log: Log = msgspec.field(default_factory=Log)
     members: tuple[int, Configuration | None] = (0, None)
@@ -108,6 +109,7 @@ def recover(records: Iterable[RaftRecord], machine: Callable[[], Machine], sessi
         match record:
             case HardState():
                 found.term, found.vote, found.edition = record.term, record.vote, record.edition
+                found.fresh = record.fresh
             case Snapshot():
                 if found.state is None or record.number <= 1:
                     found.state = Incoming(record, machine(), session_ms)

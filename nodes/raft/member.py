@@ -47,6 +47,8 @@ class Member:
         self.vote: str | None = None
         self.edition = 0
         """the version of the Raft messages in use: all members have reported that they support it (``EDITION``)"""
+        self.fresh = False
+        """see ``HardState``"""
         self.log = Log()
         # Volatile state.
         self.role = FOLLOWER
@@ -106,6 +108,8 @@ class Member:
         at any time, so this leader has no lease any more
         """
         self.editions: dict[str, int] = {}
+        self.fresh_peers: set[str] = set()
+        self.elected_ns = 0
         self.catch_up: CatchUp | None = None
         """how far the member that is joining has received the log; None if none is joining"""
         self.rounds = Rounds()
@@ -145,7 +149,7 @@ class Member:
     def _upgrade_protocol(self, edition: int) -> None:
         """Upgrade to protocol version ``edition``. Call this only once every member supports that version."""
         if edition > self.edition:
-            self.edition = min(edition, EDITION)
+            self.edition, self.fresh = min(edition, EDITION), False
             self.lease_after = self.rounds.number
             self._save_hard_state()
 
@@ -167,7 +171,7 @@ class Member:
 
     def _save_hard_state(self) -> None:
         """Persist term and vote, to survive a crash (Figure 2: updated on stable storage before responding)."""
-        self.term_token = self._persist((HardState(self.term, self.vote, self.edition),))
+        self.term_token = self._persist((HardState(self.term, self.vote, self.edition, self.fresh),))
 
     def _uses_pre_vote(self) -> bool:
         """Return whether pre-vote is enabled (thesis 9.6)."""

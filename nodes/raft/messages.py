@@ -148,11 +148,13 @@ class Heartbeat(Message, frozen=True, tag="heartbeat", gc=False, omit_defaults=T
     """the members' addresses, for a follower whose log may not have them yet"""
 
 
-class HeartbeatReply(Message, frozen=True, tag="heartbeat_ok", gc=False):
+class HeartbeatReply(Message, frozen=True, tag="heartbeat_ok", gc=False, omit_defaults=True):
     term: int
     round: int
     edition: int = 0
     """the version of the Raft messages that the sender supports (``EDITION``)"""
+    fresh: bool = False
+    """as in the sender's ``HardState``"""
 
 
 class Forward(Message, frozen=True, tag="forward", gc=False):
@@ -200,6 +202,8 @@ class HardState(Record, frozen=True, tag="hard", gc=False):
     term: int
     vote: str | None
     edition: int = 0
+    fresh: bool = False
+    """whether ``edition`` is still 0 although this node has supported version 1 ever since its disk was empty"""
 
 
 class Entries(Record, frozen=True, tag="entries", gc=False):

@@ -8,7 +8,7 @@ import msgspec
 
 from nodes.kernel import Message
 from nodes.raft.messages import RaftMessage
-from tests.nodes.raft.paper.members import Cluster
+from tests.nodes.raft.paper.members import Cluster, Timed
 
 
 class RequestVote(Message, frozen=True, tag="request_vote"):
@@ -109,3 +109,32 @@ def test_members_use_what_is_new_once_all_know_it():
     assert cluster.core("n2").log.start > 0
     cluster.script("pass 1000", "request n2 c:1 write key=x value=1", "settle")
     assert cluster.core("n2").sessions.now >= 1000
+
+
+def test_a_new_cluster_does_not_wait_for_a_founder_that_never_starts():
+    cluster = Timed(3, log_entries_max=2)
+    cluster.script("kill n2", "spare n3")
+    cluster.elect("n0")
+    cluster.script("kill n0", "kill n1", "restart n0", "restart n1")
+    cluster.run(1500)
+    cluster.do("request n0 c1:1 replace_member member=n2 by=n3")
+    cluster.run(200)
+    assert cluster.answers("c1") == ["replace_member_ok"]
+    assert {cluster.core(n).edition for n in ("n0", "n1", "n3")} == {1}
+    assert cluster.core("n0").log.start > 0
+
+
+def test_a_cluster_that_an_earlier_release_founded_waits_for_a_member_that_is_down():
+    cluster = Timed(3, prepared=["n1 term=1 log=1", "n2 term=1 log=1"])
+    cluster.do("kill n2")
+    cluster.run(1500)
+    assert cluster.leaders()
+    assert {cluster.core(n).edition for n in ("n0", "n1")} == {0}
+
+
+def test_a_new_cluster_waits_for_a_member_that_runs_an_earlier_release():
+    cluster = Mixed("n2")
+    cluster.elect("n0")
+    for _ in range(20):
+        cluster.script("pass 50", "timer n0 heartbeat", "settle")
+    assert (cluster.leaders(), cluster.core("n0").edition) == (["n0"], 0)
