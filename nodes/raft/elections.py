@@ -156,6 +156,7 @@ class Elections(Replication):
     def _lead(self) -> None:
         self.role = LEADER
         self.leader = self.id
+        self.pre_votes = None
         self._trace("role", {"role": LEADER, "term": self.term})
         self._out.append(kernel.CancelTimer("election"))
         last = self.log.last_index

@@ -9,6 +9,7 @@ from nodes.raft.messages import Append, Heartbeat, RequestVote, Vote
 from tests.nodes.raft.paper.members import (
     Cluster,
     One,
+    Timed,
     cancelled,
     messages,
     names,
@@ -161,3 +162,14 @@ def test_5_2_a_deposed_leader_sends_no_heartbeat_though_its_timer_runs_out():
     one.elect()
     assert "heartbeat" in cancelled(one.receive("n1", RequestVote(2, 9, 9)))
     assert one.timer("heartbeat") == []
+
+
+def test_5_2_a_late_pre_vote_does_not_make_a_leader_campaign_against_itself():
+    cluster = Timed(3).boot()
+    cluster.script(
+        "kill n0", "timer n1 election", "deliver n1>n2", "deliver n2>n1", "stored n1", "deliver n1>n2"
+    )
+    cluster.script("timer n1 election", "deliver n1>n2", "stored n2", "deliver n2>n1 1")
+    assert (cluster.leaders(), cluster.core("n1").term) == (["n1"], 2), "elected during its next pre-vote"
+    assert "pre_vote(term 2, yes to term 3)" in cluster.do("deliver n2>n1 1")[0]
+    assert (cluster.leaders(), cluster.core("n1").term) == (["n1"], 2)
