@@ -219,11 +219,16 @@ class Elections(Replication):
     # --- leadership transfer (thesis 3.10) ----------------------------------------------------------------
 
     def _hand_over(self) -> dict[str, Any]:
-        """Start transferring leadership to the most up-to-date voter, and return the reply for the client."""
-        others = [voter for voter in self.members.voters if voter != self.id]
+        """Start transferring leadership to the most up-to-date voter, and return the reply for the client.
+
+        Only a voter that has answered within an election timeout, and is not waiting for a snapshot, can take over.
+        """
+        since_ns = self.now_ns - self.config.election_ms_max * MS
+        alive = {peer for peer, answered_ns in self.answered_ns.items() if answered_ns >= since_ns}
+        others = [voter for voter in self.members.voters if voter in alive and voter not in self.sent]
         if self.edition < 1 or not others:
             return kernel.error(kernel.TEMPORARILY_UNAVAILABLE, "no other member can be asked to lead")
-        self.successor = max(others, key=lambda voter: self.match[voter])
+        self.successor = max(others, key=lambda voter: (self.match[voter], self.answered_ns[voter]))
         self.transfer_until_ns = self.now_ns + self.config.election_ms_max * MS
         self._send_take_over()
         return {"type": "transfer_leadership_ok", "to": self.successor}

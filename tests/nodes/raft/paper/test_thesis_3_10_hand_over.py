@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import pytest
+
 from nodes.raft.messages import Appended, HeartbeatReply, TakeOver
-from tests.nodes.raft.paper.members import NOW, One, names, sent
+from tests.nodes.raft.paper.members import NOW, One, Timed, names, sent
 
 WRITE = {"type": "write", "key": "x", "value": 1}
 
@@ -32,3 +34,18 @@ def test_3_10_a_follower_has_nothing_to_hand_over():
     one = One(3)
     assert one.core.retire(NOW) == []
     assert one.core.retired
+
+
+@pytest.mark.parametrize("dead_for_ms", [100, 1000])
+def test_3_10_an_idle_leader_hands_over_to_a_member_that_responds(dead_for_ms):
+    cluster = Timed(3).boot()
+    cluster.do("kill n1")
+    cluster.run(dead_for_ms)
+    cluster.script("request n0 c1:1 transfer_leadership", "settle")
+    assert cluster.leaders() == ["n2"]
+
+
+def test_3_10_a_transfer_is_rejected_if_no_member_responds():
+    cluster = Timed(3).boot()
+    cluster.script("pass 400", "request n0 c1:1 transfer_leadership")
+    assert cluster.answers("c1") == [11]
