@@ -119,7 +119,9 @@ def recover(records: Iterable[RaftRecord], machine: Callable[[], Machine], sessi
             case Beginning():
                 if not found.log.has(record.index, record.term):
                     found.log = Log(record.index, record.term)
-                if record.members is not None:
+                # A snapshot that was not finished leaves the state at an earlier index, with its configuration.
+                applied = max(found.log.start, found.state.index if found.state else 0)
+                if record.members is not None and record.index <= applied:
                     found.members = record.index, record.members
             case Entries():
                 assert record.first <= found.log.last_index + 1, "a hole in the write-ahead log"

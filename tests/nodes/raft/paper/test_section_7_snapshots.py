@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from nodes.raft.messages import InstallSnapshot
+from nodes.raft.messages import Heartbeat, InstallSnapshot, Snapshot
 from tests.nodes.raft.paper.members import Cluster, Timed
 
 
@@ -127,3 +127,22 @@ def test_7_a_node_that_dies_while_it_gets_a_state_does_not_keep_the_leader_from_
     cluster.run(3100)
     write(cluster, 20)
     assert cluster.core("n0").log.start > message.piece.index
+
+
+def test_7_an_unfinished_snapshot_does_not_lend_its_configuration_to_earlier_entries():
+    cluster = Timed(3, log_entries_max=8).boot()
+    cluster.script("spare n3")
+    write(cluster, 2)
+    cluster.do("request n0 c1:1 add_member member=n3")
+    cluster.run(200)
+    while not files_begun(cluster, "n1"):
+        cluster.do(f"request n0 c2:{cluster.now.monotonic_ns} write key=x value=1")
+        cluster.hop()
+    cluster.config["log_entries_max"] = 2
+    cluster.writes.clear()
+    cluster.script("kill n1", "restart n1", "drop *>*")
+    cluster.arrive("n0", "n1", Heartbeat(1, 1, commit=2, edition=1))
+    cluster.script("stored n1", "stored n1")
+    records = [record for node, effect in cluster.writes if node == "n1" for record in effect.records]
+    (first,) = [record for record in records if isinstance(record, Snapshot) and record.number == 1]
+    assert (first.index, list(first.members.voters)) == (2, ["n0", "n1", "n2"])
