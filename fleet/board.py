@@ -119,14 +119,16 @@ class Board(Machine):
             self._end_claim(self._leases[0][1], "expired")
 
     def refuse(self, body: Body) -> Body | None:
-        if body.get("type") not in TYPES:
-            return kernel.error(kernel.NOT_SUPPORTED, f"unknown request type {body.get('type')!r}")
+        if why := unwritable(body):
+            return kernel.error(kernel.MALFORMED_REQUEST, why)
+        kind = body.get("type")
+        if not isinstance(kind, str) or kind not in TYPES:
+            return kernel.error(kernel.NOT_SUPPORTED, f"unknown request type {kind!r}")
         try:
             parse(body)
         except msgspec.ValidationError as e:
-            return kernel.error(kernel.MALFORMED_REQUEST, f"{body['type']}: {e}")
-        why = unwritable(body)
-        return kernel.error(kernel.MALFORMED_REQUEST, f"{body['type']}: {why}") if why else None
+            return kernel.error(kernel.MALFORMED_REQUEST, f"{kind}: {e}")
+        return None
 
     def is_read(self, body: Body) -> bool:
         return body["type"] in READS

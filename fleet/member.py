@@ -11,6 +11,7 @@ from typing import Any
 import msgspec
 
 from fleet.board import Board
+from fleet.requests import TYPES
 from nodes import kernel
 from nodes.kernel import Effect, Now
 from nodes.raft.core import LEADER, MS, Raft
@@ -48,7 +49,7 @@ class Member(Raft):
 
     def _serve(self, client: str, msg_id: int, body: dict[str, Any], origin: str | None) -> None:
         wait_ms, request = body.get("wait_ms"), (client, msg_id)
-        if not wait_ms or self._is_duplicate(client, msg_id):
+        if not wait_ms or body["type"] not in TYPES or self._is_duplicate(client, msg_id):
             super()._serve(client, msg_id, body, origin)
         elif request in self.waiting:
             self.waiting[request].origin = origin

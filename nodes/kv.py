@@ -83,7 +83,7 @@ def _malformed(body: Body) -> str | None:
 def unwritable(body: Body) -> str | None:
     """Return why a request cannot be serialised, or None if it can.
 
-    Call this before appending it to the replicated log, after which it can no longer be rejected.
+    Call this before any other check: even the ``repr`` of a field that is nested too deeply raises.
     """
     try:
         text = _encode(body)
@@ -141,13 +141,15 @@ class KeyValue(Machine):
         }
 
     def refuse(self, body: Body) -> Body | None:
+        if why := unwritable(body):
+            return kernel.error(kernel.MALFORMED_REQUEST, why)
         kind = body.get("type")
         if not isinstance(kind, str) or kind not in FIELDS:
             return kernel.error(kernel.NOT_SUPPORTED, f"unknown request type {kind!r}")
         missing = [name for name in FIELDS[kind] if name not in body]
         if missing:
             return kernel.error(kernel.MALFORMED_REQUEST, f"{kind} lacks {', '.join(missing)}")
-        why = _malformed(body) or unwritable(body)
+        why = _malformed(body)
         return kernel.error(kernel.MALFORMED_REQUEST, why) if why else None
 
     def is_read(self, body: Body) -> bool:

@@ -10,11 +10,12 @@ must commit before the next one starts or the client is answered.
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, TypeGuard
 
 from msgspec.structs import replace
 
 from nodes import kernel
+from nodes.kv import unwritable
 from nodes.raft.catch_up import CatchUp
 from nodes.raft.configurations import Change, Configuration
 from nodes.raft.elections import Elections
@@ -25,6 +26,8 @@ ADD, REMOVE, REPLACE = "add_member", "remove_member", "replace_member"
 FIELDS: dict[str, tuple[str, ...]] = {ADD: ("member",), REMOVE: ("member",), REPLACE: ("member", "by")}
 OWN = (TRANSFER, MEMBERS, *FIELDS)
 """types of the requests that Raft itself serves, not its state machine"""
+NAME_MAX = 300
+"""the most characters in a member's name or address"""
 
 
 class Changes(Elections):
@@ -35,9 +38,11 @@ class Changes(Elections):
         kind = body.get("type")
         if kind not in OWN:
             return self.machine.refuse(body)
+        if why := unwritable(body):
+            return kernel.error(kernel.MALFORMED_REQUEST, f"{kind}: {why}")
         if kind not in FIELDS:
             return None
-        wrong = [name for name in FIELDS[kind] if not isinstance(body.get(name), str) or not body[name]]
+        wrong = [name for name in FIELDS[kind] if not _is_name(body.get(name))]
         if wrong:
             text = f"{kind}: expected {' and '.join(wrong)} to be a name"
         elif "address" in body and not _is_address(body["address"]):
@@ -153,6 +158,10 @@ class Changes(Elections):
             self._follow(self.term, None)
 
 
+def _is_name(value: object) -> TypeGuard[str]:
+    return isinstance(value, str) and 0 < len(value) <= NAME_MAX and value.isprintable()
+
+
 def _is_address(value: object) -> bool:
-    host, _, port = value.rpartition(":") if isinstance(value, str) else ("", "", "")
+    host, _, port = value.rpartition(":") if _is_name(value) else ("", "", "")
     return bool(host) and port.isdecimal() and 0 < int(port) < 1 << 16

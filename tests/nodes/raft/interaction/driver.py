@@ -261,7 +261,7 @@ class Conversation:
 
     def arrive(self, src: str, dst: str, message: object) -> None:
         self.lines.append(f"{dst} gets from {src} {drawing.message(message)}")
-        member = self.members[dst]
+        member = self.members.get(dst) or Member(dst)
         if member.core is None:
             self.say(member, "is down")
         else:
