@@ -53,8 +53,8 @@ class Tendermint(Rules):
 
     def __init__(self, node_id: str, node_ids: tuple[str, ...], config: BftConfig) -> None:
         super().__init__(node_id, node_ids, config)
-        self.asked = False
-        """whether this member has asked another one for missing decisions, since its last tick or decision"""
+        self.asked: set[str] = set()
+        """the peers that this member has asked for missing decisions, since its last tick or decision"""
         self.decisions_sent: dict[str, int] = {}
         """peer -> the height of the last decision that this member has sent to it since the last tick"""
         self._now_ns = 0
@@ -179,7 +179,9 @@ class Tendermint(Rules):
 
     def _on_certificate(self, src: str, m: Certificate) -> bool:
         """Handle a quorum certificate of prevotes or precommits. ``Member`` has already verified its signatures."""
-        if m.height > self.height:
+        # At the end of a page ask for the next one, even if another peer, maybe a Byzantine one, was faster.
+        ends_page = m.kind == PRECOMMIT and m.height % CATCH_UP == 0
+        if m.height > self.height or (ends_page and self.height - CATCH_UP <= m.height < self.height):
             self._ask(src)
         if (
             m.height != self.height
@@ -189,7 +191,7 @@ class Tendermint(Rules):
             return False
         if m.kind == PRECOMMIT:
             self._decide(m)
-            if m.height % CATCH_UP == 0:
+            if ends_page:
                 self._ask(src)
         elif m.kind == PREVOTE:
             if m.round > self.round:
@@ -282,7 +284,7 @@ class Tendermint(Rules):
     def _tick(self) -> None:
         """Broadcast this member's status if it has stalled since the last tick, and forward long-pending requests."""
         busy = self._is_busy()
-        self.asked = False
+        self.asked.clear()
         self.decisions_sent.clear()
         at = (self.height, self.round, self.step)
         if at == self.at_tick:
@@ -296,7 +298,7 @@ class Tendermint(Rules):
 
     def _is_busy(self) -> bool:
         """Return whether this member has pending consensus work or is lagging behind its peers."""
-        return self._has_work() or self.asked or self.sync.fetches
+        return self._has_work() or bool(self.asked) or self.sync.fetches
 
     def _set_tick(self, *, resting: bool = False) -> None:
         self.resting = resting
@@ -304,9 +306,12 @@ class Tendermint(Rules):
         self._out.append(SetTimer("status", delay_ns, delay_ns))
 
     def _ask(self, src: str) -> None:
-        """Ask ``src``, which is ahead, for the decisions that this member lacks."""
-        if not self.asked and src != self.id:
-            self.asked = True
+        """Ask ``src``, which claims to be ahead, for the decisions that this member lacks.
+
+        Up to f+1 peers are asked at a time, so that Byzantine ones cannot use up the requests.
+        """
+        if len(self.asked) <= self.liars_max and src not in self.asked and src != self.id:
+            self.asked.add(src)
             self._out.append(Send(src, self._status()))
 
     def _status(self) -> Status:
@@ -328,7 +333,7 @@ class Tendermint(Rules):
         """Send ``replies`` to clients and start the next height."""
         self._out += replies
         self._trace("apply", {"index": self.ledger.height, "state": self.ledger.machine.digest})
-        self.asked = False
+        self.asked.clear()
         self._reset()
         if self.height in self.recovered:
             self._resume()

@@ -247,3 +247,25 @@ def test_signed_bytes_are_those_of_the_documentation():
     assert signed_bytes("demo", said) == b"splitbrain-bft/1 demo 7 1 prevote nil -1"
     said = Statement("n2", PROPOSAL, 7, 1, "9f86", 0)
     assert signed_bytes("demo", said) == b"splitbrain-bft/1 demo 7 1 proposal 9f86 0"
+
+
+def test_a_liar_that_always_speaks_first_does_not_slow_a_catch_up_down():
+    chain = Chain()
+    chain.away = {"n3"}
+    for number in range(40):
+        chain.ask("c1", number, write(number))
+        for timer in TIMERS:
+            chain.pass_time(timer)
+    decisions, give = chain.members["n2"].core.ledger.decisions, chain.give
+    far_ahead = Receive("n2", Status(10**9, 0, -1))
+
+    def with_the_liar(name, event):
+        if isinstance(event.message, Certificate) and event.message.height == 16:
+            give(name, Receive("n2", decisions[15]))
+        give("n3", far_ahead)
+        give(name, event)
+
+    chain.away, chain.give = {"n2"}, with_the_liar
+    chain.give("n3", Receive("n0", Status(41, 0, -1)))
+    chain.settle()
+    assert chain.heights()["n3"] == 41
