@@ -7,15 +7,18 @@ snapshots and their segments are kept.
 Recovery reads the latest intact snapshot and the segments after it. If no snapshot is readable, it falls back to a
 self-contained segment, if there is one (see ``Wal.begin``).
 
-Each segment's header records the offset up to which it was synced. A bad frame before that offset raises
-WalCorruptError. A bad frame at or after it is a torn write, and the segment is truncated there. Valid frames past the
-offset are kept, since a power loss may have lost only the header update. Recovery syncs them before returning.
+Each segment's header records the offset up to which it was synced. Damage before the latest such offset raises
+WalCorruptError. Damage after it is a torn write, and the log ends there: at a bad frame or a missing segment.
+Valid frames past the offset are kept, since a power loss may have lost only
+the header update. So after a crash the log holds a prefix of the writes, with all that were synced.
+
+A killed process leaves files that look intact but are not durable. Recovery therefore syncs every file that it keeps,
+and the directory, before it deletes anything or returns.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 from typing import Any, NamedTuple
 
 import msgspec
@@ -66,6 +69,8 @@ class _Log(NamedTuple):
     """whether the file begins with records from which the core can start without a summary"""
     summary: int
     """the length, in bytes, of the summary that was begun together with this file; 0 if it was not completed"""
+    summary_at: int
+    """the offset of the frame that completes this summary"""
 
     @property
     def torn(self) -> bool:
@@ -73,7 +78,23 @@ class _Log(NamedTuple):
 
     def leads_to(self, following: _Log) -> bool:
         """Return whether nothing is missing between this file and the following one."""
-        return not self.torn and self.end == following.header.more
+        return not self.torn and (self.number + 1, self.end) == (following.number, following.header.more)
+
+
+class _Segment(NamedTuple):
+    """A log segment whose header is intact."""
+
+    header: Header
+    data: bytes
+
+
+class _Frames(NamedTuple):
+    """The intact frames of a file, which end at offset ``end``."""
+
+    records: list[Any]
+    marks: dict[int, int]
+    """a number that precedes the records of a frame (see ``BEGINNING``) -> the offset of that frame"""
+    end: int
 
 
 class _Found(NamedTuple):
@@ -262,7 +283,8 @@ class Wal:
         kind, _, number = name.partition(".")
         if name == self._name:
             return name, 0
-        return (kind, int(number)) if kind in (self._name, SUMMARY) and number.isdecimal() else ("", 0)
+        ours = kind in (self._name, SUMMARY) and number.isascii() and number.isdecimal() and number[0] != "0"
+        return (kind, int(number)) if ours else ("", 0)
 
     # --- recovery -------------------------------------------------------------------------------------------
 
@@ -278,88 +300,86 @@ class Wal:
         if not files.exists(name) and files.exists(name + BEFORE):
             files.rename(name + BEFORE, name)
             files.sync_directory()
-        numbers = self._numbers(name)
-        if not numbers:
+        if not self._numbers(name) and not self._numbers(SUMMARY):
             self._replace(0, header(ALONE, SECTOR).ljust(SECTOR, b"\0"))
             self._written_to = self.synced = (0, self.end)
             return []
-        opened = self._open(numbers)
-        first = opened.get(0)
-        self._first_is_empty = (
-            isinstance(first, bytes) and len(first) == SECTOR and read_header(name, first).followed
-        )
+        opened = {number: self._open(number) for number in self._numbers(name)}
         found = self._choose(opened)
-        self._go_on(found, self._closed_before(found.logs[0], opened))
+        self._go_on(found, {n: segment for n, segment in opened.items() if isinstance(segment, _Segment)})
         return [*found.summary, *(record for log in found.logs for record in log.records)]
 
     def _numbers(self, kind: str) -> list[int]:
         """Return the sorted numbers of the existing log segments or snapshots, depending on ``kind``."""
         return sorted(number for k, number in map(self._parse, self._files.list()) if k == kind)
 
-    def _open(self, numbers: list[int]) -> dict[int, bytes | WalCorruptError]:
-        """Read the given log segments, mapping each number to its bytes or its corruption error.
+    def _open(self, number: int) -> _Segment | WalCorruptError:
+        """Read a log segment. If its header is damaged, return the error: recovery may not need the segment."""
+        data = self._files.read(self._log(number))
+        try:
+            return _Segment(read_header(self._log(number), data), data)
+        except WalNewerError:
+            raise
+        except WalCorruptError as e:
+            return e
 
-        Damaged trailing segments that were never synced are omitted.
-        """
-        opened: dict[int, bytes | WalCorruptError] = {}
-        followed = True
-        for number in numbers:
-            data = self._files.read(self._log(number))
-            try:
-                followed = read_header(self._log(number), data).followed
-                opened[number] = data
-            except WalCorruptError as e:
-                if not followed:
-                    return opened
-                opened[number] = e
-        if followed and isinstance(opened[max(opened)], bytes):
-            raise WalCorruptError(self._log(max(opened) + 1), 0, "it is missing")
-        return opened
-
-    def _choose(self, opened: dict[int, bytes | WalCorruptError]) -> _Found:
+    def _choose(self, opened: dict[int, _Segment | WalCorruptError]) -> _Found:
         """Choose where recovery starts: the latest intact snapshot or, failing that, a segment that needs no
         snapshot.
         """
+        durable = _last_synced(opened)
         logs: list[_Log] = []
         alone: _Found | None = None
-        refusal: WalCorruptError | None = None
-        for number in range(max(opened), -1, -1):
+        errors: list[WalCorruptError] = []
+        for number in sorted({*opened, durable}, reverse=True):
+            segment = opened.get(number) or self._missing(number)
+            if number > durable and isinstance(segment, WalCorruptError):
+                continue
             try:
-                log = self._read_log(number, opened.get(number))
-                if logs and not log.leads_to(logs[0]):
-                    if log.header.followed:
-                        raise WalCorruptError(self._log(number), log.end, "what followed is missing")  # noqa: TRY301
-                    logs = []
-                logs = [log, *logs]
-                if number == 0:
-                    return _Found(logs, [], 0)
-                if log.summary:
-                    return _Found(logs, self._read_summary(number, log.summary), log.summary)
+                log = self._read_log(number, segment)
             except WalCorruptError as e:
-                refusal = refusal or e
-                if not logs or logs[0].number != number:
-                    break  # a damaged segment leaves a gap, so older ones are unusable
-            if logs[0].alone and alone is None:
+                errors.append(e)
+                break  # a damaged segment leaves a gap, so older ones are unusable
+            if logs and not log.leads_to(logs[0]):
+                if number < durable:
+                    if number + 1 == logs[0].number:
+                        errors.append(WalCorruptError(self._log(number), log.end, "what followed is missing"))
+                    break
+                logs = []  # they follow a torn write
+            logs = [log, *logs]
+            if number == 0:
+                return _Found(logs, [], 0)
+            if log.summary:
+                try:
+                    return _Found(logs, self._read_summary(number, log.summary), log.summary)
+                except WalCorruptError as e:
+                    errors.append(e)
+            if log.alone and alone is None:
                 alone = _Found(logs, [], 0)
         if alone is None:
-            assert refusal is not None
-            raise refusal
+            raise errors[0] if errors else self._missing(logs[0].number - 1)
         return alone
 
-    def _read_log(self, number: int, data: bytes | WalCorruptError | None) -> _Log:
-        name = self._log(number)
-        if data is None:
-            raise WalCorruptError(name, 0, "it is missing")
-        if isinstance(data, WalCorruptError):
-            raise data
-        found = read_header(name, data)
+    def _missing(self, number: int) -> WalCorruptError:
+        return WalCorruptError(self._log(number), 0, "it is missing")
+
+    def _read_log(self, number: int, segment: _Segment | WalCorruptError) -> _Log:
+        if isinstance(segment, WalCorruptError):
+            raise segment
+        found, data = segment
         replaced = self._replaced_summary(found, data) if found.version == SUMMED else []
-        records, end = self._read_frames(name, data, found.synced, found.more if replaced else SECTOR)
-        marks = [record for record in records if type(record) is int]
-        if marks:
-            records = [record for record in records if type(record) is not int]
+        start = found.more if replaced else SECTOR
+        records, marks, end = self._read_frames(self._log(number), data, found.synced, start)
+        summary = max(marks, default=0)
         return _Log(
-            number, found, data, [*replaced, *records], end, BEGINNING in marks, max(marks, default=0)
+            number,
+            found,
+            data,
+            [*replaced, *records],
+            end,
+            BEGINNING in marks,
+            summary,
+            marks.get(summary, 0),
         )
 
     def _read_summary(self, number: int, length: int) -> list[Any]:
@@ -368,9 +388,9 @@ class Wal:
             raise WalCorruptError(name, 0, "it is missing")
         data = self._files.read(name)
         read_header(name, data)
-        if len(data) < length:
+        if not SECTOR <= length <= len(data):
             raise WalCorruptError(name, len(data), f"{length} bytes were written")
-        return self._read_frames(name, data[:length], length, SECTOR)[0]
+        return self._read_frames(name, data[:length], length, SECTOR).records
 
     def _replaced_summary(self, found: Header, data: bytes) -> list[Any]:
         """Return the records of the backup log if the snapshot in ``data`` is corrupt; [] if the snapshot is intact.
@@ -391,11 +411,12 @@ class Wal:
             )
         before = self._files.read(name)
         read_header(name, before)
-        return self._read_frames(name, before, len(before), SECTOR)[0]
+        return self._read_frames(name, before, len(before), SECTOR).records
 
-    def _read_frames(self, name: str, data: bytes, marker: int, at: int) -> tuple[list[Any], int]:
-        """Return the records of every whole frame from ``at`` on, and the offset of the first bad frame."""
+    def _read_frames(self, name: str, data: bytes, marker: int, at: int) -> _Frames:
+        """Read the frames from offset ``at`` up to the first bad one."""
         records: list[Any] = []
+        marks: dict[int, int] = {}
         size = len(data)
         while at < size:
             end = at + 8
@@ -408,11 +429,16 @@ class Wal:
                     raise WalCorruptError(name, at, "a record that was synced fails its checksum")
                 break
             try:
-                records += self._decoder.decode(data[at + 8 : end])
+                decoded = self._decoder.decode(data[at + 8 : end])
             except (msgspec.MsgspecError, UnicodeDecodeError) as e:
                 raise WalCorruptError(name, at, f"not a record of this system: {e}") from e
+            if decoded and type(decoded[0]) is int:
+                marks[decoded.pop(0)] = at
+            if int in map(type, decoded):
+                raise WalCorruptError(name, at, "not a record of this system: a number among the records")
+            records += decoded
             at = end
-        return records, at
+        return _Frames(records, marks, at)
 
     def _intact(self, frame: bytes, crc: int) -> bool:
         return crc == crc32(frame[8:], crc32(frame[:4]))
@@ -421,47 +447,40 @@ class Wal:
         """Return whether offset ``at`` must hold a valid frame, given that the file was synced up to ``marker``."""
         return at < marker
 
-    def _closed_before(self, first: _Log, opened: dict[int, bytes | WalCorruptError]) -> list[_Log]:
-        """Find a segment whose rollover to ``first`` was interrupted by a crash. Return it in a list, or [] if none.
-
-        If data are missing between that segment and ``first``, delete the segment and return [].
-        """
-        number = first.number - 1
-        data = opened.get(number)
-        if not isinstance(data, bytes) or read_header(self._log(number), data).followed:
-            return []
-        with suppress(WalCorruptError):
-            log = self._read_log(number, data)
-            if log.leads_to(first):
-                return [log]
-        self._files.remove(self._log(number))
-        return []
-
-    def _go_on(self, found: _Found, before: list[_Log]) -> None:
-        """Prepare to append at the end of the recovered log, and delete obsolete files."""
+    def _go_on(self, found: _Found, segments: dict[int, _Segment]) -> None:
+        """Make the recovered log durable, delete obsolete files, and prepare to append."""
         base, last = found.logs[0].number, found.logs[-1]
         self._number, self._current, self.end = last.number, self._log(last.number), last.end
         self._before = found.summary_size + sum(log.end for log in found.logs[:-1])
+        first = segments.get(0)
+        self._first_is_empty = first is not None and len(first.data) == SECTOR and first.header.followed
         summaries = self._numbers(SUMMARY)
         self._kept = [*[n for n in summaries if n < base][-1:], base] if found.summary_size else []
+        if last.torn:
+            self._cut(last)
+        self._written = dict.fromkeys(
+            [f"{SUMMARY}.{n}" for n in self._kept] + [self._log(n) for n in segments if n <= last.number]
+        )
+        self._created = True
+        self._written_to = (last.number, last.end)
+        self.sync()
         useless = [f"{SUMMARY}.{n}" for n in summaries if n not in self._kept]
         useless += [self._log(n) for n in self._numbers(self._name) if n > last.number]
         if useless:
             for name in useless:
                 self._files.remove(name)
             self._files.sync_directory()  # these names will be reused, so the deletions must be durable
-        self._written_to = self.synced = (last.number, last.end)
-        if last.torn:
-            fields = last.data[:MARKER_AT] + marker(last.end)
-            self._replace(last.number, fields + last.data[len(fields) : last.end])
-        closed = [*before, *(log for log in found.logs[:-1] if not log.header.followed)]
-        if closed or (last.end > last.header.synced and not last.torn):
-            self._closed = [(self._log(log.number), log.end) for log in closed]
-            unsynced = [self._log(log.number) for log in (*closed, last)]
-            self._written = dict.fromkeys([f"{SUMMARY}.{n}" for n in self._kept[-1:]] + unsynced)
-            self._created = last.number > 0
-            self.sync()
+        self._closed = [
+            (self._log(n), len(segment.data))
+            for n, segment in segments.items()
+            if n < last.number and not segment.header.followed
+        ]
+        if self._closed or last.end != last.header.synced:
             self.mark_synced()
+
+    def _cut(self, log: _Log) -> None:
+        """Remove the torn tail of a segment."""
+        self._replace(log.number, log.data[: log.end])
 
     def _replace(self, number: int, content: bytes) -> None:
         """Write ``content`` as a file of the log, atomically and durably."""
@@ -471,3 +490,9 @@ class Wal:
         self._files.rename(name + ".tmp", name)
         self._files.sync_directory()
         self.end = len(content)
+
+
+def _last_synced(opened: dict[int, _Segment | WalCorruptError]) -> int:
+    """Return the number of the last segment that the headers show to be durable. All earlier ones are complete."""
+    headers = {number: found.header for number, found in opened.items() if isinstance(found, _Segment)}
+    return max((n + h.followed for n, h in headers.items() if h.followed or h.synced > SECTOR), default=0)

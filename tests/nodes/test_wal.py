@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 from nodes.files import DirectoryInUseError, RealFiles
 from nodes.kernel import Record
 from nodes.wal import SECTOR, Wal, WalCorruptError
+from nodes.wal_files import header
 
 
 class Term(Record, frozen=True):
@@ -173,11 +174,11 @@ def test_what_recovery_returns_is_durable_first() -> None:
     content, _ = image(SYNCED, UNSYNCED)
     files = Memory({"wal": content})
     Wal(files, Records).recover()
-    assert files.calls == [("fdatasync", "wal"), ("pwrite", "wal")]
+    assert files.calls == [("fdatasync", "wal"), ("sync_directory",), ("pwrite", "wal")]
     content, _ = image(SYNCED, [])
     files = Memory({"wal": content})
     Wal(files, Records).recover()
-    assert files.calls == []
+    assert files.calls == [("fdatasync", "wal"), ("sync_directory",)], "nothing is written"
 
 
 def test_a_torn_tail_is_gone_for_good_and_the_log_goes_on() -> None:
@@ -185,7 +186,7 @@ def test_a_torn_tail_is_gone_for_good_and_the_log_goes_on() -> None:
     files = Memory({"wal": content[:-1], "wal.tmp": b"left over"})
     wal = Wal(files, Records)
     assert wal.recover() == SYNCED + UNSYNCED[:1]
-    assert files.calls[-3:] == [("fdatasync", "wal.tmp"), ("rename", "wal.tmp", "wal"), ("sync_directory",)]
+    assert files.calls[1:4] == [("fdatasync", "wal.tmp"), ("rename", "wal.tmp", "wal"), ("sync_directory",)]
     wal.append([Term(9, "n2")])
     wal.sync()
     wal.mark_synced()
@@ -438,3 +439,17 @@ def test_a_log_of_a_later_version_is_left_alone() -> None:
     ):
         Wal(files, Records).recover()
     assert files.calls == []
+
+
+def test_a_last_segment_of_a_later_version_is_not_taken_for_a_torn_one() -> None:
+    content, _ = image(SYNCED, [])
+    files = Memory({"wal": content, "wal.1": header(4, SECTOR).ljust(SECTOR, b"\0")})
+    with pytest.raises(WalCorruptError, match=r"^wal\.1: of format 4"):
+        Wal(files, Records).recover()
+    assert files.list() == ["wal", "wal.1"]
+
+
+def test_a_snapshot_without_any_segment_is_not_an_empty_log() -> None:
+    files, _ = compacted([Term(7, "n1")])
+    with pytest.raises(WalCorruptError, match=r"^wal: corrupt at byte 0: it is missing"):
+        Wal(Memory({"summary.1": files.files["summary.1"]}), Records).recover()
