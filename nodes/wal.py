@@ -8,8 +8,8 @@ Recovery reads the latest intact snapshot and the segments after it. If no snaps
 self-contained segment, if there is one (see ``Wal.begin``).
 
 Each segment's header records the offset up to which it was synced. Damage before the latest such offset raises
-WalCorruptError. Damage after it is a torn write, and the log ends there: at a bad frame or a missing segment.
-Valid frames past the offset are kept, since a power loss may have lost only
+WalCorruptError. Damage after it is a torn write, and the log ends there: at a bad frame, at a missing segment, or at
+the frame that completes a torn snapshot. Valid frames past the offset are kept, since a power loss may have lost only
 the header update. So after a crash the log holds a prefix of the writes, with all that were synced.
 
 A killed process leaves files that look intact but are not durable. Recovery therefore syncs every file that it keeps,
@@ -353,7 +353,12 @@ class Wal:
                 try:
                     return _Found(logs, self._read_summary(number, log.summary), log.summary)
                 except WalCorruptError as e:
-                    errors.append(e)
+                    if number >= durable and log.summary_at >= log.header.synced:
+                        # The snapshot is a torn write, and later records may depend on it.
+                        before = _Segment(log.header, log.data[: log.summary_at])
+                        logs = [self._read_log(number, before)._replace(data=log.data)]
+                    else:
+                        errors.append(e)
             if log.alone and alone is None:
                 alone = _Found(logs, [], 0)
         if alone is None:
