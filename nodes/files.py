@@ -10,7 +10,7 @@ from __future__ import annotations
 import fcntl
 import os
 from pathlib import Path
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 
 class Files(Protocol):
@@ -48,6 +48,15 @@ class Files(Protocol):
     def exists(self, name: str) -> bool: ...
 
 
+@runtime_checkable
+class TruncatingFiles(Files, Protocol):
+    """``Files`` that can shorten a file in place. With others, removing a torn tail takes a copy of the file."""
+
+    def truncate(self, name: str, length: int) -> None:
+        """Cut the file to ``length`` bytes. This becomes durable with ``fdatasync``."""
+        ...
+
+
 class DirectoryInUseError(OSError):
     """The data directory is locked by another process."""
 
@@ -83,6 +92,11 @@ class RealFiles:
         while data:
             written = os.pwrite(fd, data, offset)
             data, offset = data[written:], offset + written
+
+    def truncate(self, name: str, length: int) -> None:
+        fd = self._files.get(name) or self._open(name, create=False)
+        os.ftruncate(fd, length)
+        os.lseek(fd, length, os.SEEK_SET)
 
     def fdatasync(self, name: str) -> None:
         os.fdatasync(self._files.get(name) or self._open(name, create=False))

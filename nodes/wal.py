@@ -13,7 +13,7 @@ the frame that completes a torn snapshot. Valid frames past the offset are kept,
 the header update. So after a crash the log holds a prefix of the writes, with all that were synced.
 
 A killed process leaves files that look intact but are not durable. Recovery therefore syncs every file that it keeps,
-and the directory, before it deletes anything or returns.
+and the directory, before it deletes anything or returns. It needs no free space, except one sector for a new log.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from nodes.files import Files
+from nodes.files import Files, TruncatingFiles
 from nodes.kernel import Compaction
 from nodes.wal_files import (
     ALONE,
@@ -485,7 +485,10 @@ class Wal:
 
     def _cut(self, log: _Log) -> None:
         """Remove the torn tail of a segment."""
-        self._replace(log.number, log.data[: log.end])
+        if isinstance(self._files, TruncatingFiles):
+            self._files.truncate(self._log(log.number), log.end)
+        else:
+            self._replace(log.number, log.data[: log.end])
 
     def _replace(self, number: int, content: bytes) -> None:
         """Write ``content`` as a file of the log, atomically and durably."""

@@ -77,7 +77,7 @@ class SimFile:
 
 REFUSALS: dict[str, tuple[int, frozenset[str]]] = {
     "full": (errno.ENOSPC, frozenset({"append"})),
-    "read-only": (errno.EROFS, frozenset({"append", "pwrite", "rename", "remove"})),
+    "read-only": (errno.EROFS, frozenset({"append", "pwrite", "truncate", "rename", "remove"})),
     "failed-sync": (errno.EIO, frozenset({"fdatasync", "sync_directory"})),
 }
 """state of the disk -> the error, and the operations that fail with it"""
@@ -121,6 +121,12 @@ class SimFiles:
         assert end <= len(file.data), "overwrites stay within the file"
         file.undo.append((offset, bytes(file.data[offset:end])))
         file.data[offset:end] = data
+
+    def truncate(self, name: str, length: int) -> None:
+        self._check_allowed("truncate")
+        file = self._file(name)
+        del file.data[length:]
+        file.durable_length = min(file.durable_length, length)
 
     def fdatasync(self, name: str) -> None:
         self._check_allowed("fdatasync")

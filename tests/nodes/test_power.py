@@ -61,7 +61,7 @@ def test_a_kill_loses_nothing_and_what_it_left_is_synced_before_it_counts(tmp_pa
 
 
 def test_a_repaired_log_is_as_durable_as_it_says(tmp_path: Path) -> None:
-    """Recovery replaces a log with a torn tail; a power loss right after must not take what was kept."""
+    """Recovery cuts a torn tail; a power loss right after must not take what was kept."""
     files = PoweredFiles(tmp_path)
     wal = Wal(files, RaftRecord)
     wal.recover()

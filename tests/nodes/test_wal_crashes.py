@@ -68,6 +68,22 @@ def test_records_after_a_torn_snapshot_are_dropped_with_it() -> None:
     assert after_power_loss(disk) == {(1,), (20, 21)}
 
 
+@pytest.mark.parametrize("history", ["aas", "awsaws"])
+def test_a_node_that_filled_its_disk_restarts_without_free_space(history: str) -> None:
+    life = Life((), ((),))
+    life.follow(history)
+    life.disk.append("wal.tmp", bytes(5000))
+    life.disk.free = 5
+    with pytest.raises(OSError, match="No space left"):
+        life.wal.append([Value(99)])
+    wal = Wal(life.disk, Value)
+    assert tuple(record.n for record in wal.recover()) == life.log
+    assert not life.disk.exists("wal.tmp")
+    life.disk.free = 100
+    acknowledge(wal, 100)
+    assert after_power_loss(life.disk) == {(*life.log, 100)}
+
+
 Allowed = tuple[tuple[int, ...], ...]
 """the results that recovery may give: the log after the last synced write, and after each later one"""
 
