@@ -70,9 +70,9 @@ class RealFiles:
 
     def __init__(self, path: Path | str) -> None:
         self.path = Path(path)
-        if not self.path.is_dir():
-            self.path.mkdir(parents=True)
-            _sync_directory(self.path.parent)
+        self.path.mkdir(parents=True, exist_ok=True)
+        if not any(self.path.iterdir()):  # created just now, or by a process that was killed
+            _sync_ancestors(self.path.resolve())
         self._files: dict[str, int] = {}
         self._directory = os.open(self.path, os.O_RDONLY | os.O_DIRECTORY)
         try:
@@ -142,6 +142,15 @@ class RealFiles:
 def _write_all(fd: int, data: bytes) -> None:
     while data:
         data = data[os.write(fd, data) :]
+
+
+def _sync_ancestors(path: Path) -> None:
+    """Make durable the directories that this user can have created on the way to ``path``."""
+    device = path.stat().st_dev
+    for parent in path.parents:
+        if parent.stat().st_dev != device or not os.access(parent, os.R_OK | os.W_OK):
+            break
+        _sync_directory(parent)
 
 
 def _sync_directory(path: Path) -> None:

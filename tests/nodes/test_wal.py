@@ -270,6 +270,17 @@ def test_real_files_survive_closing_and_renaming(tmp_path: Path) -> None:
     assert recover(path.read_bytes()) == SYNCED + UNSYNCED
 
 
+@pytest.mark.parametrize("created", ["", "a/b/data"], ids=["new", "left by a kill"])
+def test_the_path_to_a_new_log_is_durable(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, created: str
+) -> None:
+    (tmp_path / created).mkdir(parents=True, exist_ok=True)
+    directories = set()
+    monkeypatch.setattr(os, "fsync", lambda fd: directories.add(os.fstat(fd).st_ino))
+    RealFiles(tmp_path / "a/b/data").close()
+    assert directories >= {(tmp_path / parent).stat().st_ino for parent in ("", "a", "a/b")}
+
+
 def test_a_directory_has_one_owner(tmp_path: Path) -> None:
     files = RealFiles(tmp_path)
     with pytest.raises(DirectoryInUseError, match="in use by another process"):
