@@ -55,3 +55,13 @@ def test_a_log_of_version_2_whose_summary_has_rotted_opens_by_the_file_before_it
     files = Memory(found(2))
     files.pwrite("wal", SECTOR + 20, b"\xff")
     assert Member(files).core.machine.digest == DIGEST
+
+
+@pytest.mark.parametrize("lost", ["", "summary.10"])
+def test_a_directory_of_version_3_opens_whole_from_either_snapshot(lost):
+    """Commit c7ec365 wrote it: forty writes, with a snapshot after every fourth."""
+    files = {path.name: path.read_bytes() for path in (EARLIER / "raft-3").iterdir() if path.name != lost}
+    member = Member(Memory(files))
+    assert member.core.commit == 42
+    assert member.core.machine.read({"type": "read", "key": "k0"})["value"] == 40
+    assert member.core.machine.digest == 503719124
