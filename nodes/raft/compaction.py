@@ -170,7 +170,7 @@ class Compaction(Membership):
 
     def _on_snapshot_arrived(self, src: str, m: SnapshotArrived) -> None:
         """Handle a snapshot chunk acknowledgement: send the next chunk, or start over if the follower lost some."""
-        if self.role is not LEADER or m.term != self.term:
+        if self.role is not LEADER or m.term != self.term or src not in self.peers:
             return
         outgoing = self.sent.get(src)
         if outgoing is None or outgoing.piece is None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from nodes.raft.messages import Heartbeat, InstallSnapshot, Snapshot
+from nodes.raft.messages import Heartbeat, InstallSnapshot, Snapshot, SnapshotArrived
 from tests.nodes.raft.paper.members import Cluster, Timed
 
 
@@ -146,3 +146,10 @@ def test_7_an_unfinished_snapshot_does_not_lend_its_configuration_to_earlier_ent
     records = [record for node, effect in cluster.writes if node == "n1" for record in effect.records]
     (first,) = [record for record in records if isinstance(record, Snapshot) and record.number == 1]
     assert (first.index, list(first.members.voters)) == (2, ["n0", "n1", "n2"])
+
+
+def test_7_a_removed_member_that_asks_for_a_state_gets_none():
+    cluster = damaged()
+    cluster.script("request n0 c1:1 remove_member member=n2", "settle n0 n1")
+    cluster.arrive("n2", "n0", SnapshotArrived(1, 0, 0))
+    assert cluster.flight == [], "nobody would finish or abort this transfer"
