@@ -13,6 +13,8 @@ from checkers.words import listing
 
 PHASE = "phase"
 MAIN, FINAL = "main", "final"
+KEPT = "kept"
+"""the phase of the op that holds the evidence of a permanent fault, which has no ``stop``"""
 
 # Capabilities that a fault can take from its target nodes. "life": the process is killed. "perhaps life": it may
 # crash as a result. "motion": it is paused. Fault types may record further capabilities (docs/formats.md).
@@ -31,6 +33,12 @@ class Fault(msgspec.Struct):
     start: Op | None = None
     stop: Op | None = None
     unfired: Op | None = None
+    kept: Op | None = None
+
+    @property
+    def permanent(self) -> bool:
+        """Whether the fault was injected with the intention never to heal it."""
+        return self.start is not None and self.start.value.get("permanent") is True
 
     @property
     def detail(self) -> dict[str, Any]:
@@ -40,7 +48,7 @@ class Fault(msgspec.Struct):
     @property
     def evidence(self) -> dict[str, Any]:
         """The measurements of the fault's effect, such as dropped messages; ``{}`` if none were recorded."""
-        return _mapping(self.stop, "evidence")
+        return _mapping(self.stop or self.kept, "evidence")
 
     @property
     def bit(self) -> bool:
@@ -100,11 +108,17 @@ class Fault(msgspec.Struct):
 
     def severed(self, node: str) -> frozenset[str]:
         """Return the nodes that this partition cut off from ``node``, in at least one direction."""
+        one, two = self.sides or (frozenset(), frozenset())
+        return two if node in one else one if node in two else frozenset()
+
+    @property
+    def sides(self) -> tuple[frozenset[str], frozenset[str]] | None:
+        """The two groups of nodes between which this partition cuts links; None for a ring or another family."""
         groups = [g for g in self.detail.get("groups") or () if isinstance(g, list)]
         if self.family != "partition" or not 2 <= len(groups) <= 3:
-            return frozenset()
+            return None
         one, two = (groups[0], groups[2]) if self.detail.get("shape") == "bridge" else groups[:2]
-        return frozenset(two if node in one else one if node in two else ())
+        return frozenset(one), frozenset(two)
 
     @property
     def kind(self) -> str:
@@ -125,16 +139,31 @@ def faults(history: Iterable[Op]) -> list[Fault]:
         if op.process != NEMESIS or op.f == PHASE or not isinstance(value, dict):
             continue
         number, phase = value.get("fault"), value.get("phase")
-        if type(number) is not int or phase not in ("start", "stop", "unfired"):
+        if type(number) is not int or phase not in ("start", "stop", "unfired", KEPT):
             continue
         fault = found.setdefault(number, Fault(number, op.f))
         if phase == "start":
             fault.start = op
         elif phase == "stop":
             fault.stop = op
+        elif phase == KEPT:
+            fault.kept = op
         else:
             fault.unfired = op
     return [found[number] for number in sorted(found)]
+
+
+def away(found: Iterable[Fault]) -> frozenset[str]:
+    """Return the nodes that permanent faults keep from working: their targets, or a partition's smaller side.
+
+    Nothing is demanded of these nodes at the end of a run.
+    """
+    lasting = [fault for fault in found if fault.permanent and fault.family != "membership"]
+    nodes = {node for fault in lasting if fault.sides is None for node in fault.targets}
+    for fault in lasting:
+        if fault.sides is not None:
+            nodes |= min(fault.sides, key=len)
+    return frozenset(nodes)
 
 
 def phase_position(history: Sequence[Op], name: str) -> int | None:

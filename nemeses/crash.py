@@ -38,7 +38,8 @@ def crashing(strike: Strike) -> Callable[[Fault, FaultPort, Draws], AbstractAsyn
             await linger(fault, port, since)
             after = await port.observe()
             nodes = {n: evidence(before[n], after[n]) for n in chosen.nodes}
-            effect.evidence = {"nodes": nodes, "bit": any(map(died, nodes.values()))}
+            kept_down = fault.permanent and not any(after[n].up for n in chosen.nodes)
+            effect.evidence = {"nodes": nodes, "bit": kept_down or any(map(died, nodes.values()))}
         finally:
             await each(port, chosen.nodes, port.start)
 

@@ -37,6 +37,8 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
 
     With a trigger, the fault is injected when the triggering event occurs within that window, and is recorded as
     "unfired" if no event occurs. It is healed at ``stop_ms`` or ``hold_ms`` after injection, whichever is later.
+
+    A ``permanent`` fault is never healed. Its effect is verified at the time at which it would have been.
     """
 
     start_ms: Milliseconds
@@ -46,13 +48,15 @@ class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
     target: Target
     parameters: dict[str, int | str] = {}
     trigger: Trigger | None = None
+    permanent: bool = False
 
     @property
     def end_ms(self) -> int:
-        """The latest time at which the fault can be in force."""
+        """The latest time at which the fault is healed or, if it is permanent, its effect is verified."""
         return self.stop_ms + (self.trigger.delay_ms + self.trigger.hold_ms if self.trigger else 0)
 
     def __str__(self) -> str:
         where = self.target if isinstance(self.target, str) else ",".join(self.target)
         when = f" on {self.trigger.kind}" if self.trigger else ""
-        return f"{self.start_ms}-{self.stop_ms} ms {self.family}:{self.shape} {where}{when}"
+        span = f"from {self.start_ms}" if self.permanent else f"{self.start_ms}-{self.stop_ms}"
+        return f"{span} ms {self.family}:{self.shape} {where}{when}"

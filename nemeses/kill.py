@@ -1,6 +1,7 @@
 """Kill faults: processes get SIGKILL and are restarted when the fault ends. Even unsynced writes survive.
 
-In the ``leave`` variant, the node first announces that it is leaving the cluster.
+In the ``leave`` variant, the node first announces that it is leaving the cluster. The ``never-starts`` variant is
+always permanent: the harness leaves its nodes out when it starts the cluster.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from nemeses.fault import Fault
 from nemeses.port import FaultPort
 from nemeses.words import Phrase, listing, were
 
+NEVER_STARTS = "never-starts"
 FAREWELL_NS = 500_000_000
 """time between a member's message that it leaves and its death, so that the other members hear of it"""
 
@@ -35,6 +37,8 @@ def applied(fault: Fault, port: FaultPort, stream: Draws) -> AbstractAsyncContex
 
 def _phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
     whose = listing(targets) or "a node"
+    if detail.get("shape") == NEVER_STARTS:
+        return Phrase(whose, "", "never started")
     return (
         Phrase(whose, "", "left")
         if detail.get("shape") == "leave"
@@ -69,6 +73,7 @@ FAMILY = Family(
             (("one", 2), ("minority", 1)),
             borne=True,
         ),
+        Shape(NEVER_STARTS, "the named nodes never start", 0),
     ),
     applied,
     takes=(LIFE,),

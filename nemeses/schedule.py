@@ -17,6 +17,7 @@ import yaml
 from nemeses.draws import Draws, weighted
 from nemeses.family import LENGTH_MS_MIN, Family, Shape, Slot
 from nemeses.fault import Fault
+from nemeses.kill import NEVER_STARTS
 from nemeses.registry import parse
 from nemeses.strict_yaml import StrictLoader
 from nemeses.targets import check
@@ -263,6 +264,17 @@ def _check(fault: Fault, where: str) -> None:
     assert shape is not None
     for problem in _parameter_problems(f"{family.name}:{shape.name}", shape, fault.parameters):
         raise MalformedScheduleError(f"{where}.{problem}")
+    from_start = fault.permanent and not fault.start_ms and fault.trigger is None
+    if (family.name, shape.name) == ("kill", NEVER_STARTS) and (
+        isinstance(fault.target, str) or not from_start
+    ):
+        raise MalformedScheduleError(
+            f"{where}: kill:{NEVER_STARTS}; expected permanent: true, start_ms: 0, a list of nodes and no trigger"
+        )
+    if fault.permanent and family.visits:
+        raise MalformedScheduleError(
+            f"{where}.permanent: {family.name} heals its faults by its own code; expected permanent: false"
+        )
     if fault.stop_ms <= fault.start_ms:
         raise MalformedScheduleError(
             f"{where}.stop_ms: {fault.stop_ms} is not after start_ms {fault.start_ms}"

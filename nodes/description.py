@@ -216,6 +216,13 @@ class System(msgspec.Struct, frozen=True):
     """the figures in a node's status, beside role and epoch: name -> (kind of trace event, field of the event)"""
     cuts: Callable[[tuple[str, ...], Mapping[str, Any]], tuple[str, ...]] = whole
     """``(node_ids, config)``: the members that connect others: if one fails, the rest falls into separate parts"""
+    full_mesh: Callable[[Mapping[str, Any]], bool] = lambda _: True
+    """``(config)``: whether any two members talk directly. If not, only one that is not in ``cuts`` may fail"""
+    half_connected: bool = True
+    """whether a healthy quorum keeps serving while nodes outside it are half connected, slow or Byzantine. False for
+    a protocol that such a node can disrupt, as it can Raft without pre-vote: the quorum then has to serve only while
+    the other nodes are down, paused or cut off completely
+    """
 
     def core(
         self,

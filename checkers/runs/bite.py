@@ -34,7 +34,7 @@ def outcome(fault: Fault) -> str:
     """
     if fault.start is None:
         return UNFIRED
-    if fault.stop is None:
+    if fault.stop is None and fault.kept is None:
         return UNHEALED
     return BIT if fault.bit else MISSED
 
@@ -117,12 +117,13 @@ def _format_evidence(name: str, evidence: Any) -> str:
 
 def _explain(fault: Fault) -> Anomaly:
     assert fault.start is not None
-    assert fault.stop is not None
+    ended = fault.stop or fault.kept
+    assert ended is not None
     shown = listing([_format_evidence(k, v) for k, v in sorted(fault.observed.items())]) or "none"
     return Anomaly(
         "did-not-bite",
-        [fault.start.index, fault.stop.index],
+        [fault.start.index, ended.index],
         explanation=f"{fault.describe()} was applied from {seconds(fault.start.time)} to "
-        f"{seconds(fault.stop.time)}, and nothing on the affected side shows it (evidence: {shown})",
+        f"{seconds(ended.time)}, and nothing on the affected side shows it (evidence: {shown})",
         data={"fault": fault.number, "family": fault.family},
     )

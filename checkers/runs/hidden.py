@@ -17,14 +17,15 @@ def hidden(fault: Fault, others: Sequence[Fault]) -> bool:
 
     ``others`` are the faults that had an effect.
     """
-    if fault.start is None or fault.stop is None or not fault.targets:
+    verified = fault.stop or fault.kept
+    if fault.start is None or verified is None or not fault.targets:
         return False
     needs = frozenset(fault.needs)
     hit: set[str] = set()
     for other in others:
         if other is fault or other.start is None or needs.isdisjoint(other.takes):
             continue
-        ended = other.stop.time if other.stop is not None else fault.stop.time
-        if other.start.time < fault.stop.time and ended > fault.start.time:
+        ended = other.stop.time if other.stop is not None else verified.time
+        if other.start.time < verified.time and ended > fault.start.time:
             hit.update(other.targets)
     return hit.issuperset(fault.targets)

@@ -10,7 +10,7 @@ verdict is unknown, never invalid.
 | busy | a process invokes only if it has no open operation |
 | answer | a completion has the ``f`` and the ``key`` of the process's open invocation |
 | retired | a process never invokes again after an unknown outcome |
-| fault | each fault starts once, and then stops once |
+| fault | each fault starts once, and then stops once or, if it is permanent, is kept once |
 | open | no operation and no fault is open at the end (option ``whole``) |
 """
 
@@ -19,7 +19,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from checkers.faults import PHASE
+from checkers.faults import KEPT, PHASE
 from checkers.history import NEMESIS, Op
 from checkers.record import Record
 from checkers.result import Anomaly, Result
@@ -120,7 +120,7 @@ class _Nemesis:
         started = self.open.pop(number, None)
         if number in self.over:
             yield _broken("fault", op, f"ends fault {number} a second time")
-        elif started is None and phase == "stop":
+        elif started is None and phase in ("stop", KEPT):
             yield _broken("fault", op, f"stops fault {number}, which never started")
         elif started is not None and phase == "unfired":
             yield _broken("fault", op, f"calls fault {number} unfired, which started at op {started.index}")

@@ -322,7 +322,9 @@ def baselines(planned: Sequence[Planned]) -> list[RunSpec]:
         ).decode()
         if key not in found:
             limit = spec.time_limit if spec.simulated else min(spec.time_limit, 5.0)
-            found[key] = msgspec.structs.replace(spec, nemesis=[], faults=[], bug=None, time_limit=limit)
+            found[key] = msgspec.structs.replace(
+                spec, nemesis=[], faults=[], heal="all", bug=None, time_limit=limit
+            )
     return list(found.values())
 
 
@@ -337,6 +339,8 @@ def digest(planned: Sequence[Planned]) -> str:
     for run in content:
         del run["setting"]  # a label derived from the other fields, so it need not be hashed
         run["spec"] = {key: value for key, value in run["spec"].items() if value or key not in LATER}
+        if run["spec"]["heal"] == "all":
+            del run["spec"]["heal"]
         # Hash an unset fault interval as its default, as older releases did, so that their campaigns can be resumed.
         run["spec"]["interval"] = run["spec"]["interval"] or INTERVAL_S
     return sha256(msgspec.json.encode(content)).hexdigest()

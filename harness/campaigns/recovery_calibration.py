@@ -101,7 +101,9 @@ def measured_s(subject: Subject) -> float | None:
     if not faults:
         return None
     limit_s = (faults[-1].start_ms + FAULT_MS) / 1_000
-    spec = msgspec.structs.replace(subject.spec, nemesis=[], faults=faults, time_limit=limit_s, quiet=0.0)
+    spec = msgspec.structs.replace(
+        subject.spec, nemesis=[], faults=faults, heal="all", time_limit=limit_s, quiet=0.0
+    )
     with tempfile.TemporaryDirectory(prefix="splitbrain-recovery-") as scratch:
         try:
             results = execute(spec, Path(scratch), report=False).results

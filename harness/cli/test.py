@@ -121,6 +121,12 @@ def one_run(
         str | None, typer.Option(help="Name of the run's folder in the store.", metavar="NAME")
     ] = None,
     store: StoreOption = Path(DEFAULT_STORE),
+    heal: Annotated[
+        str,
+        typer.Option(
+            help="all, or quorum: some nodes stay down or cut off; the rest must serve.", metavar="WHAT"
+        ),
+    ] = "all",
 ) -> int:
     """Execute one test run, check its history, and return the exit code for the verdict."""
     env = one_of_envs(env, "test: --env")
@@ -138,6 +144,7 @@ def one_run(
         "workload": workload,
         "checkers": checker or [],
         "nemesis": split_names(nemesis),
+        "heal": heal,
         "nodes": nodes,
         "spares": spares,
         "time_limit": time_limit,
@@ -198,6 +205,10 @@ def load_schedule(path: Path, spec: RunSpec) -> Schedule:
         # only such field is ``format``, which must be 1.
         what = in_words(what, lambda _: ("1",))
         raise UsageError(one_line(f"test: --schedule: {path}{line}: {what}")) from e
+    if spec.heal != "all":
+        raise UsageError(
+            "test: --schedule has the faults; expected permanent: true there, in place of --heal"
+        )
     if spec.nemesis:
         raise UsageError("test: --schedule has the faults; expected no --nemesis beside it")
     return schedule

@@ -124,7 +124,7 @@ class LiveCluster(LiveRuntime):
 
     async def start_all(self) -> None:
         """Start every node, and start the run's clock once all have answered ``init``. Raises StartError."""
-        awake = [state for name, state in self._states.items() if name not in self._roster.asleep]
+        awake = [state for name, state in self._states.items() if self._roster.may_start(name)]
         tasks = [asyncio.ensure_future(self._start_first(state)) for state in awake]
         try:
             await asyncio.gather(*tasks)
@@ -379,6 +379,11 @@ class LiveCluster(LiveRuntime):
                 state.killing = True
                 await state.member.kill()
 
+    async def keep_down(self, node: str) -> None:
+        self._roster.kept_down.add(node)
+        if self._states[node].incarnation:
+            await self.kill(node)
+
     async def power_loss(self, node: str) -> None:
         """Kill the node and discard what it has not synced (nodes/power.py)."""
         if "power-loss" not in self.capabilities:
@@ -406,7 +411,7 @@ class LiveCluster(LiveRuntime):
         """Start a dead node. If it does not come up it stays dead, and the trace records a panic of the node."""
         state = self._states[node]
         async with state.changing:
-            if state.member.up or node in self._roster.asleep:
+            if state.member.up or not self._roster.may_start(node):
                 return
             try:
                 await self._start(state)

@@ -28,6 +28,10 @@ class Cluster(FaultPort, Runtime, Protocol):
         """Start every node and return when all of them answer."""
         ...
 
+    async def keep_down(self, node: str) -> None:
+        """Kill the node if it is up, and never start it again, whoever asks. This also holds for ``start_all``."""
+        ...
+
     async def tend(self) -> None:
         """Perform any manual repairs that the system needs from its operator after the last fault is healed."""
         ...

@@ -16,7 +16,9 @@ from harness.planning.subject import MEMBERSHIP, Subject
 from harness.planning.system_registry import adapter, adapters, described
 from harness.systems.port import Adapter
 from nemeses import registry as nemeses
+from nemeses.fault import Fault
 from nemeses.links import OTHERS
+from nemeses.permanent import permanent_faults
 from nemeses.schedule import Schedule, check_faults, plan
 from nemeses.targets import check as check_target
 from nodes.systems import SYSTEMS, System
@@ -34,6 +36,8 @@ class Plan(Subject, kw_only=True):
     schedule: Schedule = Schedule()
 
 
+FAULTY_PERCENT = 60
+"""With ``heal: quorum``, the share of the main phase in which faults start and heal; the rest is calm."""
 SPARES = (1, 3)
 """Range of the random number of spare nodes, used when a run has membership faults but does not set ``spares``."""
 
@@ -205,7 +209,7 @@ def _check_nemesis(planned: Plan) -> None:
             )
 
 
-def _planned_faults(subject: Subject, streams: Streams, swarm: int) -> tuple[list[str], Schedule]:
+def _planned_faults(subject: Plan, streams: Streams, swarm: int) -> tuple[list[str], Schedule]:
     """Choose the run's fault families and generate their schedule. Raises ValueError for an impossible fault
     variant.
     """
@@ -214,17 +218,52 @@ def _planned_faults(subject: Subject, streams: Streams, swarm: int) -> tuple[lis
     if swarm:
         draws = streams.stream("swarm")
         nemesis = draws.shuffle(nemesis)[: 1 + draws.below(swarm)]
-    return nemesis, plan(
+    liars = spec.liars or max(1, system.may_lie(spec.nodes) if system is not None else 0)
+    limit_ms = int(spec.time_limit * 1000)
+    if spec.heal == "quorum":
+        limit_ms = limit_ms * FAULTY_PERCENT // 100
+    schedule = plan(
         nemesis,
         spec.member_names(),
-        int(spec.time_limit * 1000),
+        limit_ms,
         int((spec.interval or INTERVAL_S) * 1000),
         streams.stream("schedule"),
         scale_ms=int(spec.recovery_s * 1000) if spec.recovery_s and spec.interval is None else None,
-        liars=spec.liars or max(1, system.may_lie(spec.nodes) if system is not None else 0),
+        liars=liars,
         led=subject.roles.leader is not None,
         may_fail=system.may_fail(spec.nodes) if system is not None else None,
         bears=subject.bears,
+    )
+    if spec.heal == "quorum":
+        lying = liars if any(nemeses.get(name).liars for name in nemesis) else 0
+        faults = [*schedule.faults, *_permanent(subject, streams, lying, limit_ms)]
+        schedule = Schedule(faults=sorted(faults, key=lambda fault: fault.start_ms))
+    return nemesis, schedule
+
+
+def _permanent(planned: Plan, streams: Streams, liars: int, limit_ms: int) -> list[Fault]:
+    """Plan the permanent faults of ``heal: quorum``. Byzantine nodes count among those that may fail."""
+    spec, stream = planned.spec, streams.stream("permanent")
+    members = [node for node in spec.member_names() if node in planned.served]
+    may_fail = planned.may_fail(len(members))
+    if not may_fail:
+        raise UsageError(
+            f"heal: quorum; none of {len(members)} nodes of {spec.bin or spec.system} may fail; expected more nodes"
+        )
+    families = [name for name in ("kill", "partition") if name in planned.environment.faults(planned)]
+    if not families:
+        raise UsageError(f"heal: quorum; environment {spec.env!r} can neither kill nor partition these nodes")
+    # Keep two nodes where there are more, so that replicas can still be compared.
+    most = min(may_fail - liars, max(1, len(members) - 2))
+    return permanent_faults(
+        stream,
+        members,
+        stream.between(1, most) if most > 0 else 0,
+        limit_ms,
+        planned.roles.leader is not None,
+        families=families,
+        half_connected=planned.half_connected,
+        never_starts=planned.adapter is None,
     )
 
 
@@ -233,6 +272,10 @@ def _check_faults(planned: Plan) -> None:
     spec = planned.spec
     if spec.nemesis:
         raise UsageError("faults: are given, so nothing is planned; expected no nemesis beside them")
+    if spec.heal != "all":
+        raise UsageError(
+            "faults: are given, so nothing is planned; expected permanent: true in place of heal"
+        )
     try:
         check_faults(spec.faults)
     except ValueError as e:

@@ -68,6 +68,8 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     """
     faults: list[Fault] = []
     """a schedule written by hand, as in ``schedule.yaml``, in place of one that the seed draws from ``nemesis``"""
+    heal: Literal["all", "quorum"] = "all"
+    """``quorum``: the planned schedule also has permanent faults, on as many nodes as the system tolerates at most"""
     operations: list[Invocation] = []
     """operations of clients written by hand, in place of those that the workload draws"""
     nodes: Annotated[int, msgspec.Meta(ge=1, le=10_000)] = 5
@@ -119,7 +121,12 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
         return self.node_names()[: self.nodes]
 
 
-_CHOICES = {"env": get_args(EnvName), "transport": get_args(Transport), "format": ("1",)}
+_CHOICES = {
+    "env": get_args(EnvName),
+    "transport": get_args(Transport),
+    "format": ("1",),
+    "heal": ("all", "quorum"),
+}
 
 
 def known(place: str) -> tuple[str, ...]:

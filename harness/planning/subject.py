@@ -11,7 +11,7 @@ from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from harness.systems.port import Adapter
 from nemeses.family import Family
-from nodes.description import LED, Membership, Roles
+from nodes.description import LED, Membership, Roles, minority
 from nodes.systems import System
 from workloads.port import Workload
 
@@ -76,6 +76,21 @@ class Subject(msgspec.Struct, kw_only=True):
         """The optional faults, such as ``disk:lost``, that this system claims to tolerate."""
         described_by = self.adapter or self.system
         return described_by.bears if described_by is not None else frozenset()
+
+    def may_fail(self, n: int) -> int:
+        """Return how many of ``n`` members may fail while the others serve; by default a minority."""
+        described_by = self.adapter or self.system
+        stated = ((described_by.may_fail if described_by is not None else None) or minority)(n)
+        if self.system is None or self.system.full_mesh(self.config):
+            return stated
+        # Nodes that relay for others: a second failure may disconnect the rest, or even the first.
+        fragile = self.spec.spares or self.system.cuts(self.spec.node_names(), self.config)
+        return min(stated, 0 if fragile else 1)
+
+    @property
+    def half_connected(self) -> bool:
+        """Whether a quorum must serve although nodes outside it reach it in part, or in one direction."""
+        return self.system is not None and self.system.half_connected
 
     def may_have(self, family: str) -> bool:
         """Return whether this run's schedule can contain faults of the given family."""

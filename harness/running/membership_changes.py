@@ -64,6 +64,8 @@ class Roster:
         """The membership that the cluster last reported."""
         self.asleep: set[str] = set()
         """nodes that may be down without a fault: spares that have not joined yet, and members that were removed"""
+        self.kept_down: set[str] = set()
+        """nodes that a permanent fault keeps down"""
         self._outside: set[str] = set()
         """Nodes that do not belong to the cluster. To join it they must be started, or restarted if they still
         run."""
@@ -79,6 +81,10 @@ class Roster:
         self._membership = membership
         self._attempt_ns = int(max(ATTEMPT_S, spec.recovery_s or 0.0) * SECOND)
         self._msg_id = FIRST_ID
+
+    def may_start(self, node: str) -> bool:
+        """Return whether the node may be started: it is not a spare, and no permanent fault keeps it down."""
+        return node not in self.asleep and node not in self.kept_down
 
     def refusal(self, node: str) -> dict[str, Any] | None:
         """Return an error reply on behalf of ``node`` if it is a spare that is not running, else None."""

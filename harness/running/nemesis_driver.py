@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, cast
 
 import msgspec
 
+from checkers.faults import KEPT
+from harness.planning.environment import Cluster
 from harness.planning.random_streams import Streams
 from harness.running.online_checking import Watch
 from harness.running.self_checks.ledger import Ledger
 from harness.runtime import Mailbox, Runtime
-from nemeses.family import NEW_LEADER, Family
+from nemeses.family import LIFE, NEW_LEADER, Family
 from nemeses.fault import Fault, Trigger
+from nemeses.kill import NEVER_STARTS
+from nemeses.permanent import GuardedPort
 from nemeses.port import FaultPort
 from nemeses.schedule import Schedule
 from nodes.description import LED, Roles
@@ -55,9 +59,13 @@ class Triggers:
         self._waiting = [w for w in self._waiting if w.left > 0]
 
 
+def _never_starts(fault: Fault) -> bool:
+    return (fault.family, fault.shape) == ("kill", NEVER_STARTS)
+
+
 class NemesisDriver:
     """A driver that runs all scheduled faults concurrently: each waits for its time or trigger, is applied, then
-    healed.
+    healed unless it is permanent.
     """
 
     def __init__(
@@ -65,7 +73,7 @@ class NemesisDriver:
         schedule: Schedule,
         families: Mapping[str, Family],
         runtime: Runtime,
-        port: FaultPort,
+        port: Cluster,
         recorder: Ledger,
         streams: Streams,
         triggers: Triggers,
@@ -80,9 +88,19 @@ class NemesisDriver:
         self._triggers = triggers
         self._watch = watch
         self._origin_ns = 0
+        self._guarded = any(fault.permanent for fault in schedule.faults)
+        self._fixed: set[tuple[str, str]] = set()
+
+    async def prepare(self) -> frozenset[str]:
+        """Keep down the nodes that never start, and return them. Call this before the cluster starts."""
+        absent = [node for fault in self._schedule.faults if _never_starts(fault) for node in fault.target]
+        for node in absent:
+            await self._port.keep_down(node)
+        return frozenset(absent)
 
     async def run(self, origin_ns: int) -> None:
-        """Execute the fault schedule, with times relative to ``origin_ns``, and return once all faults are healed.
+        """Execute the fault schedule, with times relative to ``origin_ns``, and return once all faults are healed
+        or, if they are permanent, verified.
 
         If an online checker finds a violation, active faults are healed immediately and the rest are skipped.
         """
@@ -118,10 +136,16 @@ class NemesisDriver:
                 self._note(fault, {"fault": number, "phase": "unfired"})
                 return
             stream = self._streams.stream("nemesis", str(number))
-            since = self._runtime.now()
+            since = 0 if _never_starts(fault) else self._runtime.now()
             family = self._families[fault.family]
-            async with family.applied(fault, self._port, stream) as effect:
+            guard = GuardedPort(self._port, self._fixed)
+            port = cast("FaultPort", guard) if self._guarded else self._port
+            async with family.applied(fault, port, stream) as effect:
                 targets = list(effect.targets)
+                if fault.permanent:
+                    guard.make_permanent()
+                    for node in targets if LIFE in family.takes else ():
+                        await self._port.keep_down(node)
                 value = {
                     "fault": number,
                     "phase": "start",
@@ -129,13 +153,14 @@ class NemesisDriver:
                     "detail": effect.detail,
                     "takes": list(family.takes),
                     "needs": list(family.needs),
+                    **({"permanent": True} if fault.permanent else {}),
                 }
                 begun = self._runtime.now()
                 self._note(fault, value | ({"since": since} if since < begun else {}))
                 await self._watch.sleep_until(self._runtime, self._stop_ns(fault, begun))
+            phase = KEPT if fault.permanent else "stop"
             self._note(
-                fault,
-                {"fault": number, "phase": "stop", "targets": targets, "evidence": effect.evidence},
+                fault, {"fault": number, "phase": phase, "targets": targets, "evidence": effect.evidence}
             )
         finally:
             healed.put(number)

@@ -8,6 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
+from checkers.faults import away
+from checkers.faults import faults as recorded_faults
 from harness.planning.environment import Cluster
 from harness.planning.plan import Plan
 from harness.planning.spec import SECOND
@@ -59,13 +61,16 @@ async def take(
     driver = NemesisDriver(
         planned.schedule, planned.families, cluster, cluster, ledger, planned.streams, triggers, guard
     )
+    absent = await driver.prepare()
     await cluster.start_all()
     founders = min(spec.nodes, len(planned.served))
     patience_s = max(requests.SET_UP_S, PATIENCE * (spec.recovery_s or 0.0))
     setup_call = caller(process=SETUP_PROCESS)
-    await requests.set_up(workload, cluster, setup_call, patience_s, founders)
+    await requests.set_up(workload, cluster, setup_call, patience_s, founders, absent)
     if planned.system is None:
-        await requests.await_set_up(planned, cluster, setup_call, planned.served[:founders])
+        await requests.await_set_up(
+            planned, cluster, setup_call, [n for n in planned.served[:founders] if n not in absent]
+        )
     ledger.nemesis(cluster.now(), "phase", {"name": "main"})
     faults, ended = cluster.mailbox(), cluster.mailbox()
 
@@ -84,15 +89,16 @@ async def take(
     main = time_limit(int(spec.time_limit * SECOND), requests.main(planned, cluster))
     await interpreter.run(Until(guard.over, main))
     await cluster.receive(faults, None)
+    gone = away(recorded_faults(ledger.faults))
     await cluster.tend()
     await cluster.sleep_until(cluster.now() + int(quiet_s(planned) * SECOND))
     if planned.system is None and not spec.operations:
-        await requests.settle(planned, cluster, interpreter)
+        await requests.settle(planned, cluster, interpreter, gone)
     ledger.nemesis(cluster.now(), "phase", {"name": "final"})
     await cluster.refresh()
     quiet = cluster.links()
     if spec.operations or workload.final is not None:
-        await interpreter.run(requests.final(planned, cluster))
+        await interpreter.run(requests.final(planned, cluster, gone))
     ended.put(True)
     await cluster.refresh()
     trust(unhealed(ledger.faults, await cluster.observe(), quiet, cluster.links()))

@@ -9,7 +9,7 @@ therefore repeated before the final phase until all nodes agree or ``agree_s`` h
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Any
 
 import msgspec
@@ -24,7 +24,7 @@ from harness.planning.subject import Subject
 from harness.running.interpreter import Interpreter
 from harness.runtime import Runtime
 from harness.systems.port import CRASH, UNANSWERED, UNAVAILABLE, UNSERVED
-from workloads.generators import Context, Emission, Gen, script, stagger
+from workloads.generators import Context, Emission, Gen, map_ops, on_threads, script, stagger
 from workloads.generators.bursts import bursts
 from workloads.port import Call, CallError, CallTimeoutError, Workload
 
@@ -77,14 +77,20 @@ class Round(msgspec.Struct, frozen=True):
 
 
 async def set_up(
-    workload: Workload, cluster: Cluster, call: Call, patience_s: float = SET_UP_S, size: int | None = None
+    workload: Workload,
+    cluster: Cluster,
+    call: Call,
+    patience_s: float = SET_UP_S,
+    size: int | None = None,
+    absent: Collection[str] = (),
 ) -> None:
     """Send the workload's setup requests, retrying each for up to ``patience_s``.
 
-    Only the first ``size`` nodes are set up; the rest are spares. Raises UsageError if a node rejects a request
-    or never answers.
+    Only the first ``size`` nodes are set up; the rest are spares. ``absent`` nodes never start. Raises UsageError if
+    a node rejects a request or never answers.
     """
-    for node, body in workload.setup(cluster.nodes[:size]) if workload.setup is not None else ():
+    nodes = tuple(node for node in cluster.nodes[:size] if node not in absent)
+    for node, body in workload.setup(nodes) if workload.setup is not None else ():
         deadline = cluster.now() + int(patience_s * SECOND)
         while (why := await _try_setup(cluster, call, node, body, deadline, patience_s)) is not None:
             if why:
@@ -138,13 +144,15 @@ def _agree_by(subject: Subject, runtime: Runtime) -> int:
     return runtime.now() + int(subject.spec.options.get("agree_s", usual_s) * SECOND)
 
 
-async def settle(subject: Subject, runtime: Runtime, interpreter: Interpreter) -> None:
+async def settle(
+    subject: Subject, runtime: Runtime, interpreter: Interpreter, away: Collection[str] = ()
+) -> None:
     """Repeat the workload's final reads until all nodes agree or the ``agree_s`` timeout expires."""
     if subject.workload.final is None or AGREEING.keys().isdisjoint(subject.workload.checkers):
         return
     deadline = _agree_by(subject, runtime)
     while runtime.now() < deadline:
-        read = await interpreter.run(Round(final(subject, runtime)))
+        read = await interpreter.run(Round(final(subject, runtime, away)))
         assert isinstance(read, Round)
         if agree(read.answers):
             return
@@ -161,15 +169,29 @@ def main(subject: Subject, runtime: Runtime) -> Gen:
     return stagger(gap_ns, gen) if burst == 1 else bursts(burst, burst * gap_ns, gen)
 
 
-def final(subject: Subject, runtime: Runtime) -> Gen:
-    """Return the operation generator for the final reads."""
+def final(subject: Subject, runtime: Runtime, away: Collection[str] = ()) -> Gen:
+    """Return the operation generator for the final reads. None goes to the nodes that stay ``away``."""
     if subject.spec.operations:
         return script((asked for asked in subject.spec.operations if asked.final), runtime.now())
     assert subject.workload.final is not None
-    gen: Gen = subject.workload.final(subject.workload_options)
+    gen: Gen = _avoiding(away, subject, subject.workload.final(subject.workload_options))
     # Built-in systems have already had their recovery time in the quiet period.
     recovery_s = (subject.spec.recovery_s or 0.0) if subject.system is None else 0.0
     return IdleTimeout(int(max(PATIENCE_S, PATIENCE * recovery_s) * SECOND), runtime.now(), gen)
+
+
+def _avoiding(away: Collection[str], subject: Subject, gen: Gen) -> Gen:
+    """Restrict ``gen`` to the clients of the nodes that remain. Clients change nodes only if none of these has one,
+    because a session's guarantees may hold at one node only.
+    """
+    nodes = subject.served
+    remaining = [node for node in nodes if node not in away]
+    if not away or not remaining:
+        return gen
+    threads = frozenset(t for t in range(subject.spec.clients()) if nodes[t % len(nodes)] not in away)
+    if threads:
+        return on_threads(threads.__contains__, gen)
+    return map_ops(lambda op: msgspec.structs.replace(op, node=remaining[0]), gen)
 
 
 def agree(answers: Sequence[Op]) -> bool:

@@ -19,6 +19,7 @@ from checkers.history import NEMESIS, Op
 from checkers.result import Anomaly
 from harness.planning.spec import RunSpec
 from nemeses.fault import Fault
+from nemeses.kill import NEVER_STARTS
 from nemeses.registry import get
 from nemeses.schedule import Schedule
 from workloads.invocation import Invocation
@@ -91,8 +92,9 @@ def pinned(spec: RunSpec, planned: Schedule, history: Sequence[Op]) -> RunSpec:
         if hit.start is None or hit.number >= len(planned.faults):
             continue
         fault = planned.faults[hit.number]
-        start_ms = (hit.start.time - origin) // MS
-        stop_ms = (hit.stop.time - origin) // MS if hit.stop else fault.stop_ms
+        start_ms = 0 if fault.shape == NEVER_STARTS else (hit.start.time - origin) // MS
+        ended = hit.stop or hit.kept
+        stop_ms = (ended.time - origin) // MS if ended else fault.stop_ms
         same = msgspec.structs.replace(
             fault,
             start_ms=start_ms,
@@ -102,7 +104,7 @@ def pinned(spec: RunSpec, planned: Schedule, history: Sequence[Op]) -> RunSpec:
         )
         written += get(fault.family).shrinking.pinned(same, hit.detail)
     return msgspec.structs.replace(
-        spec, nemesis=[], swarm=0, faults=written, operations=list(_invocations(spec, history))
+        spec, nemesis=[], swarm=0, heal="all", faults=written, operations=list(_invocations(spec, history))
     )
 
 

@@ -233,7 +233,7 @@ class SimCluster:
 
     async def start_all(self) -> None:
         for name in self.nodes:
-            if name not in self._roster.asleep:
+            if self._roster.may_start(name):
                 self._nodes[name].start()
 
     def last_words(self, node: str) -> str:
@@ -296,12 +296,16 @@ class SimCluster:
         if self._nodes[node].up:
             self._nodes[node].kill()
 
+    async def keep_down(self, node: str) -> None:
+        self._roster.kept_down.add(node)
+        await self.kill(node)
+
     async def power_loss(self, node: str) -> None:
         if self._nodes[node].up:
             self._nodes[node].lose_power()
 
     async def start(self, node: str) -> None:
-        if not self._nodes[node].up and node not in self._roster.asleep:
+        if not self._nodes[node].up and self._roster.may_start(node):
             self._nodes[node].start()
 
     async def pause(self, node: str) -> None:

@@ -30,7 +30,7 @@ from harness.systems.port import (
     led,
     role,
 )
-from nodes.description import Membership
+from nodes.description import Membership, minority
 
 CLIENT_PORT, PEER_PORT = 2379, 2380
 ATTEMPTS = 10
@@ -204,6 +204,7 @@ def execute(
 
 class Etcd(Adapter):
     name = "etcd"
+    may_fail = staticmethod(minority)
     requests = frozenset({"read", "write", "cas", "txn"})
     programs = ("etcd",)
     packages = ("etcd-server",)

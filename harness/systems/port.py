@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextvars import ContextVar
 from http.client import HTTPException
 from pathlib import Path
@@ -151,6 +151,9 @@ class Adapter:
     image: str = ""
     recovery_s: float | None = None
     """The approximate failover time in seconds. If it is None, campaigns measure it."""
+    may_fail: Callable[[int], int] | None = None
+    """``(n)``: how many of n members may fail while the others must serve. None: the system does not say, so it has
+    to serve only while all its members are healthy, unless the run has permanent faults."""
     faults: frozenset[str] = frozenset({"partition", "link", "kill", "pause", "clock", "power-loss", "disk"})
     bears: frozenset[str] = frozenset()
     """Opt-in faults, such as ``disk:lost``, that this system is expected to tolerate."""

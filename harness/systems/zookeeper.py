@@ -37,6 +37,7 @@ from harness.systems.port import (
     led,
     role,
 )
+from nodes.description import minority
 
 PORT, PEER_PORT, ELECTION_PORT = 2181, 2888, 3888
 READS = ("ordered", "sync", "local")
@@ -180,6 +181,7 @@ SERVED = {"read": ZooClient.read, "write": ZooClient.write, "cas": ZooClient.cas
 
 class ZooKeeper(Adapter):
     name = "zookeeper"
+    may_fail = staticmethod(minority)
     requests = frozenset(SERVED)
     programs = ("java",)
     packages = ("zookeeper", "default-jre-headless")

@@ -61,4 +61,5 @@ SYSTEM = System(
     lies=LIES,
     settle_s=10.0,
     cuts=parting,
+    full_mesh=lambda config: config.get("overlay", "mesh") == "mesh",
 )

@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from checkers.faults import CLOCK, Fault, faults
+from checkers.faults import CLOCK, LIFE, Fault, away, faults
 from checkers.history import Op
 from checkers.models import MODELS, freeze
 from checkers.operations import Operation, operations
@@ -24,7 +24,7 @@ from harness.errors import HarnessError
 from harness.running.caller import Wire, client_name
 from harness.running.self_checks.ledger import Sink
 from harness.runtime import Believe
-from nemeses.port import Link, LinkCount, NodeState
+from nemeses.port import ANY, Link, LinkCount, NodeState
 from workloads.port import CallTimeoutError
 
 SIGKILL = -9
@@ -141,11 +141,15 @@ def unhealed(
     before: Mapping[Link, LinkCount],
     after: Mapping[Link, LinkCount],
 ) -> str:
-    """Return an error message if any fault is still active after the last heal, else "".
+    """Return an error message if a fault that is not permanent is still active after the last heal, else "".
 
     ``before`` and ``after`` are the per-link message counters at the start and the end of the final phase.
     """
+    found = faults(ops)
+    excused = away(found)
     for link in sorted(after):
+        if not excused.isdisjoint(link) or (excused and link[1] == ANY):
+            continue
         was = before.get(link, LinkCount())
         for what, count in (
             ("refused", after[link].refused - was.refused),
@@ -153,8 +157,10 @@ def unhealed(
         ):
             if count:
                 return f"{link[0]}>{link[1]} {what} {count} frames after the last heal"
-    applied = [f for f in faults(ops) if f.stop is not None]
-    for node in sorted(states):
+    for node in (n for f in found if f.permanent and LIFE in f.takes for n in f.targets if states[n].up):
+        return f"{node} runs, though a permanent fault should keep it down"
+    applied = [f for f in found if f.stop is not None]
+    for node in sorted(states.keys() - excused):
         state = states[node]
         if state.paused:
             return f"{node} stands still after the last heal"

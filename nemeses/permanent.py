@@ -1,0 +1,116 @@
+"""Permanent faults: plans faults that never heal, and keeps a fault's family from healing them.
+
+If every fault heals in the end, a protocol that needs all its nodes to make progress looks correct. So a minority
+stays down, never starts or stays half connected, and the remaining quorum must serve.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from nemeses.draws import Draws, weighted
+from nemeses.fault import Fault, Target
+from nemeses.kill import NEVER_STARTS
+from nemeses.port import FaultPort
+
+HALF_CONNECTED = ("one-way", "partial")
+KINDS = (
+    (("kill", "one"), 4),
+    (("kill", NEVER_STARTS), 1),
+    (("partition", "isolated-node"), 1),
+    (("partition", "one-way"), 2),
+    (("partition", "partial"), 1),
+)
+"""((family, shape), weight) of the permanent faults that are planned"""
+PARTIAL_NODES_MIN = 3
+
+
+def permanent_faults(
+    stream: Draws,
+    nodes: Sequence[str],
+    count: int,
+    limit_ms: int,
+    led: bool,
+    *,
+    families: Sequence[str] = ("kill", "partition"),
+    half_connected: bool = True,
+    never_starts: bool = True,
+) -> list[Fault]:
+    """Plan ``count`` permanent faults, each on one of ``nodes``, sorted by start time.
+
+    They start in the first three quarters of ``limit_ms``, and their effect is verified at ``limit_ms``. If the
+    system has a leader (``led``), some of them hit it. ``families`` are those that the environment supports.
+    ``half_connected`` allows one-way and partial partitions. ``never_starts`` allows nodes that never start; these
+    are always a minority, because a new cluster may need a majority to form.
+    """
+    found: list[Fault] = []
+    limit_ms = max(1, limit_ms)
+    for node in stream.shuffle(nodes)[: max(0, count)]:
+        absent = sum(fault.shape == NEVER_STARTS for fault in found)
+        kinds = [
+            ((family, shape), weight)
+            for (family, shape), weight in KINDS
+            if family in families
+            if half_connected or shape not in HALF_CONNECTED
+            if shape != "partial" or len(nodes) >= PARTIAL_NODES_MIN
+            if shape != NEVER_STARTS or (never_starts and absent < (len(nodes) - 1) // 2)
+        ]
+        family, shape = weighted(stream, kinds)
+        # Followers often talk only to the leader, so a partial partition of a follower might drop nothing.
+        on_leader = led and shape != NEVER_STARTS and (shape == "partial" or stream.below(2) == 0)
+        target: Target = "leader" if on_leader else (node,)
+        found.append(
+            Fault(
+                start_ms=0 if shape == NEVER_STARTS else stream.between(limit_ms // 8, limit_ms * 3 // 4),
+                stop_ms=limit_ms,
+                family=family,
+                shape="leader" if on_leader and family == "kill" else shape,
+                target=target,
+                parameters={"direction": stream.choice(("in", "out"))} if shape == "one-way" else {},
+                permanent=True,
+            )
+        )
+    return sorted(found, key=lambda fault: fault.start_ms)
+
+
+SETTINGS = frozenset({"pause", "set_clock", "set_disk", "limit_cpu", "limit_memory", "lie"})
+"""primitives of ``FaultPort`` that set the state of one node, which a later call could undo"""
+HEALING = SETTINGS | {"release", "start", "resume", "mend", "regroup"}
+
+
+class GuardedPort:
+    """The ``FaultPort`` of one fault in a run with permanent faults. It ignores calls that would heal those.
+
+    ``fixed`` holds the (primitive, node) pairs that permanent faults have set; all faults of a run share it.
+    """
+
+    def __init__(self, port: FaultPort, fixed: set[tuple[str, str]]) -> None:
+        self._port = port
+        self._fixed = fixed
+        self._set: set[tuple[str, str]] = set()
+        self._permanent = False
+
+    def make_permanent(self) -> None:
+        """Keep what was injected through this port so far: from now on it heals nothing."""
+        self._permanent = True
+        self._fixed |= self._set
+        # A restart would end a pause.
+        self._fixed |= {("start", node) for name, node in self._set if name == "pause"}
+
+    def __getattr__(self, name: str) -> Any:
+        primitive = getattr(self._port, name)
+        if name not in HEALING:
+            return primitive
+
+        async def guarded(*args: Any, **kwargs: Any) -> Any:
+            setting = (
+                (name, args[0] if args else kwargs["node"]) if name in SETTINGS or name == "start" else None
+            )
+            if self._permanent or setting in self._fixed:
+                return [] if name == "regroup" else None
+            if setting is not None:
+                self._set.add(setting)
+            return await primitive(*args, **kwargs)
+
+        return guarded
