@@ -14,7 +14,6 @@
 | `histories` | reads the history of a file or a run's folder |
 | `init_templates` | the files that `init` writes |
 | `common` | shared options, and how a verdict is printed |
-| `plain_arguments` | parses simple command lines without typer, which starts slowly |
 
 | code | means |
 |---|---|
@@ -64,9 +63,6 @@ COMMANDS = {
     "list": "catalogue",
     "cluster": "cluster",
 }
-
-QUICK = frozenset({"check"})
-"""Commands that bypass typer's parser where possible, because loading it takes longer than they do."""
 
 
 def app_of(argv: Sequence[str]) -> typer.Typer:
@@ -125,9 +121,7 @@ def _run(argv: list[str]) -> int:
         say_error("no command given; see splitbrain --help")
         return USAGE
     try:
-        code = _run_without_typer(argv)
-        if code is None:
-            code = app_of(argv)(args=argv, prog_name="splitbrain", standalone_mode=False)
+        code = app_of(argv)(args=argv, prog_name="splitbrain", standalone_mode=False)
         sys.stdout.flush()
         # On Ctrl-C, newer versions of typer return this exit code instead of raising an exception.
         if code == INTERRUPTED:
@@ -149,18 +143,6 @@ def _run(argv: list[str]) -> int:
             return USAGE
         return _crash(e, argv)
     return code if isinstance(code, int) else 0
-
-
-def _run_without_typer(argv: list[str]) -> int | None:
-    """Run a command without typer, for faster startup. Return the exit code, or None if typer is needed."""
-    name = argv[0]
-    if name not in QUICK:
-        return None
-    from harness.cli import plain_arguments  # noqa: PLC0415
-
-    command = getattr(import_module(f"harness.cli.{COMMANDS[name]}"), name)
-    given = plain_arguments.arguments(command, argv[1:])
-    return None if given is None else command(**given)
 
 
 def _format_parser_error(error: Exception) -> str:
