@@ -11,7 +11,7 @@
 | text_files | encoding detection for text files |
 | record, result | the input of a checker; verdicts and anomalies |
 | registry, catalogue | lookup of built-in and third-party checkers; the table of all checkers |
-| own, own_file | loading user-defined checkers from Python files |
+| own | loading user-defined checkers from Python files |
 | options | the options of all checkers |
 | functions | normalizes operation names (``Op.f``) and rejects unsupported ones |
 | selftest, pairs | tries every checker on pairs of histories that differ in one op |

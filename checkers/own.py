@@ -12,10 +12,10 @@ from pathlib import Path
 from typing import Any
 
 from checkers.operations import Operation, operations
-from checkers.own_file import OwnFileError, failure, load
 from checkers.record import Checker, Record
 from checkers.result import Anomaly, Result
 from checkers.running import KEPT_MAX
+from splitbrain_loader import OwnFileError, failure, load
 
 
 class OwnCheck:
@@ -66,7 +66,7 @@ def checker(name: str) -> Callable[[], Checker]:
     """Load the Python file ``name`` and return a factory for the checker that it defines. Raises OwnFileError if it
     defines none.
     """
-    namespace = load(name)
+    namespace = load(name).settings
     if "CHECKER" in namespace:
         made: Callable[[], Checker] = namespace["CHECKER"]
         return made

@@ -7,11 +7,9 @@ and optionally ``end(host, port)``, which undoes it. Alternatively it defines a 
 
 from __future__ import annotations
 
-import runpy
 from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
-from functools import cache, partial
-from pathlib import Path
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -22,6 +20,7 @@ from nemeses.fault import Fault
 from nemeses.port import FaultPort
 from nemeses.targets import resolve
 from nemeses.words import Phrase, listing, of_nodes
+from splitbrain_loader import OwnFileError, load
 
 Act = Callable[[str, int], Any]
 """a user's function that is called with a member's host and port; it returns False if it had no effect"""
@@ -35,27 +34,16 @@ SHAPES = (
 def from_file(name: str) -> Family:
     """Load a user's family of faults from a Python file. The path is the family's name.
 
-    Raises ValueError with a one-line message.
+    Raises OwnFileError with a one-line message.
     """
-    path = Path(name).absolute()
-    if not path.is_file():
-        raise ValueError(f"{name}: no such file")
-    return _loaded(name, path, path.stat().st_mtime_ns)
-
-
-@cache
-def _loaded(name: str, path: Path, version: int) -> Family:
-    del version  # used only as a cache key, so that a modified file is reloaded
-    try:
-        namespace = runpy.run_path(str(path))
-    except Exception as e:
-        raise ValueError(f"{name}: {type(e).__name__}: {' '.join(str(e).split())}") from e
+    file = load(name)
+    namespace = file.settings
     found = namespace.get("FAMILY")
     if isinstance(found, Family):
         return msgspec.structs.replace(found, name=name)
     if not callable(namespace.get("begin")):
-        raise ValueError(f"{name}: expected a function begin(host, port), or a FAMILY")  # noqa: TRY004  bad input
-    summary = str(namespace.get("__doc__") or "").strip().partition("\n")[0]
+        raise OwnFileError(f"{name}: expected a function begin(host, port), or a FAMILY")
+    summary = (file.module.__doc__ or "").strip().partition("\n")[0]
     return Family(
         name,
         summary,
@@ -63,7 +51,7 @@ def _loaded(name: str, path: Path, version: int) -> Family:
         partial(_applied, namespace["begin"], namespace.get("end")),
         needs=(LIFE, MOTION),
         visits=True,
-        words=Words(partial(_phrase, path.stem), _observed),
+        words=Words(partial(_phrase, file.path.stem), _observed),
     )
 
 

@@ -20,7 +20,7 @@ from harness.planning.options import MAPPINGS, SCALARS
 from harness.planning.spec import RunSpec
 
 ROOT = Path(__file__).parents[1]
-PACKAGES = ("checkers", "fleet", "harness", "nemeses", "nodes", "workloads")
+PACKAGES = ("checkers", "fleet", "harness", "nemeses", "nodes", "splitbrain_loader", "workloads")
 
 FLEET_CLIENTS = (
     "fleet/client.py",

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from checkers.history import Op
-from checkers.own_file import OwnFileError, failure, load
+from splitbrain_loader import OwnFileError, failure, load
 from workloads.generators import Context, Draws, Gen, Spec, concat, count, each_thread, limit, one
 from workloads.options import resolve
 from workloads.port import FINAL_REQUESTS, Call, Workload
@@ -54,18 +54,18 @@ def judges_only(name: str) -> bool:
     """Return whether this is a Python file with a checker and no workload. Raises OwnFileError."""
     return (
         name.endswith(".py")
-        and not load(name).keys() & {"request", "requests", "WORKLOAD"}
+        and not load(name).settings.keys() & {"request", "requests", "WORKLOAD"}
         and _has_checker(name)
     )
 
 
 def _has_checker(name: str) -> bool:
-    return not load(name).keys().isdisjoint(("check", "CHECKER"))
+    return not load(name).settings.keys().isdisjoint(("check", "CHECKER"))
 
 
 def from_file(name: str) -> Workload:
     """Load a user's workload from a Python file. Raises OwnFileError with a one-line message."""
-    namespace = load(name)
+    namespace = load(name).settings
     if isinstance(namespace.get("WORKLOAD"), Workload):
         found: Workload = namespace["WORKLOAD"]
         return found

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from checkers.models.model import Model, ModelError
-from checkers.own_file import OwnFileError, load
+from splitbrain_loader import OwnFileError, load
 
 
 def is_in_file(name: str) -> bool:
@@ -19,7 +19,7 @@ def from_file(name: str) -> Model:
     path, _, attribute = name.partition(":")
     attribute = attribute or "MODEL"
     try:
-        held = load(path)
+        held = vars(load(path).module)
     except OwnFileError as e:
         raise ModelError(str(e)) from e
     found = held.get(attribute)

@@ -6,11 +6,8 @@ A system name ending in ``.py`` is the path of a file that defines either a ``Cl
 
 from __future__ import annotations
 
-import runpy
-import sys
 from functools import cache
 from importlib.metadata import entry_points
-from pathlib import Path
 
 from harness.errors import UsageError, one_line
 from harness.planning.spec import RunSpec
@@ -22,6 +19,7 @@ from harness.systems.redis import ADAPTER as REDIS
 from harness.systems.user_file import adapter_of
 from harness.systems.zookeeper import ADAPTER as ZOOKEEPER
 from nodes.systems import GROUP, SYSTEMS, System
+from splitbrain_loader import OwnFileError, UserFile, load
 
 
 @cache
@@ -49,20 +47,16 @@ def described(spec: RunSpec) -> System | None:
 
 
 def _from_file(name: str) -> Adapter:
-    path = Path(name).absolute()
-    if not path.is_file():
-        raise UsageError(f"system: {name}: no such file")
-    return _loaded(name, path, path.stat().st_mtime_ns)
+    try:
+        return _adapter_of(name, load(name))
+    except OwnFileError as e:
+        raise UsageError(f"system: {e}") from e
 
 
 @cache
-def _loaded(name: str, path: Path, version: int) -> Adapter:
-    del version  # only part of the cache's key, so that a changed file is loaded again
-    # Let the user's file import sibling modules. Append, so that they cannot shadow the standard library.
-    if str(path.parent) not in sys.path:
-        sys.path.append(str(path.parent))
+def _adapter_of(name: str, file: UserFile) -> Adapter:
     try:
-        found = adapter_of(path, runpy.run_path(str(path)))
+        found = adapter_of(file)
     except Exception as e:
         raise UsageError(f"system: {name}: {type(e).__name__}: {one_line(str(e))}") from e
     if found is None:

@@ -19,7 +19,6 @@ from checkers.byzantine import evidence
 from checkers.history import NEMESIS, Op
 from checkers.liveness.storm import Storm
 from checkers.lost_disks import excused
-from checkers.own_file import OwnFileError
 from checkers.record import Record
 from checkers.result import Result, Verdict, merge
 from checkers.runs.well_formed import WellFormed
@@ -44,6 +43,7 @@ from harness.storage.store import RESULTS_FILE, RUN_FILE, write_atomic
 from harness.storage.trace_file import Elections, TraceFile
 from nemeses.disk import LOST
 from nemeses.schedule import Schedule
+from splitbrain_loader import OwnFileError
 
 LATE_S = 1.0
 """the summary reports faults that began more than this later than planned"""

@@ -11,8 +11,9 @@ from typing import Any
 
 from harness.planning.spec import RunSpec
 from harness.storage.store import file_sha256
+from splitbrain_loader import modules_beside
 
-PACKAGES = ("checkers", "fleet", "harness", "nemeses", "nodes", "workloads")
+PACKAGES = ("checkers", "fleet", "harness", "nemeses", "nodes", "splitbrain_loader", "workloads")
 
 
 @cache
@@ -31,7 +32,9 @@ def made_by() -> dict[str, str]:
 
 
 def own_files(spec: RunSpec) -> list[str]:
-    """Return the paths of the user-written Python files that ``spec`` refers to."""
+    """Return the paths of the user-written Python files that ``spec`` refers to, and of the modules beside them
+    that they import.
+    """
     judging = spec.options.get("checker")
     model = judging.get("model") if isinstance(judging, dict) else None
     names = (
@@ -43,7 +46,9 @@ def own_files(spec: RunSpec) -> list[str]:
         *([model] if isinstance(model, str) else []),
     )
     paths = dict.fromkeys(name.partition(":")[0] for name in names)
-    return [path for path in paths if path.endswith(".py")]
+    named = [path for path in paths if path.endswith(".py")]
+    beside = [str(file) for path in named for file in modules_beside(Path(path), PACKAGES)]
+    return list(dict.fromkeys((*named, *beside)))
 
 
 def named_files(spec: RunSpec) -> dict[str, Any]:

@@ -94,7 +94,7 @@ class Agent:
 
 
 def client_file(namespace: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the globals of a user's MCP adapter file with ``port``, ``command`` and ``Client`` added.
+    """Return the settings of a user's MCP adapter file with ``port``, ``command`` and ``Client`` added.
 
     Raises ValueError if ``server`` is not a string or ``invoke`` is not callable.
     """

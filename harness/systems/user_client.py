@@ -16,6 +16,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, TypeVar
 
+from harness.systems.optional_names import is_placeholder
 from harness.systems.port import (
     ASKING,
     FAILURES,
@@ -138,9 +139,7 @@ class ThreadedClient:
     def _open_client(self) -> Any:
         client = self._make()
         for name, value in self._attributes.items():
-            if name != "members" or not hasattr(
-                client, name
-            ):  # keep a ``members`` attribute that the user's class defines itself
+            if not _is_own(client, name):
                 setattr(client, name, value)
         try:
             client.open(*self.door)
@@ -154,6 +153,13 @@ class ThreadedClient:
                 client.close()
         self._idle.clear()
         self._owned.clear()
+
+
+def _is_own(client: Any, name: str) -> bool:
+    """Return whether the user's class has an attribute for its own purposes, from before Splitbrain set it."""
+    if name == "members":
+        return hasattr(client, name)
+    return name == "workload" and not is_placeholder(getattr(client, name, None))
 
 
 def reply(kind: str, result: Any) -> dict[str, Any]:

@@ -21,14 +21,13 @@ from typing import Any
 
 from harness.errors import UsageError, one_line
 from harness.systems import mcp
+from harness.systems.optional_names import HOOKS, hook_keywords, settings_of
 from harness.systems.port import Adapter, Client, Event, Place, UnknownError, blame, role
 from harness.systems.user_client import ThreadedClient, run_in_thread
+from splitbrain_loader import UserFile
 
 REQUESTS = ("read", "write", "cas")
 CLIENT_METHODS = ("open", "invoke", "close")
-HOOKS = ("setup", "ready", "leads", "clock", "repair")
-HOOK_KEYWORDS = ("config", "workload", "histories", "folders")
-"""Optional keyword arguments of hooks. A hook receives those that appear in its signature."""
 
 
 class ClientFileAdapter(Adapter):
@@ -36,8 +35,8 @@ class ClientFileAdapter(Adapter):
     missing.
     """
 
-    def __init__(self, name: str, namespace: Mapping[str, Any]) -> None:
-        self.name = name
+    def __init__(self, path: Path, namespace: Mapping[str, Any]) -> None:
+        self.name = path.stem
         made = namespace["Client"]
         missing = [part for part in CLIENT_METHODS if not callable(getattr(made, part, None))]
         if missing:
@@ -45,20 +44,13 @@ class ClientFileAdapter(Adapter):
                 f"class Client has no {', '.join(missing)}; expected {', '.join(CLIENT_METHODS)}"
             )
         hooks = {hook: namespace[hook] for hook in HOOKS if hook in namespace}
-        for hook, function in hooks.items():
-            if not callable(function):
-                raise ValueError(f"{hook}: expected a function, got {function!r}")  # noqa: TRY004  as below
-        if any(
-            map(inspect.iscoroutinefunction, (*(getattr(made, p) for p in CLIENT_METHODS), *hooks.values()))
-        ):
+        if any(inspect.iscoroutinefunction(getattr(made, part)) for part in CLIENT_METHODS):
             raise ValueError(
                 "class Client is asynchronous; expected functions that block, or a whole ADAPTER"
             )
         self._make: Callable[[], Any] = made
         self._hooks: Mapping[str, Callable[..., Any]] = hooks
-        self._hook_keywords = {
-            hook: _parameters(function) & set(HOOK_KEYWORDS) for hook, function in hooks.items()
-        }
+        self._hook_keywords = {hook: hook_keywords(hook, function) for hook, function in hooks.items()}
         port = namespace.get("port")
         if not isinstance(port, int):
             raise ValueError(  # noqa: TRY004  callers catch only ValueError
@@ -73,18 +65,12 @@ class ClientFileAdapter(Adapter):
         self.requests = frozenset(wanted)
         self.programs = tuple(namespace.get("programs", ()))
         self.packages = tuple(namespace.get("packages", ()))
-        here = Path(namespace.get("__file__", "")).parent
-        self._files = {str(to): here / path for to, path in dict(namespace.get("files", {})).items()}
+        self._files = {str(to): path.parent / file for to, file in namespace.get("files", {}).items()}
         self.restart_s = namespace.get("restart_s")
-        if self.restart_s is not None and not (type(self.restart_s) in (int, float) and self.restart_s >= 0):
-            raise ValueError(f"restart_s: expected seconds, got {self.restart_s!r}")
         self.helpers = namespace.get("helpers", 0)
-        if type(self.helpers) is not int or self.helpers < 0:
-            raise ValueError(f"helpers: expected a number of nodes, got {self.helpers!r}")
-        self._unsure = _exceptions(namespace.get("unsure", ()))
+        unsure = namespace.get("unsure", ())
+        self._unsure = tuple(unsure) if isinstance(unsure, list | tuple) else (unsure,)
         self.settings = namespace.get("settings", {})
-        if not isinstance(self.settings, Mapping):
-            raise ValueError("settings: expected a mapping of names to what they do")  # noqa: TRY004  as above
 
     def runs(self, *, inside: bool, image: str) -> None:
         if not inside and self._command is None:
@@ -141,8 +127,7 @@ class ClientFileAdapter(Adapter):
 
     def client(self, place: Place) -> Client:
         values: dict[str, Any] = {"config": place.config} if self.settings else {}
-        if not callable(getattr(self._make, "workload", None)):  # keep a user-defined ``workload`` method
-            values["workload"] = place.workload
+        values["workload"] = place.workload
         values["members"] = {name: place.door(self.port(), name) for name in place.addresses}
         if place.histories is not None:
             values["histories"] = place.histories
@@ -202,35 +187,16 @@ class ClientFileAdapter(Adapter):
         )
 
 
-def _parameters(function: Callable[..., Any]) -> set[str]:
-    """Return the names of a function's parameters, or an empty set if its signature cannot be inspected."""
-    try:
-        return set(inspect.signature(function).parameters)
-    except (TypeError, ValueError):
-        return set()
-
-
-def _exceptions(given: Any) -> tuple[type[Exception], ...]:
-    """Return the client file's ``unsure`` setting as a tuple of exception classes, or raise ValueError."""
-    found = tuple(given) if isinstance(given, list | tuple) else (given,)
-    for one in found:
-        if not (isinstance(one, type) and issubclass(one, Exception)):
-            raise ValueError(f"unsure: expected exceptions, as in (pymysql.MySQLError,), got {one!r}")  # noqa: TRY004
-    return found
-
-
-def adapter_of(path: Path, namespace: Mapping[str, Any]) -> Adapter | None:
-    """Return the adapter defined by a user's file, given the file's globals. Raises ValueError if it is invalid.
+def adapter_of(file: UserFile) -> Adapter | None:
+    """Return the adapter that a user's file defines. Raises ValueError if it is invalid.
 
     The file may define an ``ADAPTER``, a ``Client`` class or an MCP ``server``. Otherwise the result is None.
     """
-    found = namespace.get("ADAPTER")
-    if isinstance(found, Adapter):
-        return found
-    if "server" in namespace and "Client" not in namespace:
-        namespace = mcp.client_file(namespace)
-    return (
-        ClientFileAdapter(path.stem, namespace)
-        if "Client" in namespace and "ADAPTER" not in namespace
-        else None
-    )
+    if "ADAPTER" in file.settings:
+        found = file.settings["ADAPTER"]
+        return found if isinstance(found, Adapter) else None
+    if "Client" in file.settings:
+        return ClientFileAdapter(file.path, settings_of(file))
+    if "server" in file.settings:
+        return ClientFileAdapter(file.path, mcp.client_file(settings_of(file)))
+    return None

@@ -8,13 +8,13 @@ from typing import Any
 import pytest
 
 from checkers import create
-from checkers.own_file import OwnFileError
 from checkers.record import Record
 from harness.errors import UsageError
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.checking import own_histories
 from nemeses import registry as nemeses
+from splitbrain_loader import OwnFileError
 from tests.checkers.histories import History
 from workloads import registry as workloads
 

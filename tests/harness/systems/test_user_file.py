@@ -48,7 +48,7 @@ def test_a_file_with_a_client_is_an_adapter(tmp_path: Path) -> None:
         ("def close", "def shut", "class Client has no close"),
         ("def invoke", "async def invoke", "expected functions that block"),
         ("image", "command = 3\nimage", "command: expected a list of words"),
-        ("image", "unsure = 3\nimage", "unsure: expected exceptions"),
+        ("image", "__splitbrain__ = {'unsure': 3}\nimage", "unsure: expected exceptions"),
         ("class Client", "class Other", "expected a class Client with open, invoke and close, or an ADAPTER"),
     ],
 )

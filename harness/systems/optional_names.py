@@ -1,0 +1,199 @@
+"""Decides whether a top-level name of a client file, such as ``repair``, is a setting or the file's own.
+
+These names got their meaning after client files had been written, so an older file may use them for itself. A name
+is a setting if its value has the documented form, and either the file never reads it, or something else shows that it
+is meant so (docs/your-system.md, "Names in the file").
+"""
+
+from __future__ import annotations
+
+import inspect
+import sys
+from collections.abc import Callable, Mapping
+from difflib import get_close_matches
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from splitbrain_loader import DECLARATIONS, SETTINGS, UserFile, instructions
+
+HOOKS = {
+    "setup": ("members",),
+    "ready": ("host", "port"),
+    "leads": ("host", "port"),
+    "clock": ("host", "port"),
+    "repair": ("members",),
+}
+"""hook -> its documented positional parameters"""
+HOOK_KEYWORDS = ("config", "workload", "histories", "folders")
+"""Optional keyword arguments of hooks. A hook receives those that appear in its signature."""
+
+
+class Uses(NamedTuple):
+    """The global names that a client's code reads, and the attributes that it reads but never assigns."""
+
+    names: set[str]
+    attributes: set[str]
+
+
+class Form(NamedTuple):
+    """The documented form of a setting."""
+
+    release: int
+    """1 or 2: the names that got their meaning together"""
+    expected: str
+    fits: Callable[[Any], bool]
+    meant: Callable[[Any, Uses], bool] = lambda _value, _uses: True
+    """whether a value that fits is a setting although the file reads it; always, where a mistake does no harm"""
+
+
+def hook_keywords(hook: str, function: Callable[..., Any]) -> set[str]:
+    """Return the keyword arguments that a hook asks for. One with a default that is not empty is the file's own."""
+    parameters = _parameters(function)[len(HOOKS[hook]) :]
+    return {
+        p.name
+        for p in parameters
+        if p.name in HOOK_KEYWORDS and (p.default is p.empty or is_placeholder(p.default))
+    }
+
+
+def is_placeholder(value: Any) -> bool:
+    """Return whether a default only holds the place of what Splitbrain passes: it is empty, or names a workload."""
+    from workloads.registry import ALIASES, names  # noqa: PLC0415  imports every workload
+
+    if isinstance(value, str):
+        return not value or value in ALIASES or value in names()
+    return value is None or (isinstance(value, dict | list | tuple) and not value)
+
+
+def _parameters(function: Callable[..., Any]) -> list[inspect.Parameter]:
+    try:
+        return list(inspect.signature(function).parameters.values())
+    except (TypeError, ValueError):
+        return []
+
+
+def _hook(hook: str, release: int) -> Form:
+    names = HOOKS[hook]
+
+    def fits(value: Any) -> bool:
+        if not callable(value) or inspect.iscoroutinefunction(value):
+            return False
+        try:
+            inspect.signature(value).bind(*names, **dict.fromkeys(hook_keywords(hook, value)))
+        except (TypeError, ValueError):
+            return False
+        return True
+
+    def meant(value: Any, _uses: Uses) -> bool:
+        return tuple(parameter.name for parameter in _parameters(value))[: len(names)] == names
+
+    return Form(release, f"a function {hook}({', '.join(names)}) that blocks", fits, meant)
+
+
+def _are_exceptions(value: Any) -> bool:
+    found = value if isinstance(value, list | tuple) else (value,)
+    return all(isinstance(one, type) and issubclass(one, Exception) for one in found)
+
+
+def _are_names(value: Any) -> bool:
+    return isinstance(value, list | tuple | set | frozenset) and all(isinstance(one, str) for one in value)
+
+
+def _are_paths(value: Any) -> bool:
+    return isinstance(value, Mapping) and all(
+        isinstance(p, str | Path) for pair in value.items() for p in pair
+    )
+
+
+FORMS = {
+    **{hook: _hook(hook, 1) for hook in ("setup", "ready", "leads")},
+    "settings": Form(
+        1,
+        "a mapping of names to what they do",
+        lambda value: isinstance(value, Mapping),
+        lambda _, uses: "config" in uses.attributes,
+    ),
+    **{hook: _hook(hook, 2) for hook in ("clock", "repair")},
+    "unsure": Form(2, "exceptions, as in (pymysql.MySQLError,)", _are_exceptions),
+    "packages": Form(2, "a list of Debian packages", _are_names),
+    "files": Form(2, "a mapping of paths in the image to paths here", _are_paths),
+    "helpers": Form(
+        2,
+        "a number of nodes",
+        lambda value: type(value) is int and value >= 0,
+        lambda _, uses: "helper" in uses.attributes,
+    ),
+    "restart_s": Form(
+        2,
+        "seconds",
+        lambda value: value is None or (type(value) in (int, float) and value >= 0),
+        lambda value, uses: value is None or "starts" in uses.attributes,
+    ),
+}
+
+
+def settings_of(file: UserFile) -> dict[str, Any]:
+    """Return a client file's settings, without the names that are its own.
+
+    Prints a line for each name that may have been meant as a setting and is not taken as one. Raises ValueError if a
+    value in ``__splitbrain__`` has the wrong form.
+    """
+    found, uses = dict(file.settings), _uses(file)
+    optional = {name: FORMS[name] for name in found if name in FORMS}
+    unread = [n for n, form in optional.items() if n not in uses.names and form.fits(found[n]) and found[n]]
+    # A file that gives one setting of a release knows the others too. MCP files came with the second.
+    known = max((FORMS[name].release for name in unread), default=0) if "Client" in found else 2
+    for name, form in optional.items():
+        value, is_read = found[name], name in uses.names
+        if not form.fits(value):
+            problem = f"{name}: expected {form.expected}, got {_shown(value)}"
+            if name in file.declared:
+                raise ValueError(f"{DECLARATIONS}: {problem}")
+            if not is_read:
+                _warn(file, f"{problem}; it is ignored")
+            del found[name]
+        elif is_read and name not in file.declared and form.release > known and not form.meant(value, uses):
+            how = (
+                f'{DECLARATIONS} = {{"{name}": {name}}} makes it one, and None in its place ends this warning'
+            )
+            _warn(file, f"{name} is not taken as a setting, because the file uses it itself; {how}")
+            del found[name]
+    _warn_of_typos(file, uses)
+    return found
+
+
+def _warn_of_typos(file: UserFile, uses: Uses) -> None:
+    missing = FORMS.keys() - vars(file.module).keys() - file.declared
+    for name, value in vars(file.module).items():
+        if name not in uses.names and name not in SETTINGS and not name.startswith("_"):
+            for close in get_close_matches(name, missing, n=1, cutoff=0.8):
+                if FORMS[close].fits(value):
+                    _warn(
+                        file,
+                        f"{name} is not a setting, and the file does not use it; did you mean {close!r}?",
+                    )
+
+
+def _uses(file: UserFile) -> Uses:
+    """Scan the file, and those from which it takes its client and functions, as by ``from base import *``."""
+    client = file.settings.get("Client")
+    functions = (getattr(client, "invoke", None), getattr(client, "open", None), *file.settings.values())
+    sources = {file.path, *(Path(f.__code__.co_filename) for f in functions if inspect.isfunction(f))}
+    used: dict[str, set[str]] = {}
+    for source in sources:
+        for instruction in instructions(source):
+            if isinstance(instruction.argval, str):
+                used.setdefault(instruction.opname, set()).add(instruction.argval)
+    names = used.get("LOAD_GLOBAL", set()) | used.get("LOAD_NAME", set())
+    return Uses(names, used.get("LOAD_ATTR", set()) - used.get("STORE_ATTR", set()))
+
+
+def _shown(value: Any) -> str:
+    if inspect.isfunction(value):
+        kind = "async def" if inspect.iscoroutinefunction(value) else "def"
+        return f"{kind} {value.__name__}{inspect.signature(value)}"
+    return repr(value)
+
+
+def _warn(file: UserFile, text: str) -> None:
+    sys.stderr.write(f"splitbrain: warning: {file.path.name}: {text}\n")

@@ -1,0 +1,130 @@
+"""Loads users' Python files by path: clients, adapters, MCP servers, workloads, checkers, models and faults.
+
+``checkers`` and ``nemeses`` both load such files and may not import each other, so this package lies below both. It
+imports only the standard library.
+
+A file's top-level names belong to its author, except for those in ``BARE_NAMES``, which is closed. Any setting may be
+given in the mapping ``__splitbrain__``, and new settings only there (docs/extending.md).
+"""
+
+from __future__ import annotations
+
+import dis
+import sys
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from difflib import get_close_matches
+from functools import cache
+from pathlib import Path
+from traceback import extract_tb
+from types import CodeType, ModuleType
+from typing import Any
+
+DECLARATIONS = "__splitbrain__"
+
+BARE_NAMES = frozenset(
+    {"ADAPTER", "Client", "command", "image", "port", "programs", "requests", "server", "invoke"}
+    | {"leads", "ready", "settings", "setup"}
+    | {"clock", "files", "helpers", "packages", "repair", "restart_s", "unsure"}
+    | {"WORKLOAD", "checkers", "final", "reads", "request"}
+    | {"CHECKER", "check"}
+    | {"FAMILY", "begin", "end"}
+)
+"""The settings that a file may define as top-level names. Never add one: existing files may use it for themselves."""
+
+SETTINGS = BARE_NAMES
+"""All settings. Add new ones here."""
+
+
+class OwnFileError(ValueError):
+    """A user's Python file is unusable or raised an exception. The message names the file and, if known, the line."""
+
+
+@dataclass(frozen=True, eq=False)
+class UserFile:
+    """A user's file after it has run."""
+
+    path: Path
+    settings: Mapping[str, Any]
+    """what the file says to Splitbrain, by top-level names and in ``__splitbrain__``"""
+    declared: frozenset[str]
+    """the keys of ``__splitbrain__``"""
+    module: ModuleType
+    """for names that the user chooses, such as a model's; settings are never read from it"""
+
+
+def load(name: str) -> UserFile:
+    """Run a Python file, unless it has run and not changed since. Raises OwnFileError."""
+    path = Path(name).absolute()
+    if not path.is_file():
+        raise OwnFileError(f"{name}: no such file; expected a Python file")
+    return _run(name, path, path.stat().st_mtime_ns)
+
+
+@cache
+def _run(name: str, path: Path, version: int) -> UserFile:
+    # Append, so that the modules beside the file cannot shadow installed ones.
+    if str(path.parent) not in sys.path:
+        sys.path.append(str(path.parent))
+    module = ModuleType(f"splitbrain_own_{path.stem}_{version}")
+    module.__file__ = str(path)
+    sys.modules[module.__name__] = module  # dataclasses look it up there
+    try:
+        exec(_compile(path), vars(module))  # noqa: S102  running the file is the purpose
+    except (Exception, SystemExit) as e:
+        raise OwnFileError(f"{name}: {failure(name, e)}") from e
+    declared = _declared(name, vars(module).get(DECLARATIONS, {}))
+    bare = {key: value for key, value in vars(module).items() if key in BARE_NAMES and key not in declared}
+    given = {key: value for key, value in declared.items() if value is not None}
+    return UserFile(path, bare | given, frozenset(declared), module)
+
+
+def _declared(name: str, given: Any) -> Mapping[str, Any]:
+    if not isinstance(given, Mapping):
+        raise OwnFileError(f"{name}: {DECLARATIONS}: expected a mapping of settings, got {given!r}")
+    for key in given:
+        if key not in SETTINGS:
+            close = get_close_matches(str(key), SETTINGS, n=1)
+            hint = f"did you mean {close[0]!r}?" if close else f"known are {', '.join(sorted(SETTINGS))}"
+            raise OwnFileError(f"{name}: {DECLARATIONS}: unknown setting {key!r}; {hint}")
+    return given
+
+
+def _compile(path: Path) -> CodeType:
+    return compile(path.read_bytes(), str(path), "exec", dont_inherit=True)
+
+
+def instructions(path: Path) -> Iterator[dis.Instruction]:
+    """Yield the bytecode of a file and of all that it defines; nothing if it cannot be read or compiled."""
+    try:
+        pending = [_compile(path)]
+    except (OSError, SyntaxError, ValueError):
+        return
+    while pending:
+        code = pending.pop()
+        pending += [constant for constant in code.co_consts if isinstance(constant, CodeType)]
+        yield from dis.get_instructions(code)
+
+
+def modules_beside(path: Path, besides: tuple[str, ...] = ()) -> list[Path]:
+    """Return the source files beside ``path`` that it imports, directly or not, except the packages ``besides``."""
+    found = [path]
+    for source in found:  # grows while it is read
+        imported = {i.argval.partition(".")[0] for i in instructions(source) if i.opname == "IMPORT_NAME"}
+        for name in sorted(imported - {"", *besides}):
+            package = path.parent / name
+            is_package = (package / "__init__.py").is_file()
+            files = sorted(package.rglob("*.py")) if is_package else [package.with_suffix(".py")]
+            found += [file for file in files if file.is_file() and file not in found]
+    return found[1:]
+
+
+def failure(name: str, error: BaseException) -> str:
+    """Format an exception as one line, with its line number in the file ``name`` if the traceback has one."""
+    lines = [
+        frame.lineno
+        for frame in extract_tb(error.__traceback__)
+        if Path(frame.filename).name == Path(name).name
+    ]
+    text = f"{type(error).__name__}: {error}"
+    return " ".join(f"{text} (line {lines[-1]})".split()) if lines else " ".join(text.split())
