@@ -86,13 +86,12 @@ def _with_operations(anomaly: Anomaly, known: dict[str, Operation]) -> Anomaly:
     found = [(i, known[i]) for i in anomaly.data.get(ENTRIES, ()) if i in known]
     if not found:
         return anomaly
-    sentences = "".join(f". {_sentence(identity, operation)}" for identity, operation in found)
+    text = ". ".join(_sentence(identity, operation) for identity, operation in found)
     indexes = sorted({*anomaly.op_indexes, *(index for _, o in found for index in o.indexes())})
     key = next((o.invoke.key for _, o in found if o.invoke.key is not None), None)
-    return msgspec.structs.replace(
-        anomaly,
+    return anomaly.continued(
+        text,
         op_indexes=indexes,
-        explanation=f"{anomaly.explanation.removesuffix('.')}{sentences}",
         data=anomaly.data if key is None else {**anomaly.data, "key": key},
     )
 

@@ -12,13 +12,18 @@ Verdict = Literal["valid", "invalid", "unknown"]
 # a merged verdict is the most severe one
 SEVERITY: dict[Verdict, int] = {"valid": 0, "unknown": 1, "invalid": 2}
 
+NOT_CHECKED = "not-checked"
+"""the ``reason`` of a valid result whose checker found nothing to check"""
+UNREADABLE = "unreadable"
+"""the ``reason`` of an unknown result whose checker rejected the history as malformed"""
+
 
 class Anomaly(msgspec.Struct, omit_defaults=True):
     """A violation with its type and its witnesses.
 
     ``op_indexes`` are ``Op.index`` values of the history, ``trace_indexes`` are ``TraceEvent.index`` values.
     ``explanation`` is a text for a person who has not seen the run. It names the key, the operations and their times,
-    and says why no order explains them.
+    and says why no order explains them. It is only displayed: programs read the facts in ``data`` (docs/formats.md).
     """
 
     type: str
@@ -26,6 +31,17 @@ class Anomaly(msgspec.Struct, omit_defaults=True):
     trace_indexes: list[int] = []
     explanation: str = ""
     data: dict[str, Any] = {}
+    summary: str = ""
+    """a shorter text for the top of a report to quote; empty if ``explanation`` will do"""
+
+    def continued(self, text: str, **changes: Any) -> Anomaly:
+        """Return a copy with ``changes``, whose explanation goes on with ``text``. Its summary stays short."""
+        return msgspec.structs.replace(
+            self,
+            explanation=f"{self.explanation.removesuffix('.')}. {text}",
+            summary=self.summary or self.explanation,
+            **changes,
+        )
 
 
 class Cost(msgspec.Struct, omit_defaults=True):
@@ -38,7 +54,7 @@ class Result(msgspec.Struct, omit_defaults=True):
 
     ``coverage`` counts what was judged (operations, keys, ...); a run in which nothing was judged is never valid.
     ``why`` is one sentence, required for unknown. ``proved_prefix``: the number of leading ops known to be valid when
-    the budget ran out.
+    the budget ran out. ``reason`` is a fixed code for ``why``, where programs must tell the reasons apart.
     """
 
     verdict: Verdict
@@ -48,6 +64,7 @@ class Result(msgspec.Struct, omit_defaults=True):
     coverage: dict[str, Any] = {}
     proved_prefix: int | None = None
     cost: Cost | None = None
+    reason: str = ""
 
 
 def merge(results: Sequence[Result]) -> Verdict:

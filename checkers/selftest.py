@@ -16,7 +16,7 @@ The cases are listed in ``pairs/<checker>.yaml`` in the checker's package. Each 
 
 An op's ``time_ms`` defaults to one millisecond after the previous op. Some checkers never say "invalid". For them a
 case has ``verdict: unknown``, which is then the expected verdict of the twin. Such a case needs no ``anomaly``;
-``why`` may give a part of the expected reason.
+``reason`` may give the expected ``Result.reason``, and ``why`` a part of the expected text.
 """
 
 from __future__ import annotations
@@ -50,6 +50,7 @@ class Case(msgspec.Struct, forbid_unknown_fields=True):
     anomaly: str = ""
     verdict: Verdict = "invalid"
     why: str = ""
+    reason: str = ""
     options: dict[str, Any] = {}
     nodes: tuple[str, ...] = ()
     twin: dict[int, list[Any] | None] = {}
@@ -185,6 +186,8 @@ def problem_of(name: str, case: Case) -> str:
             return f"{how}: the twin is {result.verdict} instead of {case.verdict} ({', '.join(types) or result.why})"
         if case.anomaly and types != [case.anomaly]:
             return f"{how}: the twin shows {', '.join(types) or 'nothing'} instead of {case.anomaly} alone"
+        if case.reason and case.reason != result.reason:
+            return f"{how}: the twin is unknown for the reason {result.reason!r}, not {case.reason!r}"
         if case.why and case.why not in result.why:
             return f"{how}: the twin is unknown because {result.why!r}, not {case.why!r}"
         witnesses = [a for a in result.anomalies if a.op_indexes or a.trace_indexes]
@@ -197,7 +200,8 @@ def run(name: str) -> list[Outcome]:
     """Run all self-test cases of a checker. A declared anomaly type without a case counts as a failure."""
     found = cases(name)
     outcomes = [
-        Outcome(name, case.anomaly or f"unknown: {case.why}", problem_of(name, case)) for case in found
+        Outcome(name, case.anomaly or f"unknown: {case.reason or case.why}", problem_of(name, case))
+        for case in found
     ]
     declared = getattr(registry.create(name), "anomalies", ())
     covered = {case.anomaly for case in found}

@@ -65,7 +65,13 @@ class Availability:
         found = operations(history)
         applied = [f for f in faults(history) if f.start is not None]
         if not found:
-            return Result("unknown", self.name, why="nothing was invoked", coverage={"operations": 0})
+            return Result(
+                "unknown",
+                self.name,
+                why="nothing was invoked",
+                coverage={"operations": 0},
+                reason="no-operations",
+            )
         run = _run(history, sorted(o.completion.time for o in found if o.completion and answered(o)), applied)
         calm = _calm_rate(run)
         rows = [_row(fault, run, calm) for fault in applied]

@@ -24,7 +24,7 @@ import msgspec
 
 from checkers.history import Op
 from checkers.record import TraceEvent
-from checkers.result import Result
+from checkers.result import NOT_CHECKED, Result
 from checkers.stepwise import SECOND, Disturbances, Stepwise, names, number
 from checkers.words import seconds
 
@@ -126,10 +126,10 @@ class Rest(Stepwise):
                 ):
                     judged += 1
                     self._judge(node, inside[0], inside[-1])
-        why = (
-            "" if judged else "nobody was judged: no member told twice what it holds while nothing was asked"
-        )
-        return self._verdict({"rests": judged}, "") if judged else Result("valid", self.name, why=why)
+        if judged:
+            return self._verdict({"rests": judged}, "")
+        why = "nobody was judged: no member told twice what it holds while nothing was asked"
+        return Result("valid", self.name, why=why, reason=NOT_CHECKED)
 
     def _calm(self) -> Iterator[tuple[int, int]]:
         """Yield the intervals without requests, faults or leftover replication work, in which nodes must be idle."""

@@ -26,7 +26,7 @@ from checkers.faults import LIFE, MESSAGES, MOTION, Fault
 from checkers.history import Op
 from checkers.liveness.held import Held
 from checkers.record import TraceEvent
-from checkers.result import Result
+from checkers.result import Result, Verdict
 from checkers.runs.stats import answers, refused
 from checkers.stepwise import MS, SECOND, Disturbances, Stepwise, number, span
 from checkers.voters import Voters
@@ -151,9 +151,9 @@ class Takeover(Stepwise):
         why = self._untested(hit, taken)
         if not why:
             return Result("valid", self.name, coverage=coverage)
-        return Result(
-            "valid" if len(effective) > len(hit) else "unknown", self.name, why=why, coverage=coverage
-        )
+        verdict: Verdict = "valid" if len(effective) > len(hit) else "unknown"
+        reason = "no-lease-contention" if taken else "no-takeover"
+        return Result(verdict, self.name, why=why, coverage=coverage, reason=reason)
 
     def _untested(self, hit: list[Fault], taken: list[tuple[int, int]]) -> str:
         """Explain why the faults on a leader (``hit``) did not exercise failover properly, or return "" if they

@@ -1,11 +1,11 @@
 - verdict: unknown
-  why: no write was ok
+  reason: never-ok
   ops:
     - [0, invoke, write, x, 1]
     - [0, ok, write, x, 1]
   twin: {1: [0, info, write, x, 1]}
 - verdict: unknown
-  why: only 1 of 2 operations were answered
+  reason: too-few-responses
   options: {min_ok_fraction: 0.6}
   ops:
     - [0, invoke, write, x, 1]

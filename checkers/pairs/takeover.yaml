@@ -1,5 +1,5 @@
 - verdict: unknown            # the leader was killed, nothing else happened, and nobody but itself ever led again
-  why: no other member was seen to lead
+  reason: no-takeover
   ops:
     - [nemesis, info, kill, null, {fault: 0, phase: start, targets: [n0], takes: [life]}, {time_ms: 500}]
     - [nemesis, info, kill, null, {fault: 0, phase: stop, targets: [n0], evidence: {bit: true}}, {time_ms: 900}]

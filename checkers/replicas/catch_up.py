@@ -19,7 +19,7 @@ import msgspec
 from checkers.history import Op
 from checkers.liveness.startup import OUTSIDE
 from checkers.record import TraceEvent
-from checkers.result import Anomaly, Result
+from checkers.result import NOT_CHECKED, Anomaly, Result
 from checkers.stepwise import SECOND, Disturbances, Stepwise, names, number
 from checkers.testimony import LYING
 from checkers.words import seconds
@@ -190,7 +190,9 @@ class CatchUp(Stepwise):
         elif end - calm < self._settle:
             why = f"the history ends less than {seconds(self._settle)} after the last fault"
         if why:
-            return Result("valid", self.name, why=f"nobody was judged: {why}", coverage=coverage)
+            return Result(
+                "valid", self.name, why=f"nobody was judged: {why}", coverage=coverage, reason=NOT_CHECKED
+            )
         found = [a for node in running if (a := self._left_behind(node, running, calm, end)) is not None]
         return self._verdict(coverage, "", found)
 

@@ -154,6 +154,8 @@ class ElectionRules(Stepwise):
             node=n.name,
             term=term,
             candidate=candidate.name,
+            last_entry={"term": own[0], "index": own[1]},
+            candidate_last_entry={"term": theirs[0], "index": theirs[1]},
         )
 
     def _check_election(self, term: int, leader: str, time: int) -> None:

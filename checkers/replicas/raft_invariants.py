@@ -303,6 +303,7 @@ class RaftInvariants(ElectionRules):
                 node=n.name,
                 term=term,
                 index=at,
+                entry_term=terms[at - 1],
                 entries=self._entries.identities((at, terms[at - 1])),
             )
         if self._committed_at.get(term, 0) < at:

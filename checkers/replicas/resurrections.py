@@ -100,13 +100,18 @@ def _with_story(anomaly: Anomaly, stories: dict[bytes, _Element]) -> Anomaly:
     unknown = [r for r in story.removes.values() if any(node not in r.known for node in shown_by)]
     if story.returns:
         text, events = _returned(story)
+        back = story.returns[0][0]
+        facts: dict[str, object] = {"returned": {"from": back.data.get("from"), "to": back.node}}
     elif unknown:
-        text, events = _stayed(unknown[-1], [node for node in shown_by if node not in unknown[-1].known])
+        remove = unknown[-1]
+        unaware = [node for node in shown_by if node not in remove.known]
+        text, events = _stayed(remove, unaware)
+        facts = {"unaware": unaware}
     else:
         return anomaly
-    return msgspec.structs.replace(
-        anomaly,
-        explanation=f"{anomaly.explanation}. {text}",
+    return anomaly.continued(
+        text,
+        data={**anomaly.data, **facts},
         trace_indexes=sorted(event.index for event in events),
     )
 

@@ -114,6 +114,8 @@ class StateDivergence(Stepwise):
             f"{whose} was {known.data['state']} (told at {seconds(known.time)}); {agreed}{details}",
             index=index,
             nodes=[other, node],
+            states=[known.data["state"], event.data["state"]],
+            agreed=since,
             entries=identities,
         )
 

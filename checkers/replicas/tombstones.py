@@ -18,7 +18,7 @@ import msgspec
 
 from checkers.history import Op
 from checkers.record import TraceEvent
-from checkers.result import Anomaly, Result
+from checkers.result import NOT_CHECKED, Anomaly, Result
 from checkers.stepwise import SECOND, Disturbances, Stepwise, names, number
 from checkers.words import listing, plural, seconds
 
@@ -107,7 +107,9 @@ class Tombstones(Stepwise):
             return Result("unknown", self.name, why="there is neither a history nor a trace")
         why = self._why_unjudged(calm, end)
         if why:
-            return Result("valid", self.name, why=f"nobody was judged: {why}", coverage=coverage)
+            return Result(
+                "valid", self.name, why=f"nobody was judged: {why}", coverage=coverage, reason=NOT_CHECKED
+            )
         found = [a for node in sorted(self._members) if (a := self._kept(node, calm, end)) is not None]
         return self._verdict(coverage, "", found)
 

@@ -76,7 +76,10 @@ class Stats:
         served = _served(found)
         done = sum(1 for operation in served if answered(operation))
         why = self._complaint(rows, done, len(served), int(least * PPM), _reason(silent))
-        return Result("unknown" if why else "valid", self.name, why=why, coverage=coverage)
+        if not why:
+            return Result("valid", self.name, coverage=coverage)
+        reason = "no-operations" if not rows else "never-ok" if silent else "too-few-responses"
+        return Result("unknown", self.name, why=why, coverage=coverage, reason=reason)
 
     @staticmethod
     def _complaint(

@@ -19,7 +19,7 @@ import msgspec
 from harness.campaigns.campaign import Keep, Planned
 from harness.campaigns.journal_entry import Bite, Entry, convergence_s, recovery_s
 from harness.campaigns.limits import Limits, SpentError, within
-from harness.diagnosis.run_summary import why
+from harness.diagnosis.run_summary import warned, why
 from harness.diagnosis.severity import signs
 from harness.errors import UsageError
 from harness.storage.history_cache import TWIN
@@ -62,6 +62,8 @@ def make(job: Job, folder: Path) -> Entry:
     entry = blank(job)
     entry.verdict = outcome.verdict
     entry.why = why(outcome.results, outcome.verdict)
+    if entry.verdict == "valid":
+        entry.reason = next((result.reason for result in warned(outcome.results)), "")
     entry.anomalies = sorted({f"{r.checker}:{a.type}" for r in outcome.results for a in r.anomalies})
     if entry.verdict == "invalid":
         entry.sign = next(iter(signs(outcome.results)), "")

@@ -5,7 +5,6 @@ An `Entry` is a line of `runs.jsonl` and an element of `runs` in `campaign.json`
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Sequence
 from textwrap import shorten
 from typing import Any, Literal
@@ -59,6 +58,8 @@ class Entry(msgspec.Struct, kw_only=True):
     env: str
     verdict: Verdict
     why: str = ""
+    reason: str = ""
+    """the code of the warning that a valid run has in ``why``"""
     anomalies: list[str] = []
     sign: str = ""
     """the worst anomaly and the checker that found it, as ``checker:type``; failures with the same sign count as one
@@ -164,11 +165,11 @@ def figures(entries: Iterable[Entry], started: str = "") -> Figures:
 
 
 def warnings(entries: Iterable[Entry]) -> list[str]:
-    """Summarize the warnings from valid runs, one per line, merging those that differ only in their numbers."""
+    """Summarize the warnings from valid runs, with one line for each reason."""
     kinds: dict[str, list[Entry]] = {}
     for entry in entries:
         if entry.verdict == "valid" and entry.why:
-            kinds.setdefault(re.sub(r"\d[\d.,]*", "", entry.why), []).append(entry)
+            kinds.setdefault(entry.reason, []).append(entry)
     return [
         f"warning in {count(len(runs), 'valid run')}, first in {runs[0].folder}: {runs[0].why}"
         for runs in kinds.values()

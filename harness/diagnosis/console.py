@@ -10,6 +10,7 @@ from checkers.result import Result
 from harness.diagnosis.case import Case, of_history, of_run
 from harness.diagnosis.findings import findings, of_smallest
 from harness.diagnosis.headline import headline, missed_target_warnings
+from harness.diagnosis.run_summary import warned
 from harness.diagnosis.verdict_summary import judged
 from harness.storage import run_directory
 
@@ -28,9 +29,7 @@ def _lines(case: Case) -> list[str]:
     case, found = of_smallest(case) or (case, findings(case, []))
     summary = headline(case, found)
     warnings = missed_target_warnings(found.faults) if case.roles.leader is not None else []
-    untested = [
-        f"warning: {result.why}" for result in case.results if result.checker == "takeover" and result.why
-    ]
+    untested = [f"warning: {result.why}" for result in warned(case.results)]
     lines = [] if summary is None else summary.lines()
     if case.verdict == "valid" and case.is_run:
         lines = [judged(case, found.faults)]

@@ -113,9 +113,8 @@ def _explained(
     ]
     shown = [*then, *([after] if after is not None else [])]
     seen = {i for tenure in shown for i in tenure.events} | ({belief.index} if belief is not None else set())
-    return msgspec.structs.replace(
-        anomaly,
-        explanation=f"{anomaly.explanation.rstrip('.')}. {'; '.join(words)}.",
+    return anomaly.continued(
+        f"{'; '.join(words)}.",
         trace_indexes=sorted({*anomaly.trace_indexes, *seen}),
         data={**anomaly.data, "leaders": [r.node for r in shown]},
     )

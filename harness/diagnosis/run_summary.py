@@ -25,10 +25,15 @@ def why(results: Sequence[Result], verdict: Verdict) -> str:
         damage = words.meaning(str(worst.data.get("kind", ""))) or words.meaning(worst.type)
         text = ". ".join(part for part in (damage, worst.explanation) if part) or result.why
         return f"{result.checker}: {shorten(text, WHY_MAX, placeholder=MORE)}"
-    for result in results:
-        if result.verdict == verdict and (verdict != "valid" or result.checker == "takeover") and result.why:
+    for result in warned(results) if verdict == "valid" else results:
+        if result.verdict == verdict and result.why:
             return f"{result.checker}: {shorten(result.why, WHY_MAX, placeholder=MORE)}"
     return ""
+
+
+def warned(results: Sequence[Result]) -> list[Result]:
+    """Return the results that warn that the run did not test a change of leaders."""
+    return [result for result in results if result.checker == "takeover" and result.why]
 
 
 def convergence(results: Sequence[Result]) -> dict[str, Any]:

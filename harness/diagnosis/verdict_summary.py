@@ -8,13 +8,11 @@ from collections.abc import Sequence
 import msgspec
 
 from checkers.byzantine.evidence import Guilty
-from checkers.result import Result
+from checkers.result import NOT_CHECKED, Result
 from harness.diagnosis import words
 from harness.diagnosis.case import Case
 from harness.diagnosis.faults import Fault
-
-NOTHING_CHECKED = "nobody was judged"
-"""The prefix of ``Result.why`` that marks a valid result whose checker had nothing to check."""
+from harness.diagnosis.run_summary import warned
 
 _RUN_QUALITY_CHECKERS = frozenset({"availability", "bite", "progress", "startup", "stats"})
 
@@ -27,7 +25,7 @@ def sentence(case: Case, faults: Sequence[Fault]) -> str:
         return f"{why or 'a checker says so, without naming an anomaly'}."
     if case.verdict == "unknown":
         return _unknown(case.results)
-    untested = next((_strip_period(r.why) for r in case.results if r.checker == "takeover" and r.why), "")
+    untested = next((_strip_period(r.why) for r in warned(case.results)), "")
     return f"{untested}. Besides, {judged(case, faults)}" if untested else judged(case, faults)
 
 
@@ -54,7 +52,7 @@ def judged(case: Case, faults: Sequence[Fault]) -> str:
     """Summarize a valid run: how many operations were checked, by which checkers, and under which faults."""
     ok = case.operations.outcomes()["ok"]
     # List the correctness checkers that ran. Fall back to those that assess test quality, such as ``stats``.
-    names = [result.checker for result in case.results if not result.why.startswith(NOTHING_CHECKED)]
+    names = [result.checker for result in case.results if result.reason != NOT_CHECKED]
     checkers = words.listing([name for name in names if name not in _RUN_QUALITY_CHECKERS] or names)
     operations_ = words.count(len(case.operations), "operation")
     head = f"{operations_} ({ok:,} ok) were judged by {checkers}, and nothing was broken"

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import msgspec
 
+from checkers.result import UNREADABLE
 from harness.campaigns.journal_entry import Entry, why
 from harness.campaigns.recovery_calibration import measured_s, recovery_s
 from harness.campaigns.tried import Tried
@@ -16,7 +17,6 @@ from harness.planning.plan import checked, looked_up
 from harness.planning.random_settings import NODES_MAX
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import described
-from harness.running.checking import UNREADABLE
 from nemeses import registry as nemeses
 from workloads import registry as workloads
 
@@ -114,7 +114,7 @@ def without_unsupported(space: SearchSpace) -> SearchSpace:
             except (UsageError, HarnessError) as e:
                 reason = str(e)
                 continue
-        if outcome.summary["ok"] and not any(r.why.startswith(UNREADABLE) for r in outcome.results):
+        if outcome.summary["ok"] and not any(r.reason == UNREADABLE for r in outcome.results):
             fit.append(workload)
         else:
             reason = why(outcome.results, outcome.verdict)

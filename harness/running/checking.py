@@ -14,7 +14,7 @@ from checkers.history import Op
 from checkers.liveness.elections import SETTLE_S
 from checkers.record import Checker, Record, TraceEvent
 from checkers.requests import resolved
-from checkers.result import Result
+from checkers.result import UNREADABLE, Result
 from checkers.stepwise import Stepwise
 from checkers.testimony import Witnesses
 from harness.errors import HarnessError, one_line
@@ -153,9 +153,6 @@ def own_histories(spec: RunSpec, folder: Path) -> list[Result]:
     return found
 
 
-UNREADABLE = "it could not judge this history"
-
-
 def judged(name: str, check: Callable[[], Result]) -> Result:
     """Call ``check`` and return its result. ValueError gives an ``unknown`` verdict; other exceptions are checker
     bugs.
@@ -163,6 +160,8 @@ def judged(name: str, check: Callable[[], Result]) -> Result:
     try:
         return vacuous(check())
     except ValueError as e:
-        return Result("unknown", name, why=f"{UNREADABLE}: {one_line(str(e))}")
+        return Result(
+            "unknown", name, why=f"it could not judge this history: {one_line(str(e))}", reason=UNREADABLE
+        )
     except Exception as e:
         raise HarnessError(f"checker {name}: {type(e).__name__}: {one_line(str(e))}") from e

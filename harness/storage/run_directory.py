@@ -14,7 +14,7 @@ from checkers import history
 from checkers.columns import History
 from checkers.history import Op
 from checkers.record import TraceEvent
-from checkers.result import Result
+from checkers.result import NOT_CHECKED, Result
 from harness.errors import UsageError
 from harness.planning.spec import RunSpec
 from harness.storage.history_cache import read_run
@@ -125,6 +125,10 @@ def _results(judged: dict[str, Any], path: Path, notes: list[str]) -> tuple[list
     except msgspec.ValidationError as e:
         notes.append(f"{path.name} is not a list of results ({e}): the run counts as not judged.")
         return [], "unknown"
+    for result in results:
+        # Earlier releases stored no ``reason``. These checkers explained a valid verdict only if nothing was checked.
+        if result.checker in ("catch-up", "rest", "tombstones") and result.verdict == "valid" and result.why:
+            result.reason = result.reason or NOT_CHECKED
     verdict = judged.get("verdict")
     return results, verdict if verdict in ("valid", "invalid", "unknown") else "unknown"
 
