@@ -6,13 +6,14 @@ members.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Hashable, Iterable
 from itertools import chain
 from typing import Any
 
 from msgspec.structs import replace
 
 from nodes import kernel
+from nodes.bft.allowance import Allowance
 from nodes.bft.backlog import statement_of
 from nodes.bft.config import BftConfig
 from nodes.bft.ledger import CATCH_UP, recover
@@ -55,8 +56,7 @@ class Tendermint(Rules):
         super().__init__(node_id, node_ids, config)
         self.asked: set[str] = set()
         """the peers that this member has asked for missing decisions, since its last tick or decision"""
-        self.decisions_sent: dict[str, int] = {}
-        """peer -> the height of the last decision that this member has sent to it since the last tick"""
+        self.allowance = Allowance()
         self._now_ns = 0
         self.at_tick: tuple[int, int, str] | None = None
         self.resting = False
@@ -214,32 +214,36 @@ class Tendermint(Rules):
             self._ask(src)
             return False
         if m.round in self.proposals and not m.proposed:
-            self._out.append(Send(src, self.proposals[m.round]))
+            self._respond(src, (PROPOSAL, self.height, m.round), self.proposals[m.round])
         for round_ in sorted({m.round, self.round}):
             for kind in (PREVOTE, PRECOMMIT):
-                self._out += [Send(src, s) for s in self.tally.said(round_, kind) if s.by == self.id]
+                for said in self.tally.said(round_, kind):
+                    if said.by == self.id:
+                        self._respond(src, said, said)
         if self.valid is not None and self.valid.round > m.valid_round and self._shares_locks():
-            self._out.append(Send(src, self.valid))
+            self._respond(src, ("valid", self.height, self.valid.round), self.valid)
         return False
 
-    def _send_decisions(self, peer: str, height: int) -> None:
-        """Send a lagging peer the decisions from ``height`` on, or offer a snapshot if they have been pruned.
+    def _respond(self, peer: str, name: Hashable, message: kernel.Message) -> None:
+        """Send a message that a peer asked for, at most once per tick and within the peer's allowance.
 
-        A peer gets each decision at most once per tick. Otherwise duplicate requests, from a slow link or a Byzantine
-        peer, would each trigger the same large transfer.
+        Otherwise duplicate requests, from a slow link or a Byzantine peer, would each repeat a large transfer.
         """
+        if self.allowance.spend(peer, name, message):
+            self._out.append(Send(peer, message))
+
+    def _send_decisions(self, peer: str, height: int) -> None:
+        """Send a lagging peer the decisions from ``height`` on, or offer a snapshot if they have been pruned."""
         decisions = self.ledger.since(height)
         if not decisions:
             self._offer(peer)
         for decided in decisions:
-            if decided.height > self.decisions_sent.get(peer, 0):
-                self.decisions_sent[peer] = decided.height
-                self._out.append(Send(peer, decided))
+            self._respond(peer, ("decision", decided.height), decided)
 
     def _offer(self, src: str) -> None:
         offer = self.ledger.offer()
         if offer is not None:
-            self._out.append(Send(src, offer))
+            self._respond(src, ("offer", offer.height), offer)
 
     def _on_offer(self, src: str, m: Offer) -> bool:
         self._out += self.sync.take_offer(src, m, self.height, self._quorum())
@@ -250,7 +254,7 @@ class Tendermint(Rules):
         if text is None:
             self._offer(src)
         else:
-            self._out.append(Send(src, Chunk(m.height, m.number, text)))
+            self._respond(src, m, Chunk(m.height, m.number, text))
         return False
 
     def _on_chunk(self, src: str, m: Chunk) -> bool:
@@ -285,7 +289,7 @@ class Tendermint(Rules):
         """Broadcast this member's status if it has stalled since the last tick, and forward long-pending requests."""
         busy = self._is_busy()
         self.asked.clear()
-        self.decisions_sent.clear()
+        self.allowance.renew()
         at = (self.height, self.round, self.step)
         if at == self.at_tick:
             self._send_to_peers(self._status())
@@ -297,8 +301,8 @@ class Tendermint(Rules):
         self._set_tick(resting=not busy)
 
     def _is_busy(self) -> bool:
-        """Return whether this member has pending consensus work or is lagging behind its peers."""
-        return self._has_work() or bool(self.asked) or self.sync.fetches
+        """Return whether this member has pending consensus work, is lagging, or is helping a peer that is."""
+        return self._has_work() or bool(self.asked or self.allowance) or self.sync.fetches
 
     def _set_tick(self, *, resting: bool = False) -> None:
         self.resting = resting

@@ -52,7 +52,7 @@ class Snapshot(msgspec.Struct, frozen=True, gc=False):
 class Ledger:
     """The recent decisions up to ``height``, and the resulting state. ``interval``: heights between snapshots."""
 
-    __slots__ = ("certified", "decisions", "height", "interval", "machine", "pending", "sessions")
+    __slots__ = ("_offer", "certified", "decisions", "height", "interval", "machine", "pending", "sessions")
 
     def __init__(self, interval: int) -> None:
         self.interval = interval
@@ -63,6 +63,7 @@ class Ledger:
         self.pending: Snapshot | None = None
         self.certified: list[Checkpoint] = []
         """the last two snapshots that are certified: a later decision, signed by a quorum, has their digest"""
+        self._offer: Offer | None = None
 
     def is_valid(self, batch: Batch, state: str, size_max: int) -> bool:
         """Return whether a proposed value is valid at the next height: valid(v) in the Tendermint paper.
@@ -161,8 +162,10 @@ class Ledger:
         """Return a message that advertises the latest certified snapshot to a lagging peer; None if there is none."""
         if not self.certified:
             return None
-        height, chunks, proof = self.certified[-1].height, self.certified[-1].chunks, self.certified[-1].proof
-        return Offer(height, tuple(map(chunk_digest, chunks)), proof)
+        latest = self.certified[-1]
+        if self._offer is None or self._offer.height != latest.height:
+            self._offer = Offer(latest.height, tuple(map(chunk_digest, latest.chunks)), latest.proof)
+        return self._offer
 
     def chunk(self, height: int, number: int) -> str | None:
         """Return part ``number`` of the snapshot at ``height``; None if this member does not have that snapshot."""

@@ -1,0 +1,56 @@
+"""What one peer can make a Tendermint node compute, send and store is bounded."""
+
+from __future__ import annotations
+
+import pytest
+
+from nodes.bft import ledger
+from nodes.bft.messages import ChunkRequest, Statement, Status
+from nodes.kernel import Receive
+from tests.nodes.bft.chain import Chain, write
+
+
+@pytest.fixture
+def chain(monkeypatch):
+    """A chain that has pruned its first decisions, and is stuck in a height with a proposal and prevotes."""
+    monkeypatch.setattr(ledger, "CHUNK", 20)
+    made = Chain(snapshot_heights=2)
+    for number in range(8):
+        made.ask("c1", number, write(number))
+    made.lost = lambda _, __, m: isinstance(m, Statement) and m.kind == "precommit"
+    made.ask("c1", 8, write(8))
+    return made
+
+
+def responses(chain, *messages, src="n3"):
+    chain.said.clear()
+    for message in messages:
+        chain.give("n0", Receive(src, message))
+    return [message for _, _, message in chain.said]
+
+
+@pytest.mark.parametrize("asked", ["missing chunk", "chunk", "pruned decisions", "votes"])
+def test_repeating_a_request_costs_nothing_until_the_next_tick(chain, monkeypatch, asked):
+    core = chain.members["n0"].core
+    request = {
+        "missing chunk": ChunkRequest(0, 0),
+        "chunk": ChunkRequest(core.ledger.certified[-1].height, 0),
+        "pruned decisions": Status(1, 0, -1),
+        "votes": Status(core.height, 0, -1),
+    }[asked]
+    first = responses(chain, request)
+    assert first
+    monkeypatch.setattr(ledger, "chunk_digest", lambda _: pytest.fail("the snapshot is hashed again"))
+    assert responses(chain, *[request] * 20) == []
+    assert responses(chain, request, src="n2") == first, "other peers are served"
+    chain.pass_time("status", "n0")
+    assert responses(chain, request) == first
+
+
+def test_a_peer_gets_a_limited_number_of_bytes_per_tick(chain, monkeypatch):
+    monkeypatch.setattr("nodes.bft.allowance.TICK_BYTES", 100)
+    snapshot = chain.members["n0"].core.ledger.certified[-1]
+    requests = [ChunkRequest(snapshot.height, number) for number in range(len(snapshot.chunks))]
+    assert len(responses(chain, *requests)) == 2 < len(requests)
+    chain.pass_time("status", "n0")
+    assert len(responses(chain, *requests[2:])) == 2
