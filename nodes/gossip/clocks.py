@@ -18,15 +18,12 @@ ASKED_MAX = 8
 class Clocks:
     """Estimates of the peers' wall clocks. They are stored as offsets from the local monotonic clock, so that they
     stay valid if the local wall clock jumps.
-
-    ``alone`` is true in a single-node cluster.
     """
 
-    __slots__ = ("_alone", "_asked", "_heard", "_off_max_ns")
+    __slots__ = ("_asked", "_heard", "_off_max_ns")
 
-    def __init__(self, off_max_ms: int, *, alone: bool) -> None:
+    def __init__(self, off_max_ms: int) -> None:
         self._off_max_ns = off_max_ms * MS
-        self._alone = alone
         self._asked: dict[int, int] = {}
         """number of a probe that has no answer yet -> when it was sent, by the monotonic clock"""
         self._heard: dict[str, tuple[int, int]] = {}
@@ -59,9 +56,10 @@ class Clocks:
         off = own - clocks[(len(clocks) - 1) // 2]
         return off if abs(off) > self._off_max_ns else 0
 
-    def read(self, now: Now) -> int:
+    def read(self, now: Now, *, alone: bool) -> int:
         """Return the wall-clock time in ns, corrected for skew against the peers.
 
-        Return 0 while no peer's clock has been sampled, since the local clock alone cannot be trusted.
+        Return 0 while no peer's clock has been sampled, since the local clock alone cannot be trusted, unless this
+        member is ``alone`` in its cluster.
         """
-        return now.wall_ns - self.off_ns(now) if self._alone or self._heard else 0
+        return now.wall_ns - self.off_ns(now) if alone or self._heard else 0

@@ -89,7 +89,7 @@ class Gossip:
         self.membership = self.membership_type(self.members, config, self.out, self._given_up)
         self.replica = self.replica_type(node_id, config, self.out, self.members)
         self.requests = Requests(self.replica)
-        self.clocks = Clocks(config.clock_off_max_ms, alone=len(node_ids) == 1)
+        self.clocks = Clocks(config.clock_off_max_ms)
         self.detector: Detector
         self.choices: kernel.Choices
         self.joined = False
@@ -379,7 +379,7 @@ class Gossip:
 
     def _time(self) -> int:
         """Return the timestamp for a new write, corrected for clock skew. A planted bug (bugs.py) overrides this."""
-        return self.clocks.read(self._now)
+        return self.clocks.read(self._now, alone=self.members.alone)
 
     def _wait(self, _: dict[str, Any]) -> dict[str, Any]:
         return kernel.error(

@@ -69,6 +69,11 @@ class Members:
         """Yield the other members that are alive or suspect."""
         return (name for name in self.names if name != self.me and self.of(name)[1] not in GONE)
 
+    @property
+    def alone(self) -> bool:
+        """Whether all other nodes have left or have yet to join."""
+        return self.size == (0 if self.has_left(self.me) else 1)
+
     def is_listed(self, name: str) -> bool:
         """Return whether the address book has this name."""
         return name in self._places

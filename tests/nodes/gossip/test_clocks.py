@@ -110,3 +110,10 @@ def test_a_member_that_is_alone_goes_by_its_own_clock():
     one = One("n0", n=1)
     one.ms = 5000
     assert one.ask(type="write", key="k", value=1)["timestamp"][0] == 5_000_000_000
+
+
+def test_a_sole_founder_does_not_wait_for_the_clocks_of_nodes_that_have_yet_to_join():
+    one = One("n0", n=3, members=["n0"])
+    for _ in range(10):
+        one.timer("push_pull", 500)
+    assert one.ask(type="write", key="k", value=1)["timestamp"][0] == 5_000_000_000
