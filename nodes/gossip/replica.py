@@ -242,9 +242,14 @@ class Replica:
             self._settle()
 
     def _settle(self) -> None:
-        while self._waiting and not self.log.lacks(self._waiting[0][0]):
-            dead = self._replaced(self._waiting.popleft()[1])
-            if dead:
+        """Apply each waiting report that this replica has caught up to. It may never catch up to some, if their
+        senders have lost their disks.
+        """
+        for _ in range(len(self._waiting)):
+            have, spans = self._waiting.popleft()
+            if self.log.lacks(have):
+                self._waiting.append((have, spans))
+            elif dead := self._replaced(spans):
                 self._out.persist([self._replace(update) for update in dead])
 
     def _replace(self, update: Update) -> Update:

@@ -215,3 +215,12 @@ def test_only_the_last_total_of_a_member_counts_though_those_between_are_forgott
     one.collect([])
     tell(one, back)
     assert back.data.read("pn-counter", None) == 5
+
+
+def test_a_report_of_removals_that_can_never_be_applied_does_not_hold_up_later_ones():
+    first, second = replica("n0"), replica("n1")
+    first.update("add", None, "x", 1)
+    tell(first, second)
+    second.replaced({"n0": 1, "lost": 1}, (("lost", 1, 1),))
+    second.replaced({"n0": 1}, (("n0", 1, 1),))
+    assert second.data.read("or-set", None) == []
