@@ -89,8 +89,14 @@ class Members:
     # --- updating the membership view ---------------------------------------------------------------------
 
     def is_news(self, claim: Claim) -> bool:
-        """Return whether a claim overrides the known state of its member. Claims about unknown members never do."""
+        """Return whether a claim overrides the known state of its member. Claims about unknown members never do.
+
+        A member that restarts can reuse an incarnation with other tags. The greater tags win, so that all members
+        agree, and the member itself hears of them and refutes them if they are outdated.
+        """
         incarnation, state = self.of(claim.member)
+        if claim.state == state == "alive" and claim.incarnation == incarnation:
+            return claim.tags > self.claim(claim.member).tags
         return claim.member in self._places and (claim.incarnation, RANK[claim.state]) > (
             incarnation,
             RANK[state],

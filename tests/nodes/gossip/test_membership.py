@@ -7,7 +7,7 @@ import pytest
 
 from nodes.gossip.messages import Ack, Claim, Compare, News, Ping, PushPull
 from nodes.usage import data_bytes
-from tests.nodes.gossip.one import Few, One, messages, timers, traced
+from tests.nodes.gossip.one import Few, One, messages, names, timers, traced
 
 ORDER = ("alive", "suspect", "dead", "left")
 
@@ -436,3 +436,18 @@ def test_a_node_that_restarts_empty_with_other_tags_replaces_its_old_ones():
     few.timer("gossip")
     seen = [few.ask(node, type="members")["members"]["n1"]["tags"] for node in few.members]
     assert seen == 3 * [{"version": "new"}]
+
+
+@pytest.mark.parametrize(("old", "new"), [("a", "b"), ("b", "a")])
+def test_old_tags_are_replaced_where_only_distant_nodes_remember_them(old, new):
+    few = Few(0)
+    few.members = {node: One(node, 6, overlay="ring") for node in names(6)}
+    few.members["n0"] = One("n0", 6, overlay="ring", tags={"version": new})
+    few.members["n3"].receive("n2", News((Claim("n0", "alive", 1, "n0", (("version", old),)),)))
+    few.members["n3"].core.membership.news.clear()
+    for _ in range(10):
+        few.timer("gossip")
+        few.timer("gossip")
+        few.timer("push_pull", 200)
+    seen = [few.ask(node, type="members")["members"]["n0"]["tags"] for node in few.members]
+    assert seen == 6 * [{"version": new}]
