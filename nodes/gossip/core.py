@@ -41,6 +41,7 @@ from nodes.gossip.outbox import MS, Outbox
 from nodes.gossip.replica import Replica
 from nodes.gossip.requests import Requests, refuse
 from nodes.gossip.suspicion import trace_data
+from nodes.gossip.validation import is_well_formed
 from nodes.gossip.youth import ASKED_MAX
 from nodes.kernel import Effect, Message, Now
 
@@ -114,7 +115,8 @@ class Gossip:
         self._now = now
         match event:
             case kernel.Receive():
-                if not self.membership.left or isinstance(event.message, Compare):
+                listens = not self.membership.left or isinstance(event.message, Compare)
+                if listens and is_well_formed(event.message):
                     getattr(self, RECEIVERS[type(event.message)])(event.src, event.message)
             case kernel.Timer():
                 getattr(self, TIMERS[event.name])()

@@ -17,7 +17,7 @@ so that no member keeps serving a deleted value. Special cases:
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from itertools import pairwise
+from itertools import chain, pairwise
 from typing import Any
 
 import msgspec
@@ -303,9 +303,9 @@ class Log:
         return dropped, frontier
 
     def _drop(self, dot: Dot) -> Update:
-        gone, following = self._kept[dot[0]][dot[1]], dot[1] + 1
-        while following not in self._kept[dot[0]]:
-            following += 1
+        kept, seq = self._kept[dot[0]], dot[1]
+        near = range(seq + 1, seq + 1 + len(kept))  # beyond that, searching the keys is faster than counting
+        gone, following = kept[seq], next(n for n in chain(near, kept) if n > seq and n in kept)
         self._forget(gone, following, joined=gone.joined)
         return gone
 
@@ -372,7 +372,7 @@ class Log:
         Return [] if ``update`` overwrote none of that writer's updates, or if the list would exceed ``JOINED_MAX``.
         """
         kept, last = self._kept[update.origin], dict(update.over).get(update.origin, 0)
-        if not last:
+        if not last or update.seq not in kept:
             return []
         place, between = place_of(update), [update.seq]
         while len(between) <= JOINED_MAX:

@@ -22,6 +22,7 @@ from nodes.gossip.log import Checksum, Log, joined, merge
 from nodes.gossip.members import Members
 from nodes.gossip.messages import Born, Claim, Compare, GossipRecord, Have, Missing, Span, Update, text
 from nodes.gossip.outbox import Outbox
+from nodes.gossip.validation import is_valid
 from nodes.gossip.youth import Youth
 
 AGREED = 3
@@ -131,7 +132,8 @@ class Replica:
 
     def _replaced(self, spans: Iterable[Span]) -> list[Update]:
         """Return the locally live updates in ``spans``, the id ranges that a peer reports as overwritten."""
-        return [update for span in spans for update in self.log.live_updates(span)]
+        found = {update.dot: update for span in spans for update in self.log.live_updates(span)}
+        return list(found.values())
 
     # --- updates ------------------------------------------------------------------------------------------
 
@@ -151,9 +153,11 @@ class Replica:
         for old in seen:
             merge(over, (*old.over, old.dot))
         update = Update(self.origin, last, last + 1, stamp, f, key, value, tuple(over.items()))
-        for _ in self.log.take([update]):
-            self._apply(update)
-        self._unsent.append((self._out.persist((update,)), update))
+        fresh = []  # more than one if a peer has returned updates of this writer that its disk had lost
+        for taken in self.log.take([update]):
+            self._apply(taken)
+            fresh.append(taken)
+        self._unsent.append((self._out.persist(fresh), update))
         if key is not None:
             event["key"] = key
         if f == "remove":
@@ -166,7 +170,7 @@ class Replica:
         transfer.
         """
         fresh: list[Update] = []
-        for update in self.log.take(updates):
+        for update in self.log.take(u for u in updates if not self.log.has(u.dot) and is_valid(u)):
             self._apply(update)
             self._out.trace("learned", {"id": text(update.dot), "from": src})
             if not bulk:

@@ -3,11 +3,29 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from typing import Any
 
+from nodes.gossip.crdt import FORMS
+from nodes.gossip.messages import (
+    Ack,
+    Compare,
+    GossipMessage,
+    Missing,
+    Nack,
+    News,
+    Ping,
+    PingRequest,
+    PushPull,
+    Update,
+)
 from nodes.kv import INTEGERS
 
 SURROGATE = re.compile("[\ud800-\udfff]")
+NUMBER_LIMIT = 1 << 63
+"""a peer's numbers are below this in magnitude, so that they still fit in 64 bits after a node has added to them"""
+PEER_NESTED_MAX = 800
+"""the deepest value taken from a peer. Older nodes accepted any that Python could decode, about 980 levels"""
 
 
 def unstorable(value: object, nested_max: int) -> str | None:
@@ -32,3 +50,37 @@ def unstorable(value: object, nested_max: int) -> str | None:
             return None
         level = inner
     return f"nested more than {nested_max} deep"
+
+
+def _fit(numbers: Iterable[int]) -> bool:
+    return all(-NUMBER_LIMIT < number < NUMBER_LIMIT for number in numbers)
+
+
+def is_well_formed(message: GossipMessage) -> bool:
+    """Return whether a message's numbers are in range. Its decoder has checked the types; ``is_valid`` checks its
+    updates.
+    """
+    match message:
+        case Ping():
+            return _fit((message.seq, *(claim.incarnation for claim in message.claims)))
+        case Ack():
+            return _fit((message.seq, message.wall_ns, *(claim.incarnation for claim in message.claims)))
+        case News() | PushPull():
+            return _fit(claim.incarnation for claim in message.claims)
+        case PingRequest() | Nack():
+            return _fit((message.seq,))
+        case Compare():
+            return _fit(message.have.values()) and all(_fit(have.values()) for _, have in message.others)
+        case Missing():
+            return True
+
+
+def is_valid(update: Update) -> bool:
+    """Return whether a peer's update can be applied, logged and read back."""
+    return (
+        update.f in FORMS
+        and 0 <= update.after < update.seq
+        and _fit((update.seq, update.stamp, *(seq for _, seq in update.over)))
+        and (update.f != "count" or (type(update.value) is int and _fit((update.value,))))
+        and unstorable((update.key, update.value), PEER_NESTED_MAX) is None
+    )

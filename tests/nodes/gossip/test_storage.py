@@ -14,6 +14,7 @@ from nodes.kernel import Persist
 from nodes.kv import NESTED_MAX
 from nodes.wal import Wal
 from tests.nodes.gossip.one import Few, One
+from tests.nodes.malformed import nested
 
 EARLIER = Path(__file__).parent / "earlier"
 """what a member of the first release had stored"""
@@ -69,13 +70,6 @@ def test_one_dead_member_does_not_keep_what_the_others_overwrite():
         few.timer("probe", 1000)
         few.timer("reconnect", 1000)
     assert few.members["n0"].core.replica.log.size <= 200
-
-
-def nested(levels):
-    value = 1
-    for _ in range(levels):
-        value = [value]
-    return value
 
 
 @pytest.mark.parametrize(
