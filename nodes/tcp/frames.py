@@ -8,6 +8,8 @@ from collections.abc import Iterator
 FRAME_MAX = 32 << 20
 """the longest body of a frame, in bytes"""
 LENGTH = struct.Struct(">I")
+UNDECODABLE = (ValueError, TypeError, OverflowError, RecursionError, MemoryError)
+"""what decoding a frame's body can raise. msgspec passes on errors of UTF-8, of recursion and of ``__post_init__``"""
 
 
 class FrameError(Exception):

@@ -6,9 +6,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Any, Protocol, cast
 
-import msgspec
-
-from nodes.tcp.frames import FRAME_MAX, FrameError, FrameParser, frame
+from nodes.tcp.frames import FRAME_MAX, UNDECODABLE, FrameError, FrameParser, frame
 from nodes.tcp.log import Log
 from nodes.tcp.metrics import Metrics
 from nodes.tcp.reading import ReadingProtocol
@@ -30,7 +28,7 @@ class Receiver(Protocol):
 
     def acceptor(self) -> Acceptor: ...
     def received(self, src: str, payload: bytes) -> None:
-        """Deliver a message from ``src``. Raises msgspec.MsgspecError if the payload cannot be decoded."""
+        """Deliver a message from ``src``. Raises one of ``UNDECODABLE`` for a payload that is no message."""
         ...
 
 
@@ -81,8 +79,6 @@ class Incoming(ReadingProtocol):
             self._refuse(str(e))
         except FrameError as e:
             self._refuse(str(e)) if not self._src else self._hang_up(str(e))
-        except (msgspec.MsgspecError, RecursionError) as e:
-            self._hang_up(f"not a message: {e}")
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._deadline.cancel()
@@ -129,7 +125,10 @@ class Incoming(ReadingProtocol):
             counters.received_frames += 1
             counters.received_bytes += len(body) + 4
             self._forged_in_a_row = 0
-            self._receiver.received(self._src, payload)
+            try:
+                self._receiver.received(self._src, payload)
+            except UNDECODABLE as e:
+                self._hang_up(f"not a message: {e}")
         elif opener.replayed == replayed:
             counters.forged_frames += 1
             self._forged_in_a_row += 1

@@ -25,7 +25,7 @@ from typing import TypeAlias, TypeVar
 
 import msgspec
 
-from nodes.tcp.frames import LENGTH
+from nodes.tcp.frames import LENGTH, UNDECODABLE
 
 VERSION = 1
 NONCE_BYTES = 16
@@ -155,7 +155,7 @@ class Acceptor:
 def _step(body: bytes, kind: type[S]) -> S:
     try:
         step = _decode(body)
-    except msgspec.MsgspecError as e:
+    except UNDECODABLE as e:
         raise RefusedError(f"not a handshake: {body[:40]!r}") from e
     if not isinstance(step, kind):
         raise RefusedError(f"{type(step).__name__} in place of {kind.__name__}")

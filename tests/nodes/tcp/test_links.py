@@ -55,6 +55,8 @@ class Hub:
     def received(self, src: str, payload: bytes) -> None:
         if payload == b"nonsense":
             raise msgspec.ValidationError("no such message")
+        if payload.startswith(b"\xa1"):
+            msgspec.msgpack.decode(payload)
         self.heard.append((src, payload))
 
     async def open(self, port: int = 0) -> int:
@@ -301,11 +303,12 @@ def test_forged_frames_are_dropped_and_a_stream_out_of_step_is_ended() -> None:
     run(main)
 
 
-def test_a_member_that_sends_what_is_no_message_is_hung_up_on() -> None:
+@pytest.mark.parametrize("payload", [b"nonsense", b"\xa1\xff"], ids=["unknown", "not UTF-8"])
+def test_a_member_that_sends_what_is_no_message_is_hung_up_on(payload: bytes) -> None:
     async def main() -> None:
         hub = Hub()
         a = link(await hub.open())
-        say(a, b"nonsense")
+        say(a, payload)
         await until(lambda: bool(hub.log.of("link_refused")))
         assert "not a message" in hub.log.of("link_refused")[0]["reason"]
         await a.close()

@@ -208,6 +208,21 @@ def test_noise_is_no_handshake(noise: bytes) -> None:
         acceptor().challenge(encoded(Challenge(b"", b"")))
 
 
+@pytest.mark.parametrize(
+    "hello",
+    [
+        dialler(cluster="XX").hello().replace(b"XX", b"\xff\xfe"),
+        b"\x97" + dialler().hello()[1:] + b"\x91" * 100_000 + b"\0",
+    ],
+    ids=["not UTF-8", "deeply nested"],
+)
+def test_a_hello_that_breaks_the_decoder_is_rejected(hello: bytes) -> None:
+    with pytest.raises(RefusedError, match="not a handshake"):
+        acceptor().challenge(hello)
+    with pytest.raises(RefusedError, match="not a handshake"):
+        dialler().prove(hello)
+
+
 def encoded(step: object) -> bytes:
     return msgspec.msgpack.encode(step)
 
