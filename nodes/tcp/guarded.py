@@ -63,9 +63,9 @@ class GuardedConnection(Connection):
         self._step = self._frame
 
     def _frame(self, body: bytes) -> None:
-        lines = self._opener.open(body)
+        lines = self._opener.open_next(body)
         if lines is None:
-            raise RefusedError("a frame was altered on its way, or came twice")
+            raise RefusedError("a frame was altered, dropped, repeated or reordered on its way")
         super().data_received(lines)
 
     def _write(self, data: bytes) -> None:

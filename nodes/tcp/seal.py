@@ -10,7 +10,8 @@ Both ends hold the cluster key. The *dialler* is the end that opens the connecti
 
 Tags are keyed BLAKE2b (RFC 7693) of 16 bytes. The handshake tags and the session key are derived from the role,
 cluster, node names and nonces, so a tag is valid for only one connection and direction. To prevent replays, each
-sequence number is accepted once, within a sliding window of ``WINDOW`` frames (as in RFC 4303, 3.4.3).
+sequence number is accepted once, within a sliding window of ``WINDOW`` frames (as in RFC 4303, 3.4.3). The frames
+of a client are parts of one stream, so they are accepted only in order.
 
 Frames are not encrypted; use mutual TLS for that. On peer links only the dialler sends frames. On client connections
 the acceptor also sends, using a separate key.
@@ -198,6 +199,10 @@ class Opener:
         """number of frames whose tag does not fit: altered on the way, or made without the key"""
         self.replayed = 0
         """number of frames that had arrived before, or are so old (``WINDOW``) that this is not known"""
+
+    def open_next(self, body: bytes) -> bytes | None:
+        """Like ``open``, for frames that carry a stream: any frame but the next one yields None."""
+        return self.open(body) if body.startswith(_SEQUENCE.pack(self._newest + 1)) else None
 
     def open(self, body: bytes) -> bytes | None:
         """Verify a frame and return its payload. Forged or replayed frames are counted and yield None."""

@@ -10,7 +10,7 @@ from fleet.errors import Refused
 from fleet.folder import Cluster
 from fleet.session import Session
 from fleet.wire import Blocking
-from nodes.tcp.frames import frame
+from nodes.tcp.frames import FrameParser, frame
 from nodes.tcp.seal import Dialler, derive
 from tests.nodes.tcp.test_node import PATIENCE_S, Client, Node, metric
 
@@ -79,6 +79,21 @@ def test_a_frame_that_is_not_the_next_of_its_client_ends_the_connection(node, ta
     assert ask(node, {"type": "echo", "echo": 1}, transport=transport)["echo"] == 1
     ask(node, {"type": "echo", "echo": 2}, transport=transport)
     assert metric(node, "refused") == refused + 1
+
+
+@pytest.mark.parametrize("order", [(0, 2), (0, 2, 1)], ids=["dropped", "reordered"])
+def test_nothing_is_executed_after_a_gap_in_the_frames(node, order):
+    dialler = Dialler(derive(b"secret"), "splitbrain", "c", "", b"n" * 16)
+    assert ask(node, {"type": "write", "key": "gap", "value": 0})["type"] == "write_ok"
+    with socket.create_connection(("127.0.0.1", node.ports["client"]), timeout=PATIENCE_S) as connection:
+        connection.sendall(frame(dialler.hello()))
+        proof, sealer = dialler.prove(next(FrameParser().feed(connection.recv(1000))))
+        writes = [
+            sealer.seal(b'{"type":"write","key":"gap","value":%d,"msg_id":%d}\n' % (n, n)) for n in range(3)
+        ]
+        connection.sendall(frame(proof) + b"".join(writes[n] for n in order))
+        assert b"dropped, repeated or reordered" in connection.recv(1000)
+    assert ask(node, {"type": "read", "key": "gap"})["value"] == 0
 
 
 def test_neither_a_peers_handshake_nor_one_that_stops_is_served(node):
