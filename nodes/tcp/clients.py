@@ -50,8 +50,10 @@ class RequestHandler(Protocol):
 class Connection(ReadingProtocol):
     """A client connection, which several logical clients may share.
 
-    ``clients`` holds their names. ``name`` is the default client name for requests without a ``src``.
+    ``name`` is the default client name for requests without a ``src``.
     """
+
+    authenticated = True
 
     def __init__(self, handler: RequestHandler, node: str) -> None:
         self._handler = handler
@@ -60,7 +62,6 @@ class Connection(ReadingProtocol):
         self._partial = b""
         self._out: list[bytes] = []
         self.name = ""
-        self.clients: set[str] = set()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast("asyncio.Transport", transport)
@@ -134,5 +135,4 @@ class Connection(ReadingProtocol):
                 known = msg_id if type(msg_id) is int else None
                 self.answer(client, known, error(MALFORMED_REQUEST, f"malformed request: {e}"))
             return
-        self.clients.add(client)
         self._handler.request(client, msg_id, body, self)

@@ -15,7 +15,7 @@ import msgspec
 from nodes.kernel import ABORT, error
 from nodes.tcp.clients import LINE_MAX, Connection, RequestHandler
 from nodes.tcp.frames import FrameError, FrameParser, frame
-from nodes.tcp.incoming import HANDSHAKE_S
+from nodes.tcp.listener import HANDSHAKE_S
 from nodes.tcp.log import Log
 from nodes.tcp.seal import HANDSHAKE_MAX, Acceptor, Opener, RefusedError, Sealer
 
@@ -24,6 +24,8 @@ PIECE_MAX = 1 << 20
 
 
 class GuardedConnection(Connection):
+    authenticated = False
+
     def __init__(self, handler: RequestHandler, node: str, acceptor: Acceptor, log: Log) -> None:
         super().__init__(handler, node)
         self._acceptor = acceptor
@@ -58,6 +60,7 @@ class GuardedConnection(Connection):
     def _proof(self, body: bytes) -> None:
         _, self._opener = self._acceptor.admit(body)
         self._sealer = self._acceptor.sealer()
+        self.authenticated = True
         self._deadline.cancel()
         self._parser.limit = LINE_MAX + HANDSHAKE_MAX
         self._step = self._frame

@@ -7,16 +7,14 @@ from collections.abc import Callable
 from typing import Any, Protocol, cast
 
 from nodes.tcp.frames import FRAME_MAX, UNDECODABLE, FrameError, FrameParser, frame
+from nodes.tcp.listener import HANDSHAKE_S
 from nodes.tcp.log import Log
 from nodes.tcp.metrics import Metrics
 from nodes.tcp.reading import ReadingProtocol
 from nodes.tcp.seal import HANDSHAKE_MAX, Acceptor, Opener, RefusedError
 
-HANDSHAKE_S = 2.0
 FORGED_MAX = 8
 """after so many forged frames in a row the connection is closed"""
-STRANGERS_MAX = 64
-"""how many connections at a time may not have proved yet who they are; further ones are closed"""
 
 
 class Receiver(Protocol):
@@ -66,10 +64,7 @@ class Incoming(ReadingProtocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast("asyncio.Transport", transport)
         self._deadline = asyncio.get_running_loop().call_later(HANDSHAKE_S, self._refuse, "no proof in time")
-        if len(self._inbound.strangers) >= STRANGERS_MAX:
-            self._transport.abort()
-        else:
-            self._inbound.strangers.add(self)
+        self._inbound.strangers.add(self)
 
     def data_received(self, data: bytes) -> None:
         try:
@@ -105,6 +100,7 @@ class Incoming(ReadingProtocol):
                 f"its certificate is not one of {src}: it names {', '.join(names(certificate))}"
             )
         self._src = src
+        self.authenticated = True
         self._deadline.cancel()
         self._inbound.strangers.discard(self)
         older = self._inbound.links.get(src)

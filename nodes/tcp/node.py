@@ -34,6 +34,7 @@ from nodes.startup import CannotOpenError, Settings, open_host
 from nodes.tcp.clients import Connection
 from nodes.tcp.guarded import GuardedConnection
 from nodes.tcp.incoming import InboundLinks
+from nodes.tcp.listener import CLIENT, METRICS, PEER, Listener, raise_descriptor_limit
 from nodes.tcp.log import Log
 from nodes.tcp.metrics import Metrics
 from nodes.tcp.outgoing import Outgoing
@@ -77,7 +78,7 @@ class Node:
         self._connections: set[Connection] = set()
         self._touched: dict[Connection, None] = {}
         self._inbound = InboundLinks(self)
-        self._servers: list[asyncio.Server] = []
+        self._servers: list[Listener] = []
         self._links: dict[str, Outgoing] = {}
         self._host: Host
 
@@ -103,7 +104,7 @@ class Node:
             failed=self._failed,
             synced=self.metrics.synced,
         )
-        await self._listen()
+        self._listen()
         self._tls = config.tls.context(ssl.Purpose.SERVER_AUTH) if config.tls is not None else None
         for peer in config.peers:
             self._link(peer)
@@ -112,28 +113,26 @@ class Node:
             link.open()
         self._loop.add_signal_handler(signal.SIGTERM, self.drain)
 
-    async def _listen(self) -> None:
+    def _listen(self) -> None:
         config = self.config
         tls = config.tls.context(ssl.Purpose.CLIENT_AUTH) if config.tls is not None else None
         ports = {
-            "peer": await self._serve(self._inbound, config.peer_port, tls),
-            "client": await self._serve(self._client, config.client_port, None),
+            "peer": self._serve(Listener(PEER, self._inbound, self.log, tls), config.peer_port),
+            "client": self._serve(Listener(CLIENT, self._client, self.log), config.client_port),
         }
         if config.metrics_port is not None:
             pages = {"/metrics": self._metrics_page, "/healthz": self._health_page}
-            ports["metrics"] = await self._serve(lambda: Status(pages), config.metrics_port, None)
+            metrics = Listener(METRICS, lambda: Status(pages), self.log)
+            ports["metrics"] = self._serve(metrics, config.metrics_port)
         if config.ports_file is not None:
             temporary = config.ports_file.with_suffix(".tmp")
             temporary.write_bytes(msgspec.json.encode(ports))
             temporary.replace(config.ports_file)
         self.log.info("listening", bind=config.bind, **ports)
 
-    async def _serve(
-        self, make: Callable[[], asyncio.BaseProtocol], port: int, tls: ssl.SSLContext | None
-    ) -> int:
-        server = await self._loop.create_server(make, self.config.bind, port, ssl=tls)
-        self._servers.append(server)
-        return int(server.sockets[0].getsockname()[1])
+    def _serve(self, listener: Listener, port: int) -> int:
+        self._servers.append(listener)
+        return listener.open(self.config.bind, port)
 
     def drain(self) -> None:
         """Handle SIGTERM: accept nothing new, finish requests, hand over duties, flush, and exit with 0."""
@@ -385,6 +384,7 @@ async def serve(config: TcpConfig, settings: Settings) -> int:
         exit_with(FAILED)
 
     loop.set_exception_handler(defect)
+    raise_descriptor_limit()
     node = Node(config, settings, log, exit_with)
     try:
         await node.start()

@@ -26,6 +26,9 @@ _buffer = _Buffer()
 class ReadingProtocol(asyncio.BufferedProtocol, ABC):
     """A protocol that receives bytes like ``asyncio.Protocol``, without a large allocation for each read."""
 
+    authenticated = False
+    """whether the other end has proved what its port demands; the number of other connections is limited"""
+
     def get_buffer(self, sizehint: int) -> memoryview:
         del sizehint
         return _buffer.view

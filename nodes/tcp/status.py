@@ -8,7 +8,11 @@ from typing import cast
 
 import msgspec
 
+from nodes.tcp.reading import ReadingProtocol
+
 REQUEST_MAX = 8 << 10
+REQUEST_S = 10.0
+"""how long a connection may take to send its request and read the response"""
 PROMETHEUS = "text/plain; version=0.0.4; charset=utf-8"
 
 Page = tuple[int, str, bytes]
@@ -23,16 +27,22 @@ REASONS = {
 }
 
 
-class Status(asyncio.Protocol):
+class Status(ReadingProtocol):
     """A minimal HTTP handler that serves one request. ``pages`` maps each path to a function that renders it."""
 
     def __init__(self, pages: dict[str, Callable[[], Page]]) -> None:
         self._pages = pages
         self._data = b""
         self._transport: asyncio.Transport
+        self._deadline: asyncio.TimerHandle
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast("asyncio.Transport", transport)
+        self._deadline = asyncio.get_running_loop().call_later(REQUEST_S, self._transport.abort)
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        del exc
+        self._deadline.cancel()
 
     def data_received(self, data: bytes) -> None:
         self._data += data

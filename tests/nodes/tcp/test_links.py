@@ -11,8 +11,9 @@ import msgspec
 import pytest
 
 from harness.live.ports import free_ports
-from nodes.tcp import outgoing
+from nodes.tcp import incoming, outgoing
 from nodes.tcp.incoming import FORGED_MAX, InboundLinks
+from nodes.tcp.listener import PEER, Listener
 from nodes.tcp.metrics import LinkCounters, Metrics
 from nodes.tcp.outgoing import Outgoing
 from nodes.tcp.seal import Acceptor, Dialler, derive
@@ -60,8 +61,8 @@ class Hub:
         self.heard.append((src, payload))
 
     async def open(self, port: int = 0) -> int:
-        self.server = await asyncio.get_running_loop().create_server(self.inbound, "127.0.0.1", port)
-        return self.server.sockets[0].getsockname()[1]
+        self.server = Listener(PEER, self.inbound, self.log)
+        return self.server.open("127.0.0.1", port)
 
     def close(self) -> None:
         self.server.close()
@@ -317,21 +318,37 @@ def test_a_member_that_sends_what_is_no_message_is_hung_up_on(payload: bytes) ->
     run(main)
 
 
-def test_strangers_that_say_nothing_do_not_pile_up() -> None:
+def test_connections_that_say_nothing_do_not_keep_a_peer_out(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(incoming, "HANDSHAKE_S", 2 * PATIENCE_S)
+
     async def main() -> None:
         hub = Hub()
         port = await hub.open()
         pairs = [await asyncio.open_connection("127.0.0.1", port) for _ in range(80)]
-        await until(lambda: len(hub.inbound.strangers) == 64)
-        for _, writer in pairs[:40]:
-            writer.close()
-        await until(lambda: len(hub.inbound.strangers) < 64)
+        await until(lambda: sum(reader.at_eof() for reader, _ in pairs) == 16)
         a = link(port)
         say(a, b"me")
         await until(lambda: len(hub.heard) == 1)
-        for _, writer in pairs[40:]:
+        for _, writer in pairs:
             writer.close()
         await a.close()
+        hub.close()
+
+    run(main)
+
+
+def test_a_host_that_floods_the_port_evicts_only_its_own_connections(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(incoming, "HANDSHAKE_S", 2 * PATIENCE_S)
+
+    async def main() -> None:
+        hub = Hub()
+        port = await hub.open()
+        slow = await asyncio.open_connection("127.0.0.1", port, local_addr=("127.0.0.2", 0))
+        pairs = [await asyncio.open_connection("127.0.0.1", port) for _ in range(80)]
+        await until(lambda: sum(reader.at_eof() for reader, _ in pairs) == 17)
+        assert not slow[0].at_eof()
+        for _, writer in (slow, *pairs):
+            writer.close()
         hub.close()
 
     run(main)

@@ -1,0 +1,61 @@
+"""Whatever arrives on its ports, a node keeps serving."""
+
+from __future__ import annotations
+
+import resource
+import socket
+from contextlib import ExitStack
+
+import pytest
+
+from tests.nodes.tcp.test_guarded import ask
+from tests.nodes.tcp.test_node import PATIENCE_S, Node, patient
+
+ALONE = "n0=127.0.0.1:0"
+SNAPSHOTS = ("--config", '{"log_entries_max": 2}')
+
+
+def flood(stack, node, port):
+    """Open more connections than the node has descriptors, and say nothing."""
+    for _ in range(150):
+        stack.enter_context(socket.create_connection(("127.0.0.1", node.ports[port]), timeout=PATIENCE_S))
+
+
+@pytest.fixture
+def start(tmp_path):
+    with ExitStack() as stack:
+
+        def started(*arguments, system="raft"):
+            node = Node("n0", tmp_path, ALONE, *arguments, system=system)
+            stack.callback(node.process.wait)
+            stack.callback(node.process.kill)
+            assert node.ports
+            return node
+
+        yield started
+
+
+def test_idle_connections_on_all_ports_leave_descriptors_for_the_log(start):
+    node = start(*SNAPSHOTS)
+    client = node.connect()
+    assert patient(client, type="read", key=0)["code"] == 20
+    resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, (128, 128))
+    with ExitStack() as stack:
+        for port in ("peer", "metrics", "client"):
+            flood(stack, node, port)
+        assert node.connect().file.readline() == b"", "the port is full"
+        for n in range(20):
+            assert client.call(type="write", key=0, value=n, msg_id=1000 + n)["type"] == "write_ok"
+        assert node.health()["status"] == "ok"
+    assert list((node.folder / "data").glob("summary.*"))
+    assert ("client", 64) in {(line["port"], line["connections"]) for line in node.events("port_full")}
+
+
+def test_connections_without_the_key_wait_their_turn_at_a_guarded_port(start):
+    node = start("--guarded")
+    resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, (128, 128))
+    with ExitStack() as stack:
+        flood(stack, node, "client")
+        assert "splitbrain_client_connections" in node.page("/metrics")
+    assert ask(node, {"type": "echo", "echo": 1})["echo"] == 1
+    assert not node.events("port_full")
