@@ -8,13 +8,13 @@ deterministic, and never raises for a request that passed validation.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from typing import Any
 from zlib import crc32
 
 import msgspec
 
-from nodes import kernel, topics
+from nodes import kernel, request_limits, topics
 from nodes.machine import Body, Machine
 from nodes.tables import Table
 from nodes.topics import Topics
@@ -40,8 +40,7 @@ FIELDS: dict[str, tuple[str, ...]] = {
     "topology": (),
     "echo": ("echo",),
 }
-NESTED_MAX = 200
-"""the deepest nesting of values, the same as in histories (docs/formats.md)"""
+NESTED_MAX = request_limits.NESTED_MAX
 MICRO_OPS = ("r", "w", "append")
 INTEGERS = range(-(1 << 63), 1 << 64)
 """the integers that members can store and send"""
@@ -92,18 +91,9 @@ def unwritable(body: Body) -> str | None:
         return "an integer does not fit in 64 bits"
     except (TypeError, ValueError, RecursionError) as e:
         return f"not JSON: {e}"
-    if text.count(b"[") + text.count(b"{") <= NESTED_MAX:
-        return None
-    level: list[Any] = [body]
-    for _ in range(NESTED_MAX):
-        level = [inner for value in level if isinstance(value, list | dict) for inner in _inside(value)]
-        if not level:
-            return None
-    return f"nested more than {NESTED_MAX} deep"
-
-
-def _inside(value: list[Any] | dict[str, Any]) -> Iterable[Any]:
-    return value.values() if isinstance(value, dict) else value
+    if text.count(b"[") + text.count(b"{") > NESTED_MAX and request_limits.is_deeper(body, NESTED_MAX):
+        return f"nested more than {NESTED_MAX} deep"
+    return None
 
 
 class KeyValue(Machine):

@@ -24,6 +24,7 @@ from nodes.clock import Clock
 from nodes.control import Init, set_clock, set_disk, set_lie
 from nodes.host import Host
 from nodes.kernel import ABORT, MALFORMED_REQUEST, Receive, Reply, Request, Send, error, is_msg_id
+from nodes.request_limits import rejection
 from nodes.startup import CannotOpenError, Settings, open_host
 from nodes.tracing import Tracer
 
@@ -99,6 +100,8 @@ class MaelstromNode:
             return
         if not is_msg_id(msg_id) or not isinstance(kind, str):
             self._log(f"ignored a request of {client} without type or msg_id")
+        elif (rejected := rejection(client, body)) is not None:
+            self._answer(client, msg_id, rejected)
         elif kind == "init":
             self._init(client, msg_id, raw)
         elif kind == "splitbrain_clock":

@@ -25,6 +25,7 @@ from nemeses.port import Damage, DiskTrouble, NodeState
 from nodes import kernel, panics, usage
 from nodes.kernel import CancelTimer, Core, Lie, Persist, Receive, Reply, Request, Send, SetTimer, Stored
 from nodes.liar import Liar, Way, shelled
+from nodes.request_limits import rejection
 
 _encode = msgspec.msgpack.Encoder().encode
 _encode_reply = msgspec.json.Encoder().encode
@@ -275,7 +276,11 @@ class SimNode:
         self._accept(Receive(src, message))
 
     def request(self, client: str, msg_id: int, body: dict[str, Any]) -> None:
-        self._accept(Request(client, msg_id, body))
+        rejected = rejection(client, body)
+        if rejected is None:
+            self._accept(Request(client, msg_id, body))
+        elif self.up and not self.paused:
+            self._reply(self.name, client, msg_id, rejected)
 
     def _accept(self, event: kernel.Event) -> None:
         if self._core is None:

@@ -13,6 +13,7 @@ from typing import Any, Protocol, cast
 import msgspec
 
 from nodes.kernel import MALFORMED_REQUEST, error, is_msg_id
+from nodes.request_limits import rejection
 from nodes.tcp.metrics import Metrics
 from nodes.tcp.reading import ReadingProtocol
 
@@ -135,4 +136,8 @@ class Connection(ReadingProtocol):
                 known = msg_id if type(msg_id) is int else None
                 self.answer(client, known, error(MALFORMED_REQUEST, f"malformed request: {e}"))
             return
-        self._handler.request(client, msg_id, body, self)
+        rejected = rejection(client, body)
+        if rejected is None:
+            self._handler.request(client, msg_id, body, self)
+        else:
+            self.answer(client, msg_id, rejected)

@@ -139,6 +139,12 @@ def test_malformed_lines_are_answered_where_a_client_can_be_named_and_ignored_ot
     assert len([line for line in log if line.startswith("ignored a malformed line")]) == 6
 
 
+def test_a_request_beyond_the_limits_is_rejected(node: Node) -> None:
+    node.init()
+    assert "at most 8388608" in node.request(type="write", key=1, value="v" * (8 << 20))["text"]
+    assert node.request(type="splitbrain_clock", extra=json.loads("[" * 300 + "]" * 300))["code"] == 12
+
+
 def test_a_request_before_init_and_an_init_that_makes_no_sense_are_refused(node: Node) -> None:
     assert node.request(type="read", key=1)["code"] == 14
     assert node.request(type="init", node_id="n0")["code"] == 12

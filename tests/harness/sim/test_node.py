@@ -32,6 +32,18 @@ def test_a_paused_node_answers_after_it_is_resumed():
     assert stage.heard("n1") == ["x0"]
 
 
+def test_a_request_beyond_the_limits_of_real_hosts_does_not_reach_the_core():
+    stage = Stage()
+
+    async def scene(cluster):  # noqa: ARG001
+        reply = await stage.ask("n0", "say", to="n1", text="x", extra=1 << 64)
+        assert (reply["type"], reply["code"]) == ("error", 12)
+        await stage.sleep(10)
+
+    stage.play(scene)
+    assert not stage.heard("n1")
+
+
 def test_what_reached_a_paused_node_is_handled_in_order_and_its_timers_ring_late():
     stage = Stage()
 

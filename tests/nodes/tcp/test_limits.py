@@ -59,3 +59,10 @@ def test_connections_without_the_key_wait_their_turn_at_a_guarded_port(start):
         assert "splitbrain_client_connections" in node.page("/metrics")
     assert ask(node, {"type": "echo", "echo": 1})["echo"] == 1
     assert not node.events("port_full")
+
+
+def test_a_request_that_outgrows_its_line_is_rejected(start):
+    """Each number takes five bytes in the line, and nineteen when the node writes it as JSON."""
+    client = start().connect()
+    client.socket.sendall(b'{"type":"write","key":0,"msg_id":1,"value":[%s0]}\n' % (b"1e15," * 500_000))
+    assert "at most 8388608" in client.receive().get("text", "")

@@ -1,0 +1,42 @@
+"""Each limit on a request rejects one that is just beyond it, and accepts one that is just within."""
+
+from __future__ import annotations
+
+import pytest
+
+from nodes.request_limits import BYTES_MAX, NESTED_MAX, rejection
+
+
+def nested(levels, kind=list):
+    value = 0
+    for _ in range(levels - 1):
+        value = [value] if kind is list else {"": value}
+    return value
+
+
+ROOM = BYTES_MAX - len('["c1",{"value":""}]')
+
+
+@pytest.mark.parametrize(
+    ("within", "beyond", "text"),
+    [
+        (nested(NESTED_MAX - 1), nested(NESTED_MAX), "nested more than 200 deep"),
+        (nested(NESTED_MAX - 1, dict), nested(NESTED_MAX, dict), "nested more than 200 deep"),
+        ([[]] * 1000, nested(5000), "nested more than 200 deep"),
+        ((1 << 64) - 1, 1 << 64, "an integer does not fit in 64 bits"),
+        (-(1 << 63), -(1 << 63) - 1, "an integer does not fit in 64 bits"),
+        ("v" * ROOM, "v" * (ROOM + 1), "a request of 8388609 bytes; expected at most 8388608"),
+        ("\0" * (ROOM // 6), "\0" * (ROOM // 6 + 1), "expected at most 8388608"),
+        ("\U0001f600", "\ud83d", "not JSON"),
+    ],
+    ids=["lists", "objects", "beyond the stack", "large", "negative", "size", "size as JSON", "surrogate"],
+)
+def test_a_limit(within, beyond, text):
+    assert rejection("c1", {"value": within}) is None
+    rejected = rejection("c1", {"value": beyond})
+    assert rejected["code"] == 12
+    assert text in rejected["text"]
+
+
+def test_the_name_of_the_client_counts():
+    assert "expected at most" in rejection("c" * BYTES_MAX, {"type": "read"})["text"]
