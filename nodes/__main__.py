@@ -176,7 +176,7 @@ async def _accept(
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         ended = asyncio.Event()
         fd = connection.fileno()
-        channels.append(Channel(fd, fd, node.line, ended.set, node.tracer.flush))
+        channels[:] = [Channel(fd, fd, node.line, ended.set, node.tracer.flush)]
         await ended.wait()
         connection.close()
         if node.host is not None:

@@ -9,9 +9,12 @@ import asyncio
 import os
 from collections.abc import Callable
 
+from nodes.lines import LineParser
+
 OUTPUT_MAX = 8 << 20
 """the most bytes of output that wait until the other end reads them; further lines are lost, as on a network"""
 LINE_MAX = 32 << 20
+"""longer lines of input are ignored"""
 CHUNK = 1 << 18
 
 
@@ -38,7 +41,7 @@ class Channel:
         self._on_line = on_line
         self._on_end = on_end
         self._before_flush = before_flush
-        self._partial = b""
+        self._lines = LineParser(LINE_MAX)
         self._out: list[bytes] = []
         self._out_size = 0
         self._scheduled = False
@@ -126,13 +129,11 @@ class Channel:
         if not data:
             self._end()
             return False
-        *lines, self._partial = (self._partial + data if self._partial else data).split(b"\n")
-        if len(self._partial) > LINE_MAX:
-            self._partial = b""
-        for line in lines:
+        for line in self._lines.feed(data):
             if self._closed:
                 return False
-            self._on_line(line)
+            if line is not None:
+                self._on_line(line)
         return True
 
     def _end(self) -> None:

@@ -13,11 +13,13 @@ from typing import Any, Protocol, cast
 import msgspec
 
 from nodes.kernel import MALFORMED_REQUEST, error, is_msg_id
-from nodes.request_limits import rejection
+from nodes.lines import LineParser
+from nodes.request_limits import BYTES_MAX, rejection
 from nodes.tcp.metrics import Metrics
 from nodes.tcp.reading import ReadingProtocol
 
-LINE_MAX = 8 << 20
+LINE_MAX = BYTES_MAX + (1 << 20)
+"""a longer line gets an error, and its connection is closed"""
 OUTPUT_MAX = 64 << 20
 """if more bytes than this wait until a client reads them, its connection is closed"""
 
@@ -60,7 +62,7 @@ class Connection(ReadingProtocol):
         self._handler = handler
         self._node = node
         self._transport: asyncio.Transport
-        self._partial = b""
+        self._lines = LineParser(LINE_MAX)
         self._out: list[bytes] = []
         self.name = ""
 
@@ -70,11 +72,14 @@ class Connection(ReadingProtocol):
 
     def data_received(self, data: bytes) -> None:
         self._handler.metrics.client_bytes_in += len(data)
-        *lines, self._partial = (self._partial + data if self._partial else data).split(b"\n")
-        for line in lines:
+        for line in self._lines.feed(data):
+            if line is None:
+                self.answer(
+                    self.name, None, error(MALFORMED_REQUEST, f"a line of more than {LINE_MAX} bytes")
+                )
+                self.close()
+                return
             self._line(line)
-        if len(self._partial) > LINE_MAX:
-            self._transport.abort()
 
     def connection_lost(self, exc: Exception | None) -> None:
         del exc

@@ -47,7 +47,8 @@ class GuardedConnection(Connection):
     def data_received(self, data: bytes) -> None:
         try:
             for body in self._parser.feed(data):
-                self._step(body)
+                if not self._transport.is_closing():
+                    self._step(body)
         except RefusedError as e:
             self._refuse(str(e))
         except FrameError:

@@ -8,6 +8,7 @@ from contextlib import ExitStack
 
 import pytest
 
+from nodes.tcp import clients
 from tests.nodes.tcp.test_guarded import ask
 from tests.nodes.tcp.test_node import PATIENCE_S, Node, patient
 
@@ -66,3 +67,12 @@ def test_a_request_that_outgrows_its_line_is_rejected(start):
     client = start().connect()
     client.socket.sendall(b'{"type":"write","key":0,"msg_id":1,"value":[%s0]}\n' % (b"1e15," * 500_000))
     assert "at most 8388608" in client.receive().get("text", "")
+
+
+def test_a_line_that_is_too_long_gets_an_error_and_ends_its_connection(start):
+    node = start()
+    client = node.connect()
+    client.socket.sendall(b" " * (clients.LINE_MAX + 1))
+    assert client.receive()["text"] == "a line of more than 9437184 bytes"
+    assert client.file.readline() == b""
+    assert patient(node.connect(), type="read", key=0)["code"] == 20

@@ -1,0 +1,39 @@
+"""Lines that are too long for the buffers of a channel."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+
+from nodes import channel
+from nodes.channel import Channel
+
+
+def nothing():
+    pass
+
+
+def carried(*lines):
+    """Send each line when the previous one has left, and return those that arrive."""
+
+    async def main():
+        heard = []
+        near, far = socket.socketpair()
+        with near, far:
+            sender = Channel(near.fileno(), near.fileno(), heard.append, nothing, nothing)
+            receiver = Channel(far.fileno(), far.fileno(), heard.append, nothing, nothing)
+            for line in lines:
+                sender.write(line + b"\n")
+                sender.flush()
+                receiver.drain()
+            sender.close()
+            receiver.close()
+        return heard
+
+    return asyncio.run(main())
+
+
+def test_the_end_of_a_line_that_is_too_long_is_not_taken_for_a_line(monkeypatch):
+    monkeypatch.setattr(channel, "LINE_MAX", 100)
+    monkeypatch.setattr(channel, "CHUNK", 64)
+    assert carried(b" " * 128 + b"{}", b"x" * 100, b"x" * 101, b"next") == [b"x" * 100, b"next"]
