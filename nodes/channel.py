@@ -12,7 +12,7 @@ from collections.abc import Callable
 from nodes.lines import LineParser
 
 OUTPUT_MAX = 8 << 20
-"""the most bytes of output that wait until the other end reads them; further lines are lost, as on a network"""
+"""while this many bytes of output wait until the other end reads them, further lines are lost, as on a network"""
 LINE_MAX = 32 << 20
 """longer lines of input are ignored"""
 CHUNK = 1 << 18
@@ -56,7 +56,7 @@ class Channel:
 
     def write(self, line: bytes) -> None:
         """Queue a newline-terminated line, to be written on the next event-loop iteration."""
-        if self._closed or self._out_size + len(line) > OUTPUT_MAX:
+        if self._closed or self._out_size >= OUTPUT_MAX:
             self.dropped += 1
             return
         self._out.append(line)

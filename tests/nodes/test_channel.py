@@ -37,3 +37,8 @@ def test_the_end_of_a_line_that_is_too_long_is_not_taken_for_a_line(monkeypatch)
     monkeypatch.setattr(channel, "LINE_MAX", 100)
     monkeypatch.setattr(channel, "CHUNK", 64)
     assert carried(b" " * 128 + b"{}", b"x" * 100, b"x" * 101, b"next") == [b"x" * 100, b"next"]
+
+
+def test_a_line_larger_than_the_output_buffer_is_sent(monkeypatch):
+    monkeypatch.setattr(channel, "OUTPUT_MAX", 100)
+    assert carried(b"x" * 500, b"next") == [b"x" * 500, b"next"]
