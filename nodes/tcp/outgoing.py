@@ -16,7 +16,7 @@ from typing import cast
 from nodes.tcp.frames import FrameError, FrameParser, frame
 from nodes.tcp.log import Log
 from nodes.tcp.metrics import LinkCounters
-from nodes.tcp.seal import HANDSHAKE_MAX, NONCE_BYTES, Dialler, RefusedError, Sealer
+from nodes.tcp.seal import HANDSHAKE_MAX, NONCE_BYTES, PAYLOAD_MAX, Dialler, RefusedError, Sealer
 from nodes.tcp.settings import Address
 
 QUEUE_BYTES_MAX = 8 << 20
@@ -69,6 +69,10 @@ class Outgoing:
 
     def send(self, payload: bytes) -> None:
         """Queue a message; ``flush`` sends it."""
+        if len(payload) > PAYLOAD_MAX:  # the peer would close the link, with everything behind this message
+            self._counters.lost_frames += 1
+            self._log.error("message_too_large", peer=self.peer, bytes=len(payload))
+            return
         if self._down or (self._queue and self._queue_bytes + len(payload) > QUEUE_BYTES_MAX):
             self._counters.lost_frames += 1
             return

@@ -26,7 +26,7 @@ from typing import TypeAlias, TypeVar
 
 import msgspec
 
-from nodes.tcp.frames import LENGTH, UNDECODABLE
+from nodes.tcp.frames import FRAME_MAX, LENGTH, UNDECODABLE
 
 VERSION = 1
 NONCE_BYTES = 16
@@ -38,6 +38,7 @@ HANDSHAKE_MAX = 4096
 
 _SEQUENCE = struct.Struct(">Q")
 _OVERHEAD = _SEQUENCE.size + TAG_BYTES
+PAYLOAD_MAX = FRAME_MAX - _OVERHEAD
 _MASK = (1 << WINDOW) - 1
 
 

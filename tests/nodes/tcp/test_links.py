@@ -12,6 +12,7 @@ import pytest
 
 from harness.live.ports import free_ports
 from nodes.tcp import incoming, outgoing
+from nodes.tcp.frames import FRAME_MAX
 from nodes.tcp.incoming import FORGED_MAX, InboundLinks
 from nodes.tcp.listener import PEER, Listener
 from nodes.tcp.metrics import LinkCounters, Metrics
@@ -206,6 +207,20 @@ def test_a_peer_that_does_not_read_costs_messages_and_nothing_else(monkeypatch: 
         await until(lambda: a.idle)
         say(a, b"last")
         await until(lambda: hub.heard[-1] == ("n0", b"last"))
+        await a.close()
+        hub.close()
+
+    run(main)
+
+
+def test_a_message_too_large_for_a_frame_is_lost_alone() -> None:
+    async def main() -> None:
+        hub = Hub()
+        a = link(await hub.open())
+        say(a, bytes(FRAME_MAX - 23), b"next")
+        await until(lambda: bool(hub.heard or hub.log.of("link_refused")))
+        assert hub.heard == [("n0", b"next")]
+        assert (a._counters.lost_frames, a._counters.connections) == (1, 1)
         await a.close()
         hub.close()
 
