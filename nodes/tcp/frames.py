@@ -23,17 +23,24 @@ def frame(body: bytes) -> bytes:
 class FrameParser:
     """An incremental frame parser. ``limit``, the maximum body size, may be changed between frames."""
 
-    __slots__ = ("_rest", "limit")
+    __slots__ = ("_missing", "_rest", "limit")
 
     def __init__(self, limit: int = FRAME_MAX) -> None:
-        self._rest = b""
+        self._rest = bytearray()
+        self._missing = 0
+        """how many bytes the frame in ``_rest`` still lacks, if its length is known"""
         self.limit = limit
 
     def feed(self, data: bytes) -> Iterator[bytes]:
         """Consume ``data`` and yield each completed frame body. Raises FrameError if a frame exceeds the limit."""
         if self._rest:
-            data = self._rest + data
-            self._rest = b""
+            self._rest += data
+            self._missing -= len(data)
+            if self._missing > 0:  # a frame that arrives in small pieces is not copied for each
+                return
+            data = bytes(self._rest)
+            self._rest.clear()
+        self._missing = 0
         at, size = 0, len(data)
         try:
             while size - at >= 4:
@@ -42,9 +49,11 @@ class FrameParser:
                     raise FrameError(f"a frame of {length} bytes; at most {self.limit} are taken")
                 end = at + 4 + length
                 if end > size:
+                    self._missing = end - size
                     break
                 body = data[at + 4 : end]
                 at = end
                 yield body
         finally:
-            self._rest = data[at:]
+            if at < size:
+                self._rest += data[at:]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import tracemalloc
 
 import msgspec
 import pytest
@@ -57,6 +58,17 @@ def test_a_stream_is_cut_into_the_same_frames_however_it_arrives(size: int) -> N
     cutter = FrameParser()
     found = [b for at in range(0, len(stream), size) for b in cutter.feed(stream[at : at + size])]
     assert found == bodies
+
+
+def test_a_large_frame_that_trickles_in_is_not_copied_for_each_byte() -> None:
+    parser, stream = FrameParser(), frame(bytes(1 << 20))
+    assert [*parser.feed(stream[:-100]), *parser.feed(stream[-100:-99])] == []
+    tracemalloc.start()
+    found = [body for _ in range(98) for body in parser.feed(b"\0")]
+    _, allocated = tracemalloc.get_traced_memory()
+    tracemalloc.stop()
+    assert (found, list(parser.feed(b"\0"))) == ([], [stream[4:]])
+    assert allocated < 1 << 16
 
 
 def test_a_length_beyond_the_limit_ends_the_stream() -> None:
