@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
+from typing import Annotated, Any
 
 import msgspec
 
@@ -12,6 +12,13 @@ from nodes.clock import Clock
 from nodes.host import Host
 from nodes.kernel import MALFORMED_REQUEST, NOT_SUPPORTED, Lie, error
 from nodes.startup import Settings
+
+YEAR_NS = 365 * 24 * 3600 * 10**9
+
+# Within these ranges a node's clocks fit in 64 bits, its wall clock stays after 1970, and its timers can be set.
+Offset = Annotated[int, msgspec.Meta(ge=-50 * YEAR_NS, le=100 * YEAR_NS)]
+Rate = Annotated[int, msgspec.Meta(le=10_000_000)]
+Delay = Annotated[int, msgspec.Meta(le=YEAR_NS // 1000)]
 
 
 class Init(msgspec.Struct, tag_field="type", tag="init"):
@@ -24,8 +31,8 @@ class Init(msgspec.Struct, tag_field="type", tag="init"):
 
 class SetClock(msgspec.Struct, tag_field="type", tag="splitbrain_clock"):
     msg_id: int
-    offset_ns: int | None = None
-    rate_ppm: int = 0
+    offset_ns: Offset | None = None
+    rate_ppm: Rate = 0
 
 
 def set_clock(clock: Clock, body: msgspec.Raw, changed: Callable[[], None] | None) -> dict[str, Any]:
@@ -46,7 +53,7 @@ def set_clock(clock: Clock, body: msgspec.Raw, changed: Callable[[], None] | Non
 class SetDisk(msgspec.Struct, tag_field="type", tag="splitbrain_disk"):
     msg_id: int
     refuses: str | None = None
-    delay_us: int = 0
+    delay_us: Delay = 0
 
 
 def set_disk(trouble: Trouble | None, body: msgspec.Raw, host: Host | None) -> dict[str, Any]:

@@ -76,3 +76,16 @@ def test_a_line_that_is_too_long_gets_an_error_and_ends_its_connection(start):
     assert client.receive()["text"] == "a line of more than 9437184 bytes"
     assert client.file.readline() == b""
     assert patient(node.connect(), type="read", key=0)["code"] == 20
+
+
+def test_faults_that_a_node_cannot_represent_are_rejected(start):
+    client = start("--power", system="gossip").connect()
+    for body in (
+        {"type": "splitbrain_clock", "offset_ns": (1 << 64) - 1},
+        {"type": "splitbrain_clock", "offset_ns": -(1 << 63)},
+        {"type": "splitbrain_clock", "offset_ns": 0, "rate_ppm": 1 << 63},
+        {"type": "splitbrain_disk", "refuses": "", "delay_us": 1 << 63},
+    ):
+        rejected = client.call(**body, msg_id=1)
+        assert patient(client, type="write", key=0, value=0)["type"] == "write_ok"
+        assert rejected["code"] == 12
