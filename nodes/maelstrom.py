@@ -24,12 +24,14 @@ from nodes.clock import Clock
 from nodes.control import Init, set_clock, set_disk, set_lie
 from nodes.host import Host
 from nodes.kernel import ABORT, MALFORMED_REQUEST, Receive, Reply, Request, Send, error, is_msg_id
-from nodes.request_limits import rejection
+from nodes.request_limits import NESTED_MAX, is_deeper, rejection
 from nodes.startup import CannotOpenError, Settings, open_host
 from nodes.tracing import Tracer
 
 FAILED = 70
 """the exit status of a node that cannot go on (EX_SOFTWARE)"""
+MESSAGE_NESTED_MAX = 4 * NESTED_MAX
+"""leaves room for a protocol's own levels, and is below the depth at which the log cannot be read"""
 
 
 class Envelope(msgspec.Struct, gc=False):
@@ -70,6 +72,7 @@ class MaelstromNode:
         self._message = msgspec.json.Decoder(settings.messages)
         self._body: msgspec.json.Decoder[dict[str, Any]] = msgspec.json.Decoder(dict[str, Any])
         self._encode = msgspec.json.Encoder().encode
+        self._pack = msgspec.msgpack.Encoder().encode
         self.tracer = Tracer(settings.trace, self._flush_soon)
 
     def line(self, line: bytes) -> None:
@@ -78,21 +81,31 @@ class MaelstromNode:
             envelope = self._envelope.decode(line)
             if envelope.src in self._nodes:
                 host = self.host
-                message = self._message.decode(envelope.body)
+                message = self._read_message(envelope.body)
                 if host is not None:
                     host.handle(Receive(envelope.src, message))
                 return
             body = self._body.decode(envelope.body)
             if self._settings.joins and self.host is not None and "msg_id" not in body:
                 # Client requests always have a msg_id, so this is from a peer that joined after this node started.
-                message = self._message.decode(envelope.body)
+                message = self._read_message(envelope.body)
                 self._nodes |= {envelope.src}
                 self.host.handle(Receive(envelope.src, message))
                 return
-        except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as e:
+        except (ValueError, OverflowError, RecursionError) as e:  # msgspec's errors are ValueErrors
             self._malformed(line, e)
             return
         self._client(envelope.src, body, envelope.body)
+
+    def _read_message(self, raw: msgspec.Raw) -> Any:
+        """Decode a peer's message, and check that the log could hold it: JSON allows more than msgpack."""
+        message = self._message.decode(raw)
+        self._pack(message)
+        text = bytes(raw)
+        may_be_deep = text.count(b"[") + text.count(b"{") > MESSAGE_NESTED_MAX
+        if may_be_deep and is_deeper(msgspec.json.decode(text), MESSAGE_NESTED_MAX):
+            raise ValueError(f"nested more than {MESSAGE_NESTED_MAX} deep")
+        return message
 
     def _client(self, client: str, body: dict[str, Any], raw: msgspec.Raw) -> None:
         kind, msg_id = body.get("type"), body.pop("msg_id", None)

@@ -145,6 +145,20 @@ def test_a_request_beyond_the_limits_is_rejected(node: Node) -> None:
     assert node.request(type="splitbrain_clock", extra=json.loads("[" * 300 + "]" * 300))["code"] == 12
 
 
+def test_a_message_that_the_log_could_not_hold_is_ignored(node: Node) -> None:
+    node.init(("n1", "n2"))
+    append = (
+        b'{"src":"n1","dest":"n0","body":{"type":"append_entries","term":%d,"prev_index":0,"prev_term":0,'
+    )
+    append += b'"commit":0,"entries":[[1,"c1",1,{"type":"write","key":0,"value":%s}]]}}'
+    node.say(append % (1 << 64, b"0"))
+    node.say(append % (1, b"[" * 900 + b"]" * 900))
+    node.say(append % (2, b"[" * 199 + b"]" * 199))
+    assert node.hear().items() >= {"term": 2, "ok": True, "index": 1}.items()
+    status, log = node.end()
+    assert (status, len(log)) == (0, 2)
+
+
 def test_a_request_before_init_and_an_init_that_makes_no_sense_are_refused(node: Node) -> None:
     assert node.request(type="read", key=1)["code"] == 14
     assert node.request(type="init", node_id="n0")["code"] == 12
