@@ -377,11 +377,15 @@ async def serve(config: TcpConfig, settings: Settings) -> int:
             done.set_result(status)
 
     def defect(_: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
-        """Stop the node on an unhandled exception."""
+        """Stop the node on an unhandled exception, unless it came from a connection, which is then closed."""
         found = context.get("exception")
         text = "".join(traceback.format_exception(found)).rstrip() if found is not None else ""
-        log.error("failed", reason=str(found or context["message"]), detail=text)
-        exit_with(FAILED)
+        fatal = "transport" not in context
+        log.error(
+            "failed" if fatal else "connection_failed", reason=str(found or context["message"]), detail=text
+        )
+        if fatal:
+            exit_with(FAILED)
 
     loop.set_exception_handler(defect)
     raise_descriptor_limit()

@@ -10,7 +10,7 @@ import pytest
 
 from nodes.tcp import clients
 from tests.nodes.tcp.test_guarded import ask
-from tests.nodes.tcp.test_node import PATIENCE_S, Node, patient
+from tests.nodes.tcp.test_node import PATIENCE_S, Client, Node, patient
 
 ALONE = "n0=127.0.0.1:0"
 SNAPSHOTS = ("--config", '{"log_entries_max": 2}')
@@ -26,8 +26,8 @@ def flood(stack, node, port):
 def start(tmp_path):
     with ExitStack() as stack:
 
-        def started(*arguments, system="raft"):
-            node = Node("n0", tmp_path, ALONE, *arguments, system=system)
+        def started(*arguments, system="raft", **variables):
+            node = Node("n0", tmp_path, ALONE, *arguments, system=system, **variables)
             stack.callback(node.process.wait)
             stack.callback(node.process.kill)
             assert node.ports
@@ -89,3 +89,15 @@ def test_faults_that_a_node_cannot_represent_are_rejected(start):
         rejected = client.call(**body, msg_id=1)
         assert patient(client, type="write", key=0, value=0)["type"] == "write_ok"
         assert rejected["code"] == 12
+
+
+def test_a_defect_in_a_parser_ends_only_its_connection(start, tmp_path):
+    (tmp_path / "sitecustomize.py").write_text(
+        "from nodes.tcp.seal import Acceptor\nAcceptor.challenge = lambda *_: 1 / 0\n"
+    )
+    node = start(PYTHONPATH=str(tmp_path))
+    stranger = Client(node.ports["peer"])
+    stranger.socket.sendall(bytes(4))
+    assert stranger.file.readline() == b""
+    assert patient(node.connect(), type="read", key=0)["code"] == 20
+    assert "ZeroDivisionError" in node.events("connection_failed")[0]["detail"]
