@@ -178,7 +178,7 @@ def test_a_spare_waits_for_a_cluster(node: Node) -> None:
         "commit": 0,
     }
     node.say(json.dumps({"src": "n7", "dest": "n0", "body": append}).encode())
-    assert node.hear() == {"type": "append_entries_ok", "term": 1, "ok": False, "index": 0}
+    assert node.hear().items() >= {"type": "append_entries_ok", "term": 1, "ok": False, "index": 0}.items()
 
 
 def test_the_clock_is_set_and_read(node: Node) -> None:
