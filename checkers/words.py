@@ -25,6 +25,11 @@ def seconds(time_ns: int) -> str:
     return f"{sign}{micros // 1_000_000}.{micros % 1_000_000:06d} s"
 
 
+def moment(op: Op) -> str:
+    """Format an op's time, such as ``1.234567 s``, or its index, such as ``op 7``, in a history without times."""
+    return seconds(op.time) if op.time else f"op {op.index}"
+
+
 def who(op: Op) -> str:
     """Format an op's process and node, such as ``process 3 at n1``."""
     process = f"process {op.process}"

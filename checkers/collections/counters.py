@@ -27,7 +27,7 @@ from checkers.faults import FINAL, PHASE
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
 from checkers.running import Findings, Running, conclude
-from checkers.words import canonical, identity, plural, seconds, who
+from checkers.words import canonical, identity, moment, plural, who
 
 SIGNS = {"add": 1, "increment": 1, "inc": 1, "decrement": -1, "dec": -1}
 SPAN_MAX = 1 << 22
@@ -270,7 +270,7 @@ class PnCounter(Running):
         assert done is not None
         key = "the counter" if done.key is None else f"counter {canonical(done.key).decode()}"
         adds = [add.invoke.index for add in read.maybe][:8]
-        text = f"{who(done)} read {done.value} of {key} at {seconds(done.time)}, but {why}"
+        text = f"{who(done)} read {done.value} of {key} at {moment(done)}, but {why}"
         sums = self._sums(read, [])
         over, under = done.value > read.certain + sums.high, done.value < read.certain + sums.low
         data = {"kind": "counter-overshoot" if over else "counter-undershoot"} if over or under else {}

@@ -11,7 +11,7 @@ from checkers.operations import operations, pair
 from checkers.record import Record
 from checkers.result import Anomaly, Result
 from checkers.running import KEPT_MAX, Findings, conclude
-from checkers.words import canonical, listing, seconds, who
+from checkers.words import canonical, listing, moment, who
 
 
 class Echo:
@@ -36,7 +36,7 @@ class Echo:
             if sent not in (got, _echoed(done.value)):
                 violations += 1
                 if len(wrong) < KEPT_MAX:
-                    text = f"{who(done)} sent {sent.decode()} and got {got.decode()} at {seconds(done.time)}"
+                    text = f"{who(done)} sent {sent.decode()} and got {got.decode()} at {moment(done)}"
                     wrong.append(Anomaly("wrong-echo", operation.indexes(), explanation=text))
         coverage = {"operations": checked, "anomalies": violations}
         if wrong:
@@ -77,7 +77,7 @@ class UniqueIds:
             found.room("duplicate-id")
             numbers = np.flatnonzero(codes == code).tolist()
             held = [(history[int(begin[n])].index, history[int(end[n])]) for n in numbers]
-            given = listing([f"{who(op)} at {seconds(op.time)}" for _, op in held], 4)
+            given = listing([f"{who(op)} at {moment(op)}" for _, op in held], 4)
             text = f"id {canonical(held[0][1].value).decode()} was given to {len(held)} requests: {given}"
             found.keep("duplicate-id", [i for asked, op in held for i in (asked, op.index)], text)
         if len(repeated):

@@ -54,7 +54,7 @@ from checkers.collections.kafka_log import (
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
 from checkers.running import Findings, Running, conclude
-from checkers.words import canonical, identity, listing, plural, seconds, who
+from checkers.words import canonical, identity, listing, moment, plural, who
 
 VERBS = {SEND: "sent", POLL: "polled"}
 MESSAGE_FUNCTIONS = frozenset({"send", "poll", "txn"})
@@ -301,7 +301,7 @@ class Kafka(Running):
         text = (
             f"{_describe_operation(seen)} polled message {_value(send.value)} of key "
             f"{log.key}, whose send by {who(done)} had failed "
-            f"at {seconds(done.time)}"
+            f"at {moment(done)}"
         )
         self._report("G1a", [seen, Witness(send.invoke, done)], text)
 
@@ -361,7 +361,7 @@ class Kafka(Running):
                     f"{_describe_operation(pair.then.by)} {VERBS[kind]} "
                     f"{_describe_message(pair.then.message)} at offset "
                     f"{then} next after offset {first}"
-                    + ("" if pair.prefix else f", where it was at {seconds(pair.first.by.done.time)}")
+                    + ("" if pair.prefix else f", where it was at {moment(pair.first.by.done)}")
                     + f", and left out {plural(len(skipped), 'message')}: {listing(values)}"
                 )
                 tell(f"{pair.prefix}{kind}-skip", [pair.first.by, pair.then.by], text)
@@ -389,7 +389,7 @@ class Kafka(Running):
                 )
                 text = (
                     f"message {_value(send.value)} of key {log.key} was {how} at offset {offset} to "
-                    f"{who(send.done)} at {seconds(send.done.time)} and never polled, though offset {bound} was, by "
+                    f"{who(send.done)} at {moment(send.done)} and never polled, though offset {bound} was, by "
                     f"{_describe_operation(by)}"
                 )
                 tell("lost-write", [Witness(send.invoke, send.done), by], text)
@@ -463,4 +463,4 @@ def _check_answer(invoke: Op, op: Op, found: Sequence[Message]) -> None:
 
 
 def _describe_operation(by: Witness) -> str:
-    return f"{who(by.done)} at {seconds(by.done.time)}"
+    return f"{who(by.done)} at {moment(by.done)}"

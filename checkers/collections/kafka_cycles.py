@@ -19,7 +19,7 @@ from checkers.history import Op
 from checkers.txn.cycles import search
 from checkers.txn.graph import PROCESS, WR, WW, build
 from checkers.txn.isolation import VARIANTS
-from checkers.words import seconds, who
+from checkers.words import moment, who
 
 CYCLES = tuple(kind + variant for variant in VARIANTS for kind in ("G0", "G1c"))
 OUTCOMES = {"ok": OK, "fail": FAIL, "info": INFO}
@@ -131,8 +131,8 @@ class Precedence:
         return Witness(self._operations[number].invoke, self._operations[number].done)
 
     def _describe(self, number: int) -> str:
-        operation = self._operations[number]
-        return f"{who(operation.done)} at {seconds(operation.done.time)} (op {operation.done.index})"
+        done = self._operations[number].done
+        return f"{who(done)} at {moment(done)}" + (f" (op {done.index})" if done.time else "")
 
     def _edges(self, logs: Mapping[str, Log]) -> Edges:
         edges = Edges([], [], [], [])

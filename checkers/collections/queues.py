@@ -30,7 +30,7 @@ from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
 from checkers.running import Findings, Running, conclude
 from checkers.runs.stats import error_code
-from checkers.words import canonical, identity, plural, seconds, who
+from checkers.words import canonical, identity, moment, plural, who
 
 EMPTY = ("empty", "exhausted")
 NO_SUCH_KEY = 20
@@ -178,7 +178,7 @@ class Queue(Running):
             return
         value.reported = kind
         shown = canonical(value.value).decode()
-        took = f"value {shown} came out to {who(op)} at {seconds(op.time)}"
+        took = f"value {shown} came out to {who(op)} at {moment(op)}"
         if not value.tries:
             if self.found.room("unexpected"):
                 why = "the enqueue of it had failed" if value.put is not None else "nobody had put it in"
@@ -275,16 +275,14 @@ class TotalQueue(Queue):
         assert done is not None
         assert put is not None
         end = (
-            "by the end"
-            if empty is None
-            else f"though {who(empty)} found the queue empty at {seconds(empty.time)}"
+            "by the end" if empty is None else f"though {who(empty)} found the queue empty at {moment(empty)}"
         )
         unknown = (
             f"; no more than {plural(crashed, 'value')} can have gone to dequeues of unknown outcome"
             * (bool(crashed) and self._crashed_take)
         )
         shown = canonical(value.value).decode()
-        text = f"value {shown}, acknowledged to {who(done)} at {seconds(done.time)}, never came out, {end}{unknown}"
+        text = f"value {shown}, acknowledged to {who(done)} at {moment(done)}, never came out, {end}{unknown}"
         ops = [put.index, done.index] + ([] if empty is None else [empty.index])
         found.keep("lost", ops, text, value=value.value)
 

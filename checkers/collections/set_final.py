@@ -21,7 +21,7 @@ import msgspec
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
 from checkers.running import Findings, Running, conclude
-from checkers.words import canonical, identity, seconds, who
+from checkers.words import canonical, identity, moment, who
 
 
 class _Element(msgspec.Struct, eq=False):
@@ -116,7 +116,7 @@ class FinalSet(Running):
     def _judge(each: _Set, last: tuple[Op, int, Op], found: Findings) -> int:
         invoke, begin, done = last
         there = {identity(value): value for value in done.value or ()}
-        read = f"the last read, by {who(done)} at {seconds(done.time)}"
+        read = f"the last read, by {who(done)} at {moment(done)}"
         recovered = 0
         for name, element in each.elements.items():
             if name in there:
@@ -124,7 +124,7 @@ class FinalSet(Running):
             elif element.done is not None and element.end < begin and found.room("lost"):
                 text = (
                     f"element {canonical(element.value).decode()} was acknowledged to {who(element.done)} at "
-                    f"{seconds(element.done.time)}, and is missing from {read}"
+                    f"{moment(element.done)}, and is missing from {read}"
                 )
                 ops = (element.invoke.index, element.done.index, invoke.index, done.index)
                 found.keep("lost", ops, text, element=element.value)

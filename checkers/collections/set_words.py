@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 from checkers.history import Op
 from checkers.operations import Operation
 from checkers.running import Findings
-from checkers.words import canonical, identity, listing, plural, seconds, who
+from checkers.words import canonical, identity, listing, moment, plural, who
 
 ADDS = frozenset({"add", "broadcast"})
 
@@ -44,7 +44,7 @@ class Element(NamedTuple):
         if self.known is None:
             return f"{self.name()} was seen"
         verb = "was acknowledged to" if self.known.f in ADDS else "was read by"
-        return f"{self.name()} {verb} {who(self.known)} at {seconds(self.known.time)}"
+        return f"{self.name()} {verb} {who(self.known)} at {moment(self.known)}"
 
     def witnesses(self, reads: Sequence[Operation]) -> list[int]:
         add = self.add()
@@ -69,14 +69,14 @@ def lost(found: Findings, element: Element, lacking: list[Operation], having: li
         lacking = [element.absent]
         last = element.present
         fate = describe_missing(element.absent) + (
-            f"; it was last read at {seconds(last.invoke.time)}" if last else "; no read ever had it"
+            f"; it was last read at {moment(last.invoke)}" if last else "; no read ever had it"
         )
     text = f"{element.since()}, and is {fate}{type_mismatch_hint(element.value, lacking[0])}"
     found.keep("lost", element.witnesses(lacking), text, element=element.value, **had)
 
 
 def describe_missing(read: Operation) -> str:
-    return f"missing from the read that {who(read.invoke)} invoked at {seconds(read.invoke.time)}"
+    return f"missing from the read that {who(read.invoke)} invoked at {moment(read.invoke)}"
 
 
 def type_mismatch_hint(value: Any, read: Operation) -> str:
@@ -100,7 +100,7 @@ def stale(found: Findings, element: Element) -> None:
 
 def describe_stale_read(element: Element, read: Operation) -> str:
     return (
-        f"{element.since()}, but a read that {who(read.invoke)} invoked later, at {seconds(read.invoke.time)}, did "
+        f"{element.since()}, but a read that {who(read.invoke)} invoked later, at {moment(read.invoke)}, did "
         "not have it"
     )
 
@@ -115,13 +115,13 @@ def misread(found: Findings, kind: str, element: Element, read: Operation) -> No
         text = f"{describe_stale_read(element, read)}; no removal explains it"
     elif done is not None:
         text = (
-            f"{element.name()} was removed by {who(done)} at {seconds(done.time)} and not added again, but "
-            f"a read that {who(read.invoke)} invoked later, at {seconds(read.invoke.time)}, had it"
+            f"{element.name()} was removed by {who(done)} at {moment(done)} and not added again, but "
+            f"a read that {who(read.invoke)} invoked later, at {moment(read.invoke)}, had it"
         )
     else:
         text = (
             f"{element.name()} was gone while it was being removed, and back without an add in the read of "
-            f"{who(read.invoke)} invoked at {seconds(read.invoke.time)}"
+            f"{who(read.invoke)} invoked at {moment(read.invoke)}"
         )
     ops = element.witnesses([read]) + [i for m in element.removes[-2:] for i in m.indexes()]
     found.keep(kind, ops, text, element=element.value)
@@ -136,9 +136,9 @@ def unexpected(found: Findings, element: Element) -> None:
         if add is None
         else "its add had failed"
         if add.type == "fail"
-        else f"it was added only at {seconds(add.invoke.time)}"
+        else f"it was added only at {moment(add.invoke)}"
     )
-    text = f"{element.name()} was read by {who(seen.completion)} at {seconds(seen.completion.time)}, but {reason}"
+    text = f"{element.name()} was read by {who(seen.completion)} at {moment(seen.completion)}, but {reason}"
     found.keep("unexpected", element.witnesses([seen]), text)
 
 
@@ -148,7 +148,5 @@ def duplicated(found: Findings, read: Operation) -> None:
     names = [identity(value) for value in values]
     twice = [value for at, value in enumerate(values) if names[at] in names[:at]]
     shown = listing([canonical(v).decode() for v in twice])
-    text = (
-        f"the read of {who(done)} at {seconds(done.time)} has {plural(len(twice), 'element')} twice: {shown}"
-    )
+    text = f"the read of {who(done)} at {moment(done)} has {plural(len(twice), 'element')} twice: {shown}"
     found.keep("duplicated", read.indexes(), text)

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from checkers.consistency.subsets import Subsets, Transfer
 from checkers.history import Op
 from checkers.running import Findings
-from checkers.words import listing, plural, seconds, who
+from checkers.words import listing, moment, plural, who
 
 ROUNDING = 1e-9
 """the fraction by which a fractional balance may differ from the sum of its transfers"""
@@ -136,7 +136,7 @@ class ExpectedBalances:
         )
         text = (
             f"after the last transfer, {who(read.op)} read {_shown(read.balances, differing)} at "
-            f"{seconds(read.op.time)}; expected {_shown(expected, differing)} by the acknowledged transfers; "
+            f"{moment(read.op)}; expected {_shown(expected, differing)} by the acknowledged transfers; "
             f"{unsure if self._unsure else ''}no later read agrees with them"
         )
         account = self._out_of_range(read.balances) or differing[0]
@@ -155,7 +155,7 @@ class ExpectedBalances:
             lasting = max(one.since, other.since) < min(one.begin, other.begin)
             if differing and (behind or lasting) and found.room("divergence"):
                 shown = (
-                    f"{who(r.op)} read {_shown(r.balances, differing)} at {seconds(r.op.time)}"
+                    f"{who(r.op)} read {_shown(r.balances, differing)} at {moment(r.op)}"
                     for r in (one, other)
                 )
                 blame = f"; the transfers do not lead to what {who(behind[0].op)} read" if behind else ""

@@ -13,7 +13,7 @@ from typing import Any
 from checkers.history import Op
 from checkers.result import Result
 from checkers.running import Running, conclude
-from checkers.words import canonical, seconds, who
+from checkers.words import canonical, moment, who
 
 
 class AdyaG2(Running):
@@ -46,7 +46,7 @@ class AdyaG2(Running):
         if self.found.room("G2-predicate"):
             text = (
                 f"key {key.decode()} was inserted twice although each transaction must have found it absent: by "
-                f"{who(first[1])} at {seconds(first[1].time)} and by {who(op)} at {seconds(op.time)}; "
+                f"{who(first[1])} at {moment(first[1])} and by {who(op)} at {moment(op)}; "
                 "each missed the other's insert"
             )
             ops = (first[0].index, first[1].index, invoke.index, op.index)

@@ -30,7 +30,7 @@ from checkers.faults import FINAL, PHASE
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
 from checkers.running import Running, conclude
-from checkers.words import canonical, listing, seconds, who
+from checkers.words import canonical, listing, moment, who
 
 READS = frozenset({"read", "txn"})
 ROUNDING = 1e-12
@@ -97,7 +97,7 @@ class Bank(Running):
             self._expected.read(invoke, begin, op, end, balances)
         if wrong is not None and self.found.room(wrong[0]):
             kind, text, data = wrong
-            at = f"{who(op)} read at {seconds(op.time)}"
+            at = f"{who(op)} read at {moment(op)}"
             self.found.keep(kind, (invoke.index, op.index), f"{at} {text}", **data)
 
     def _wrong(self, balances: dict[str, Any]) -> tuple[str, str, dict[str, Any]] | None:

@@ -21,7 +21,7 @@ import msgspec
 from checkers.history import Op
 from checkers.result import Result
 from checkers.running import Running, conclude
-from checkers.words import canonical, identity, seconds, who
+from checkers.words import canonical, identity, moment, who
 
 READS = frozenset({"read", "read-init"})
 
@@ -79,7 +79,7 @@ class CausalRegister(Running):
         if self.found.room(kind):
             key = "" if invoke.key is None else f"key {canonical(invoke.key).decode()}: "
             before = [] if register.last is None else [register.last.index]
-            text = f"{key}{who(op)} at {seconds(op.time)} {what}"
+            text = f"{key}{who(op)} at {moment(op)} {what}"
             self.found.keep(kind, [*before, invoke.index, op.index], text)
 
     def result(self) -> Result:

@@ -19,7 +19,7 @@ from typing import Any
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
 from checkers.running import Running, conclude
-from checkers.words import canonical, identity, listing, plural, seconds, who
+from checkers.words import canonical, identity, listing, moment, plural, who
 
 WRITES = frozenset({"write", "insert", "add"})
 SHOWN = 8
@@ -94,8 +94,8 @@ class CausalReverse(Running):
         write = key.writes[last][1]
         shown = listing([canonical(done.value).decode() for _, done in missing], SHOWN)
         text = (
-            f"{who(op)} read at {seconds(op.time)} the value {canonical(write.value).decode()}, whose write began "
-            f"at {seconds(write.time)}, but not {plural(len(missing), 'value')} acknowledged before that: {shown}"
+            f"{who(op)} read at {moment(op)} the value {canonical(write.value).decode()}, whose write began "
+            f"at {moment(write)}, but not {plural(len(missing), 'value')} acknowledged before that: {shown}"
         )
         ops = [invoke.index, op.index, write.index, *(done.index for _, done in missing[:SHOWN])]
         self.found.keep("causal-reverse", ops, text)

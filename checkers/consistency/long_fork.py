@@ -23,7 +23,7 @@ from checkers.history import MalformedHistoryError, Op
 from checkers.micro_ops import R, micro_ops, outcome
 from checkers.result import Result
 from checkers.running import Running, conclude
-from checkers.words import canonical, identity, listing, seconds, who
+from checkers.words import canonical, identity, listing, moment, who
 
 
 class _Read(NamedTuple):
@@ -123,7 +123,7 @@ class LongFork(Running):
         if self.found.room("unwritten-value"):
             why = "whose write failed" if written is not None and written[2] else "which nobody had written"
             text = (
-                f"{who(op)} read at {seconds(op.time)} of key {canonical(key).decode()} the value "
+                f"{who(op)} read at {moment(op)} of key {canonical(key).decode()} the value "
                 f"{canonical(value).decode()}, {why}"
             )
             ops = [invoke.index, op.index] + ([written[1].index] if written is not None else [])
@@ -138,7 +138,7 @@ class LongFork(Running):
 
         def saw(read: _Read, other: _Read) -> str:
             return (
-                f"{who(read.done)} at {seconds(read.done.time)} saw the write of {keys(read.seen - other.seen)} but "
+                f"{who(read.done)} at {moment(read.done)} saw the write of {keys(read.seen - other.seen)} but "
                 f"not of {keys(other.seen - read.seen)}"
             )
 

@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
 from checkers.running import Running, conclude
-from checkers.words import canonical, identity, seconds, who
+from checkers.words import canonical, identity, moment, who
 
 CHANGES = ("add", "append", "cas", "dec", "decrement", "inc", "increment", "put", "txn", "write")
 """functions that change a value and do not return it, unless the option ``fs`` lists them"""
@@ -100,8 +100,8 @@ class Monotonic(Running):
             value, invoke, op = now
             first = before[2]
             text = (
-                f"{who(op)} saw {value}{_of(key)} at {seconds(op.time)} in a {invoke.f} that began at "
-                f"{seconds(invoke.time)}, after {who(first)} had seen {before[0]} at {seconds(first.time)}"
+                f"{who(op)} saw {value}{_of(key)} at {moment(op)} in a {invoke.f} that began at "
+                f"{moment(invoke)}, after {who(first)} had seen {before[0]} at {moment(first)}"
             )
             self.found.keep(kind, (before[1].index, first.index, invoke.index, op.index), text)
 
@@ -123,8 +123,8 @@ class Monotonic(Running):
     def _before(self, at: int, then: int, key: Hashable) -> str:
         one, two = self._several[at], self._several[then]
         return (
-            f"{who(one.done)} ({seconds(one.done.time)}) saw {one.values[key]}{_of(key)}, and so was before "
-            f"{who(two.done)} ({seconds(two.done.time)}), who saw {two.values[key]}"
+            f"{who(one.done)} ({moment(one.done)}) saw {one.values[key]}{_of(key)}, and so was before "
+            f"{who(two.done)} ({moment(two.done)}), who saw {two.values[key]}"
         )
 
 

@@ -407,8 +407,8 @@ class Sessions(Running):
             return f"op {index} shows {one} before {two}"
         verb, later = VERBS[demand.rank]
         return (
-            f"process {self._sessions.process(demand.session)} {verb} {one} (by {seconds(time)}) "
-            f"and then {later} {two} (by {seconds(later_time)})"
+            f"process {self._sessions.process(demand.session)} {verb} {one}{_by(time)} "
+            f"and then {later} {two}{_by(later_time)}"
         )
 
     def result(self) -> Result:
@@ -421,3 +421,8 @@ class Sessions(Running):
         elif not self._counts["demands"]:
             unknown = "no session read or wrote a key twice"
         return conclude(self.name, self.anomalies, self.found, coverage, unknown)
+
+
+def _by(time: int) -> str:
+    """Return `` (by 1.000000 s)``, or "" in a history without times."""
+    return f" (by {seconds(time)})" if time else ""

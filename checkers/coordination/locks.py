@@ -26,7 +26,7 @@ import msgspec
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
 from checkers.running import Running, conclude
-from checkers.words import canonical, identity, seconds, who
+from checkers.words import canonical, identity, moment, who
 
 
 class Hold(msgspec.Struct):
@@ -120,7 +120,7 @@ class Lock(Running):
     def _report_overlap(self, hold: Hold, other: Hold) -> None:
         if not self._leases:
             text = (
-                f"obtained the lock though {who(other.done)} had held it since {seconds(other.done.time)} and had "
+                f"obtained the lock though {who(other.done)} had held it since {moment(other.done)} and had "
                 "not released it"
             )
             self._report("two-holders", hold.invoke, hold.done, other, text)
@@ -140,12 +140,14 @@ class Lock(Running):
             return
         earlier = lock.given.setdefault(token, hold)
         if earlier is not hold:
-            text = f"obtained token {token}, which {who(earlier.done)} had been given at {seconds(earlier.done.time)}"
+            text = (
+                f"obtained token {token}, which {who(earlier.done)} had been given at {moment(earlier.done)}"
+            )
             self._report("duplicate-token", hold.invoke, hold.done, earlier, text)
         elif before is not None and before.token is not None and token < before.token:
             text = (
-                f"obtained token {token} in an acquire begun at {seconds(hold.invoke.time)}, after "
-                f"{who(before.done)} had been given {before.token} at {seconds(before.done.time)}"
+                f"obtained token {token} in an acquire begun at {moment(hold.invoke)}, after "
+                f"{who(before.done)} had been given {before.token} at {moment(before.done)}"
             )
             self._report("token-not-monotonic", hold.invoke, hold.done, before, text)
         if lock.greatest is None or lock.greatest.token is None or token > lock.greatest.token:
@@ -157,8 +159,8 @@ class Lock(Running):
             return
         if before is not None and before.token is not None and token < before.token:
             text = (
-                f"was allowed to {hold.invoke.f} with token {token}, begun at {seconds(hold.invoke.time)}, after "
-                f"{who(before.done)} had been with token {before.token} at {seconds(before.done.time)}"
+                f"was allowed to {hold.invoke.f} with token {token}, begun at {moment(hold.invoke)}, after "
+                f"{who(before.done)} had been with token {before.token} at {moment(before.done)}"
             )
             self._report("stale-token-accepted", hold.invoke, hold.done, before, text)
         if lock.accepted is None or lock.accepted.token is None or token > lock.accepted.token:
@@ -170,7 +172,7 @@ class Lock(Running):
             ops = [invoke.index, done.index]
             if other is not None:
                 ops += [other.invoke.index, other.done.index]
-            self.found.keep(kind, ops, f"{lock}{who(done)} at {seconds(done.time)} {what}")
+            self.found.keep(kind, ops, f"{lock}{who(done)} at {moment(done)} {what}")
 
     def result(self) -> Result:
         coverage = {

@@ -45,7 +45,7 @@ import msgspec
 from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
 from checkers.running import Running, conclude
-from checkers.words import canonical, identity, seconds, who
+from checkers.words import canonical, identity, moment, who
 
 WRITES = frozenset({"put", "write", "cas", "delete", "txn"})
 
@@ -358,7 +358,7 @@ class Watch(Running):
         gap = stream.resumed and (stream.first is None or revision < stream.first)
         text = (
             f"{_describe_change(written.change, written.name)} was acknowledged at revision {revision} "
-            f"({seconds(written.op.time)}), and no event of it came, though all up to revision "
+            f"({moment(written.op)}), and no event of it came, though all up to revision "
             f"{stream.upto} should have"
         )
         if gap:
@@ -368,7 +368,7 @@ class Watch(Running):
     def _report(self, kind: str, stream: _Stream, op: Op, text: str, *others: int) -> None:
         if self.found.room(kind):
             asked = f"watch {canonical(stream.name).decode()}"
-            by = f" ({who(op)} at {seconds(op.time)})" if op.f == "watch" else ""
+            by = f" ({who(op)} at {moment(op)})" if op.f == "watch" else ""
             self.found.keep(
                 kind, [op.index, *(i for i in others if i >= 0)], f"{asked}{by}: {text}", watch=stream.name
             )

@@ -71,7 +71,7 @@ def explain(objects: Objects, model: Model, engine: Engine, position: int, budge
     return Anomaly(
         "nonlinearizable",
         indexes,
-        explanation=" ".join(sentence[0].upper() + sentence[1:] for sentence in sentences),
+        explanation="\n".join(sentence[0].upper() + sentence[1:] for sentence in sentences),
         data={
             "key": objects.key(0),
             "model": model.name,

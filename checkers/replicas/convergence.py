@@ -35,7 +35,17 @@ from checkers.result import Anomaly, Result
 from checkers.running import Running
 from checkers.runs.stats import refused
 from checkers.stepwise import SECOND, number
-from checkers.words import canonical, identities, identity, listing, plural, quantiles_ms, seconds, who
+from checkers.words import (
+    canonical,
+    identities,
+    identity,
+    listing,
+    moment,
+    plural,
+    quantiles_ms,
+    seconds,
+    who,
+)
 
 NODES_MIN = 2
 ADDS = frozenset({"add", "broadcast"})
@@ -360,7 +370,7 @@ def _divergence(key: bytes, reads: list[Operation], ordered: bool, updates: list
         nodes = groups[parts]
         at = answers[parts][0].completion
         assert at is not None
-        sentences.append(f"{', '.join(nodes)} answered {_shown(parts, ranked[0])} ({seconds(at.time)})")
+        sentences.append(f"{', '.join(nodes)} answered {_shown(parts, ranked[0])} ({moment(at)})")
     return Anomaly(
         "divergence",
         [i for read in reads for i in read.indexes()],

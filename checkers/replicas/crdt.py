@@ -34,7 +34,7 @@ from checkers.replicas.resurrections import explain_resurrections
 from checkers.result import Result
 from checkers.running import Findings, Running, conclude
 from checkers.stepwise import number
-from checkers.words import canonical, identity, seconds, who
+from checkers.words import canonical, identity, moment, who
 
 LWW = "lww-register"
 SETS = frozenset({"g-set", "or-set", "mv-register"})
@@ -208,7 +208,7 @@ class Crdt(Running):
                             [*indexes, read.invoke.index, read.done.index],
                             f"{subject}in the end {', '.join(nodes)} showed {_brief(read.done.value)} "
                             f"({who(read.invoke)}, "
-                            f"{seconds(read.done.time)}); {wrong.text}",
+                            f"{moment(read.done)}); {wrong.text}",
                             nodes=nodes,
                             **({} if key.key is None else {"key": key.key}),
                             **wrong.data,

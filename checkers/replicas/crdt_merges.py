@@ -29,7 +29,7 @@ import msgspec
 
 from checkers.collections.counters import Sums
 from checkers.history import MalformedHistoryError, Op
-from checkers.words import canonical, identity, plural, seconds, who
+from checkers.words import canonical, identity, moment, plural, who
 
 MS = 1_000_000
 
@@ -92,7 +92,7 @@ def _text(value: Any) -> str:
 def _describe(update: Update) -> str:
     """Describe an update, as in ``the add of 3 by process 1 at n0 (1.2 s)``."""
     op = update.invoke
-    return f"the {op.f} of {_text(op.value)} by {who(op)} ({seconds(op.time)})"
+    return f"the {op.f} of {_text(op.value)} by {who(op)} ({moment(op)})"
 
 
 # --- sets --------------------------------------------------------------------------------------------------
@@ -128,7 +128,7 @@ def _set(case: Case, value: Any, *, removable: bool) -> Iterator[Wrong]:
             yield Wrong(
                 "resurrected-element",
                 f"{_text(shown[element])} is in it, though {who(seen.invoke)} had removed it "
-                f"({seconds(seen.invoke.time)}), where every add of it was known",
+                f"({moment(seen.invoke)}), where every add of it was known",
                 [tried[0], seen],
                 {"element": shown[element]},
             )

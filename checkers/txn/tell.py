@@ -13,7 +13,7 @@ from checkers.txn.cycles import Cycle
 from checkers.txn.graph import CLASS_NAMES, PROCESS, RT
 from checkers.txn.kinds import Edge
 from checkers.txn.micro import Micro, indexes
-from checkers.words import seconds, who
+from checkers.words import moment, seconds, who
 
 SHOWN_MAX = 6
 """how many elements of a list are shown, from its end"""
@@ -58,21 +58,31 @@ def micro_ops(operation: Operation) -> str:
 
 
 def span(operation: Operation) -> str:
-    """Return a span of time, as in ``1.000000 s to 1.100000 s``."""
+    """Return a span of time, as in ``1.000000 s to 1.100000 s``, or ``ops 4, 9`` in a history without times."""
     done = operation.completion
-    known = done is not None and done.type == "ok"
-    until = f" to {seconds(done.time)}" if done is not None and known else ", outcome unknown"
-    if done is not None and done.type == "fail":
-        until = f", failed at {seconds(done.time)}"
-    return f"{seconds(operation.invoke.time)}{until}"
+    ended = "info" if done is None else done.type
+    if not _is_timed(operation):
+        return _ops(operation) + {"ok": "", "fail": ", failed"}.get(ended, ", outcome unknown")
+    began = seconds(operation.invoke.time)
+    if done is None or ended not in ("ok", "fail"):
+        return f"{began}, outcome unknown"
+    return f"{began}{' to' if ended == 'ok' else ', failed at'} {seconds(done.time)}"
+
+
+def _is_timed(operation: Operation) -> bool:
+    return bool((operation.completion or operation.invoke).time)
+
+
+def _ops(operation: Operation) -> str:
+    return f"ops {', '.join(str(index) for index in operation.indexes())}"
 
 
 def describe(operation: Operation) -> str:
     """Describe a transaction: ``process 3 at n1, 1.000000 s to 1.100000 s (ops 4, 9): append x 1, r y [2]``."""
     done = operation.completion
-    ops = ", ".join(str(i) for i in operation.indexes())
+    ops = f" ({_ops(operation)})" if _is_timed(operation) else ""
     where = who(done if done is not None and done.node is not None else operation.invoke)
-    return f"{where}, {span(operation)} (ops {ops}): {micro_ops(operation)}"
+    return f"{where}, {span(operation)}{ops}: {micro_ops(operation)}"
 
 
 class Reasons(Protocol):
@@ -150,9 +160,9 @@ class AnomalyBuilder:
         if cls == RT:
             done = self._micro.operation(a).completion
             assert done is not None
-            began = self._micro.operation(b).invoke.time
+            began = self._micro.operation(b).invoke
             return (
-                f"{first} was ok at {seconds(done.time)}, before {second} was invoked at {seconds(began)}",
+                f"{first} was ok at {moment(done)}, before {second} was invoked at {moment(began)}",
                 None,
             )
         return self._reasons.because(edge, first, second)

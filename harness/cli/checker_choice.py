@@ -23,7 +23,6 @@ from harness.cli import inference, run_folder
 from harness.cli.aliases import MEASURES, checker_of_model
 from harness.cli.check_request import Found, Request
 from harness.cli.histories import load
-from harness.diagnosis import untimed
 from harness.errors import UsageError, refused_file
 from harness.storage.trace_file import load_trace
 
@@ -71,8 +70,6 @@ def judge(request: Request) -> Found:
     if request.report is not None:
         command = command_of(request._replace(model=model))
         write_page(request.report, ops, results, history=request.history, command=command, trace=trace)
-    if not untimed.is_timed(ops):
-        results = [untimed.told(result) for result in results]
     return Found(
         path,
         names,

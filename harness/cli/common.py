@@ -6,6 +6,7 @@ import os
 import sys
 from collections.abc import Sequence
 from pathlib import Path
+from textwrap import indent
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -69,8 +70,7 @@ def say_results(verdict: Verdict, results: Sequence[Result], first: Sequence[str
         why = f": {result.why}" if result.why else ""
         say(f"  {result.verdict:<8}{result.checker}{why}", STYLES[result.verdict].removeprefix("bold "))
         for anomaly in result.anomalies[:EXPLANATIONS_MAX]:
-            words = anomaly.explanation.replace("\n", "\n      ")
-            say(f"    {anomaly.type}: {words}")
+            say(f"    {anomaly.type}: {indent(anomaly.explanation, '      ').lstrip()}")
             for frame in anomaly.data.get("traceback", ()) if result.checker == "startup" else ():
                 say(f"      {frame}")
         if len(result.anomalies) > EXPLANATIONS_MAX:

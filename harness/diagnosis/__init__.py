@@ -20,6 +20,6 @@
 | `conflicting_leaders` | diagnoses conflicting responses by stale or simultaneous leaders |
 | `suspected_node` | the fallback: blames the node that responded wrongly or stopped responding |
 | `leader_changes` | adds leadership changes to anomalies about lost or stale writes |
-| `untimed` | adapts anomalies of histories that have no times |
+| `untimed` | detects histories that have no times |
 | `words`, `event_words` | values, times, numbers, anomaly types and trace events as plain text |
 """

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from copy import copy
 from pathlib import Path
 from typing import Any
 
@@ -112,7 +111,7 @@ def of_history(history: History, results: Sequence[Result], trace: Path | None =
     """Return the case of a standalone history, such as one recorded by another tool."""
     is_timed = untimed.is_timed(history)
     if not is_timed:
-        history, results = _with_synthetic_times(history), [untimed.told(result) for result in results]
+        history = untimed.with_synthetic_times(history)
     return Case(
         operations=Operations(history),
         results=list(results),
@@ -122,13 +121,6 @@ def of_history(history: History, results: Sequence[Result], trace: Path | None =
         is_run=False,
         is_timed=is_timed,
     )
-
-
-def _with_synthetic_times(history: History) -> History:
-    """Return a copy of an untimed history with synthetic timestamps, one second apart."""
-    found = copy(history)
-    found.time = history.index * words.SECOND
-    return found
 
 
 def system_of(spec: Mapping[str, Any]) -> System | None:

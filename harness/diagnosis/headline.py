@@ -11,6 +11,7 @@ from collections.abc import Callable, Sequence
 
 import msgspec
 
+from checkers.requests import ENTRIES
 from checkers.result import Result
 from harness.diagnosis import words
 from harness.diagnosis.case import Case
@@ -22,7 +23,7 @@ from harness.diagnosis.outages import SILENCES
 from harness.diagnosis.severity import signs, worst_first
 from harness.diagnosis.suspected_faults import describe_fault
 from harness.diagnosis.suspicion import Suspicion
-from harness.diagnosis.words import sentence, sentences
+from harness.diagnosis.words import sentence
 
 KINDS_MAX = 3
 """The maximum number of anomaly types listed in the summary."""
@@ -123,7 +124,7 @@ def _describe_extent(result: Result, incident: Incident) -> str:
     size = _EXTENT_FORMATTERS.get((result.checker, incident.type))
     if size is not None and (text := size(result, incident)):
         return text
-    lead = incident.meaning or _first_sentence(result, incident.type) or incident.type
+    lead = incident.meaning or words.quote(incident.anomaly) or incident.type
     n = count_of_type(result, incident.type)
     # With several anomalies of this type, use the generic description instead of the first one's details.
     if n > 1:
@@ -138,15 +139,11 @@ def _describe_extent(result: Result, incident: Incident) -> str:
                 if len(kinds) == 1
                 else f"answers {of_keys} cannot be right; the first: {lead}"
             )
-    if incident.key and n == 1:
-        return f"on key {incident.key}, {lead.removeprefix(f'key {incident.key}: ')}"
+    # A checker's own words name the key, unless the anomaly is about log entries.
+    names_key = incident.quote and not incident.meaning and ENTRIES not in incident.anomaly.data
+    if incident.key and n == 1 and not names_key:
+        return f"on key {incident.key}, {lead}"
     return lead if n < 2 else f"{lead}, in {n:,} cases"
-
-
-def _first_sentence(result: Result, kind: str) -> str:
-    """Return the first sentence, without its period, of the checker's explanation of an anomaly of type ``kind``."""
-    text = next((a.explanation for a in result.anomalies if a.type == kind), "")
-    return sentences(text)[0].rstrip(".") if text.strip() else ""
 
 
 def _describe_loss(result: Result, incident: Incident) -> str:

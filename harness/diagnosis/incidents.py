@@ -86,8 +86,10 @@ class Incident(msgspec.Struct):
         return [(event.time, event.node) for event in self.events]
 
     @property
-    def explanation(self) -> list[str]:
-        return [words.sentence(part) for part in words.sentences(self.anomaly.explanation)]
+    def quote(self) -> str:
+        """Return the checker's own words as a sentence, or "" if it gave none."""
+        text = words.quote(self.anomaly)
+        return text and words.sentence(text)
 
     @property
     def when(self) -> str:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Sequence
 from itertools import pairwise
 from typing import NamedTuple
@@ -18,9 +17,6 @@ from harness.diagnosis.severity import worst_first
 from harness.diagnosis.suspicion import Evidence, Suspicion
 from harness.storage import run_directory
 
-CHARS_MAX = 300
-"""length limit for the checker's own explanation"""
-
 
 class _Step(NamedTuple):
     """A protocol violation: its anomaly, the trace events that prove it, and all anomalies of the run."""
@@ -32,6 +28,16 @@ class _Step(NamedTuple):
     @property
     def time(self) -> int:
         return self.events[-1].time
+
+    @property
+    def at(self) -> str:
+        return f"at {words.seconds(self.time)} s"
+
+    @property
+    def quote(self) -> str:
+        """Return the checker's own words."""
+        text = words.quote(self.anomaly)
+        return text and f"{text}."
 
     @property
     def nodes(self) -> list[str]:
@@ -52,7 +58,7 @@ def first_wrong_step(worst: Incident, run: Evidence) -> Suspicion | None:
         is_known = anomaly.type in _ROOT_CAUSES or (
             anomaly.type in _STANDALONE and anomaly.type == worst.type
         )
-        if events and is_known:
+        if events and is_known and anomaly.data.keys() >= _REQUIRED.get(anomaly.type, set()):
             steps.append(_Step(anomaly, sorted(events, key=lambda event: event.index), all_anomalies))
     first = min(steps, key=lambda step: step.time, default=None)
     if first is None or first.time > worst.seen:
@@ -66,15 +72,6 @@ def first_wrong_step(worst: Incident, run: Evidence) -> Suspicion | None:
     return msgspec.structs.replace(suspicion, step=event if is_wrong else None, earlier=earlier)
 
 
-def first_sentence(text: str) -> str:
-    """Return the first sentence of a checker's explanation, without request ids and with times cut to 1 ms."""
-    text = re.sub(r" \(c\d+:[^)]*\)", "", text.split(". ", 1)[0].rstrip("."))
-    text = re.sub(r"\bc\d+:\d+: (?=process)", "", text)
-    text = re.sub(r"the state of (?=\S+ is [0-9a-f]+\b)", "the checksum of the data of ", text)
-    text = re.sub(r"(\d\.\d{3})\d+ s\b", r"\1 s", text)
-    return f"{words.shorten(text, CHARS_MAX)}."
-
-
 # --- diagnosis functions ----------------------------------------------------------------------------------------
 
 
@@ -82,7 +79,7 @@ def _as_explained(defect: str) -> Callable[[_Step, Evidence], Suspicion]:
     """Return a diagnosis function that quotes the checker's explanation and gives ``defect`` as the likely bug."""
 
     def diagnose(step: _Step, run: Evidence) -> Suspicion:
-        return _suspect(step, run, first_sentence(step.anomaly.explanation), defect)
+        return _suspect(step, run, step.quote, defect)
 
     return diagnose
 
@@ -132,9 +129,12 @@ STALE_LEADER = "A leader that was replaced still answers: it does not make sure 
 def _not_durable(step: _Step, run: Evidence) -> Suspicion:
     """Diagnose a committed entry that a majority lacks: either a member lost it, or it was committed too early."""
     event = step.events[-1]
-    if "node" in step.anomaly.data or event.kind == "truncate":
-        return _as_explained("Entries that are committed are removed from a log.")(step, run)
     entry = f"entry {step.anomaly.data['index']} of the log"
+    if "node" in step.anomaly.data or event.kind == "truncate":
+        commit = step.events[0]
+        how = f"{event.node} removed {entry} {step.at}, "
+        how += f"though {commit.node} had committed it at {words.seconds(commit.time)} s."
+        return _suspect(step, run, how, "Entries that are committed are removed from a log.")
     if event.kind == "started":
         how = f"{event.node} had acknowledged {entry}, and came back from its restart without it."
         defect = "An entry is acknowledged before it is safe on disk, or dropped when the log is read again."
@@ -177,8 +177,37 @@ def _not_durable(step: _Step, run: Evidence) -> Suspicion:
     )
 
 
+def _committed_earlier_term(step: _Step, run: Evidence) -> Suspicion:
+    data = step.anomaly.data
+    term = data.get("entry_term")
+    how = (
+        f"{data['node']}, {run.leader} of {run.term(data['term'])}, counted replicas {step.at} to commit entry "
+        f"{data['index']} of {run.term(term) if term else 'an earlier term'}: a later leader may still overwrite it "
+        "(Figure 8 of the Raft paper)."
+    )
+    return _suspect(step, run, how, "A leader commits entries of earlier terms by counting their copies.")
+
+
+def _diverged(step: _Step, run: Evidence) -> Suspicion:
+    data, how = step.anomaly.data, step.quote
+    if "states" in data:
+        (first, second), (expected, found) = data["nodes"], data["states"]
+        whose = f"that of {first}" if first != second else "its own before a restart"
+        agreed = f"; they last agreed after entry {data['agreed']}" if data.get("agreed") else ""
+        how = (
+            f"After entry {data['index']} of the log, {step.at}, the checksum of the data of {second} "
+            f"was {found}, and {whose} was {expected}{agreed}."
+        )
+    return _suspect(step, run, how, "The same log leads to different data.")
+
+
 def _executed_twice(step: _Step, run: Evidence) -> Suspicion:
-    how = f"A request was retried or duplicated, and logged twice: {first_sentence(step.anomaly.explanation)}"
+    event = step.events[-1]
+    how = (
+        f"A request was retried or duplicated, and logged twice: {event.node} applied entry "
+        f"{event.data.get('index')} {step.at}, and its state changed, though an earlier entry has the "
+        "same request."
+    )
     requests = step.anomaly.data.get(ENTRIES, ())
     appends = [e for e in _own_appends(step, run) if any(entry[1] in requests for entry in e.data["entries"])]
     found = _suspect(step, run, how, "A request that is in the log twice is executed twice.")
@@ -193,7 +222,13 @@ def _own_appends(step: _Step, run: Evidence) -> list[TraceEvent]:
 
 def _voted_for_outdated(step: _Step, run: Evidence) -> Suspicion:
     """Diagnose a vote for a candidate with an outdated log, quoting where each of the two logs ends."""
-    how = " ".join(first_sentence(part) for part in step.anomaly.explanation.split(". ")[:2])
+    data, how = step.anomaly.data, step.quote
+    if (own := data.get("last_entry")) and (theirs := data.get("candidate_last_entry")):
+        how = (
+            f"{data['node']} voted in {run.term(data['term'])} {step.at} for {data['candidate']}, whose log "
+            f"ends with entry {theirs['index']} of term {theirs['term']}. Its own is more up to date: it ends with "
+            f"entry {own['index']} of term {own['term']}."
+        )
     defect = "A member votes for a candidate whose log is older than its own."
     found = _suspect(step, run, how, defect, votes=step.anomaly.data.get("term"))
     return msgspec.structs.replace(found, earlier=_own_appends(step, run)[-1:])
@@ -228,15 +263,24 @@ def _resurrected(step: _Step, _: Evidence) -> Suspicion:
     """Diagnose a set element that is present after its removal."""
     forgot = [event.node for event in step.events if event.kind == "forgot"]
     nodes = list(dict.fromkeys(forgot)) or [step.events[-1].node]
-    story = step.anomaly.explanation.partition(". ")[2]
     element = f"Element {words.shorten(words.compact(step.anomaly.data.get('element')), 40)}"
+    remove = next((e for e in step.events if e.kind == "update" and e.data.get("f") == "remove"), None)
+    how = f"{element} was removed" + (f" at {remove.node} ({words.seconds(remove.time)} s)" if remove else "")
+    if unaware := step.anomaly.data.get("unaware"):
+        how += f", and {words.listing(unaware)} never heard of that"
+    elif "returned" not in step.anomaly.data:
+        how += f", yet {words.listing(step.nodes)} still had it in the end"
+    if dropped := next((event for event in step.events if event.kind == "forgot"), None):
+        how += f"; {words.listing(nodes)} dropped the record of the remove from {words.seconds(dropped.time)} s on"
+    if returned := step.anomaly.data.get("returned"):
+        how += f", and {returned['from']} brought the element back to {returned['to']} {step.at}"
     defect = (
         "The record of a remove is dropped before every member has heard of the remove."
         if forgot
         else "A remove does not reach every member."
     )
     return Suspicion(
-        how=first_sentence(re.sub(r"^.*?: its add was undone", f"{element} was removed", story)),
+        how=f"{how}.",
         who=words.listing(nodes),
         defect=defect,
         nodes=frozenset(nodes),
@@ -283,11 +327,21 @@ def _refutation(member: str, since: int, run: Evidence) -> TraceEvent | None:
     return max(claims, key=lambda event: event.data.get("incarnation", 0), default=None)
 
 
+_REQUIRED = {
+    "CommittedIsDurable": {"index"},
+    "CurrentTermCommit": {"node", "term", "index"},
+    "LeaderCompleteness": {"node", "term", "index"},
+    "SingleVote": {"node", "term", "candidates"},
+    "live-seen-dead": {"member", "by"},
+    "stale-leader": {"node", "term", "later"},
+}
+"""The fields of ``Anomaly.data`` without which an anomaly of this type gets only the fallback diagnosis."""
+
 _ROOT_CAUSES: dict[str, Callable[[_Step, Evidence], Suspicion]] = {
     "SingleVote": _voted_twice,
     "CommittedIsDurable": _not_durable,
     "LeaderCompleteness": _incomplete_leader,
-    "CurrentTermCommit": _as_explained("A leader commits entries of earlier terms by counting their copies."),
+    "CurrentTermCommit": _committed_earlier_term,
     "CurrentTermChange": _as_explained(
         "A leader changes the members before it has committed an entry of its own term."
     ),
@@ -301,7 +355,7 @@ _ROOT_CAUSES: dict[str, Callable[[_Step, Evidence], Suspicion]] = {
         "A member raises its term though nobody can have agreed to vote for it."
     ),
     "hasty-leader": _as_explained("A new leader answers before it has committed an entry of its own term."),
-    "state-divergence": _as_explained("The same log leads to different data."),
+    "state-divergence": _diverged,
     "resurrected-element": _resurrected,
     "uncertified": _as_explained(
         "A member decides with fewer votes than a quorum: it asks for too few, or counts a vote more than once."

@@ -11,7 +11,6 @@ from harness.diagnosis.conflicting_leaders import from_leadership
 from harness.diagnosis.incidents import Incident
 from harness.diagnosis.operations import contacted_node, error_of
 from harness.diagnosis.outages import SILENCES
-from harness.diagnosis.protocol_violations import first_sentence
 from harness.diagnosis.roles import LOOKS
 from harness.diagnosis.suspicion import Evidence, Suspicion
 from harness.diagnosis.wrong_responses import REPEATED
@@ -33,11 +32,11 @@ def fallback_suspicion(incident: Incident, run: Evidence, *, is_first: bool = Fa
         return _diagnose_outage(incident, run)
     moment = min(incident.damaged if incident.lacking else incident.seen, run.roles.end - 1)
     if not incident.answered:
-        if not (incident.marks and incident.explanation):
+        if not incident.marks:
             return Suspicion()
         last = max(incident.marks)[1]
         guilty = sorted({node for _, node in incident.marks}) if incident.type == "disagreement" else [last]
-        how = f"{first_sentence(incident.explanation[0])}{_term_regression(incident, run)}"
+        how = f"{incident.quote}{_term_regression(incident, run)}".lstrip()
         return Suspicion(
             how=how, who=run.suspects(guilty, moment), nodes=frozenset(guilty), earlier=incident.events
         )
@@ -47,12 +46,10 @@ def fallback_suspicion(incident: Incident, run: Evidence, *, is_first: bool = Fa
         return _diagnose_loss(incident, run, who, rival, is_first=is_first)
     if incident.wrong is None:
         found = from_leadership(incident, run) or Suspicion(how=f"It was seen at {who}{rival}.")
-        evidence = [
-            first_sentence(part) for part in incident.explanation[:1] if "cycle" not in incident.anomaly.data
-        ]
-        return msgspec.structs.replace(
-            found, how=" ".join([*evidence, found.how]), decisive=frozenset(incident.ops)
-        )
+        # The explanation of a cycle is too long to quote, and the report draws it.
+        evidence = "" if "cycle" in incident.anomaly.data else incident.quote
+        how = f"{evidence} {found.how}".lstrip()
+        return msgspec.structs.replace(found, how=how, decisive=frozenset(incident.ops))
     nodes = frozenset(incident.answered)
     if incident.type in _MISREAD_DIAGNOSES and incident.written:
         led, taker = run.roles.leader(incident.start), words.listing(incident.written)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import re
+import textwrap
 from collections.abc import Mapping
 from typing import Any
 
@@ -10,8 +10,10 @@ import msgspec
 
 import nemeses.words
 from checkers.history import Op
+from checkers.result import Anomaly
 
 SECOND = 1_000_000_000
+QUOTE_MAX = 400
 
 # Re-exported so that reports and fault descriptions format counts, lists and durations alike.
 count, listing, duration = nemeses.words.count, nemeses.words.listing, nemeses.words.duration
@@ -303,13 +305,11 @@ def figure(v: Any) -> str:
     return "none" if v == [] else shorten(value("", v), 160)
 
 
-# a sentence ends before a space and a capital letter or a number: "ended at 3.9 s. And 17 had ..."
-_SENTENCE = re.compile(r"(?<=[.!?]) +(?=[A-Z0-9])")
-
-
-def sentences(text: str) -> list[str]:
-    """Split text into sentences without changing capitalization or punctuation."""
-    return [part for line in text.splitlines() for part in _SENTENCE.split(line.strip()) if part]
+def quote(anomaly: Anomaly) -> str:
+    """Return the checker's own words on one line, without a final period, and cut to ``QUOTE_MAX`` characters."""
+    return textwrap.shorten(
+        anomaly.summary or anomaly.explanation, QUOTE_MAX, placeholder=" \u2026"
+    ).removesuffix(".")
 
 
 def sentence(text: str) -> str:

@@ -17,7 +17,7 @@ from harness.diagnosis import words
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.incidents import MISREADS, UNDATED, Incident
 from harness.diagnosis.operations import Operation, answered_by, end_time, steps_on
-from harness.diagnosis.protocol_violations import STALE_LEADER, first_sentence
+from harness.diagnosis.protocol_violations import STALE_LEADER
 from harness.diagnosis.roles import LOOKS
 from harness.diagnosis.suspicion import Evidence, Suspicion
 from harness.storage import run_directory
@@ -102,7 +102,7 @@ def _clock_offset(write: Operation, clocks: Sequence[Fault]) -> int:
 
 def _diagnose_balances(incident: Incident, run: Evidence) -> Suspicion:
     """Diagnose wrong final balances. Suspect the leaders that went down, not the node that served the read."""
-    how = " ".join(first_sentence(part) for part in incident.explanation[:2])
+    how = incident.quote
     restarted = [node for node in run.roles.lanes if run.was_down(node, 0, incident.seen)]
     if not restarted:
         return Suspicion(
@@ -126,7 +126,7 @@ def _diagnose_counter(incident: Incident, run: Evidence) -> Suspicion:
     """Diagnose a wrong counter value. The node that served the read is not blamed, as the error may be another
     node's.
     """
-    how = first_sentence(incident.explanation[0]) if incident.explanation else ""
+    how = incident.quote
     extra = _unrequested_update(run)
     if extra is None or extra.time > incident.seen:
         return Suspicion(how=how, defect="An update is lost, applied late, or counted more than once.")

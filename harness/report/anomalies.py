@@ -24,6 +24,8 @@ class Card(msgspec.Struct):
     """An anomaly with the table, the timeline and the diagram that display it."""
 
     incident: Incident
+    explanation: list[str]
+    """the lines of the checker's explanation"""
     rows: list[Row]
     rows_left_out: int
     bands: list[Band]
@@ -47,7 +49,8 @@ def card(incident: Incident, faults: Sequence[Fault]) -> Card:
     data = _details(
         incident.anomaly, exclude=("traceback",) if frames else () if drawn is None else ("cycle",)
     )
-    return Card(incident, shown, left_out, bands, ticks, is_compressed, data, drawn, frames)
+    lines = [words.sentence(line) for line in incident.anomaly.explanation.splitlines() if line]
+    return Card(incident, lines, shown, left_out, bands, ticks, is_compressed, data, drawn, frames)
 
 
 def by_relevance(faults: Sequence[Fault]) -> list[Fault]:

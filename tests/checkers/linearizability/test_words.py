@@ -96,12 +96,12 @@ def test_the_explanation_names_key_operations_nodes_times_and_the_reason():
     assert anomaly.data["kind"] == "stale read"
     assert anomaly.op_indexes == [0, 1, 2, 3, 6, 7]
     assert anomaly.explanation == (
-        "Process 2 wrote 12 to key 2 at n0, from 3.800 s to 3.900 s, and this was acknowledged. "
-        "Process 3 wrote 17 to key 2 at n1, from 4.200 s to 4.213 s, and this was acknowledged. "
-        "Process 8 read key 2 at n4, from 4.300 s to 4.304 s, and got 12. "
-        "By then key 2 can only have been 17, and nothing under way explains the answer. "
-        "12 was written only once, and process 3's write of 17 had replaced it. "
-        "No order of these operations that respects real time fits a cas-register. "
+        "Process 2 wrote 12 to key 2 at n0, from 3.800 s to 3.900 s, and this was acknowledged.\n"
+        "Process 3 wrote 17 to key 2 at n1, from 4.200 s to 4.213 s, and this was acknowledged.\n"
+        "Process 8 read key 2 at n4, from 4.300 s to 4.304 s, and got 12.\n"
+        "By then key 2 can only have been 17, and nothing under way explains the answer.\n"
+        "12 was written only once, and process 3's write of 17 had replaced it.\n"
+        "No order of these operations that respects real time fits a cas-register.\n"
         "So 12 was out of date when it was returned."
     )
 
@@ -127,10 +127,10 @@ def test_a_write_that_failed_later_is_no_reason():
 @pytest.mark.parametrize(
     ("wrote", "read", "end"),
     [
-        (1, 0, " If it was there from the beginning, the option initial=0 says so."),
-        (1, "1", " The number 1 is another value."),
-        ("1", 1, ' The text "1" is another value.'),
-        (1, 1.0, " The whole number 1 is another value."),
+        (1, 0, "\nIf it was there from the beginning, the option initial=0 says so."),
+        (1, "1", "\nThe number 1 is another value."),
+        ("1", 1, '\nThe text "1" is another value.'),
+        (1, 1.0, "\nThe whole number 1 is another value."),
         (1, 2, "fits a cas-register."),
     ],
 )

@@ -179,12 +179,15 @@ def test_a_checker_that_judged_nobody_is_not_named_as_a_judge(tmp_path):
     assert "were judged by register, and" in " ".join(Text(run_report(tmp_path).read_text("utf-8")).text)
 
 
-@pytest.mark.parametrize("said", ["key 7: after op 3 the value was gone", "after op 3 the value was gone"])
-def test_a_key_is_named_once_and_in_the_middle_of_a_sentence(tmp_path, said):
+@pytest.mark.parametrize(
+    ("explanation", "line"),
+    [("key 7: the value was gone", "Key 7: the value was gone."), ("", "On key 7, gone.")],
+)
+def test_a_key_is_named_once(tmp_path, explanation, line):
     run = Run()
     ops = run.does(1 * S, 2 * S, "n0", "write", 1)
-    first = run.write(tmp_path, invalid("mine", Anomaly("gone", ops, explanation=said, data={"key": 7})))
-    assert "On key 7, after op 3 the value was gone." in first
+    found = Anomaly("gone", ops, explanation=explanation, data={"key": 7})
+    assert line in run.write(tmp_path, invalid("mine", found))
 
 
 def test_faults_that_missed_their_aim_are_told_in_one_line(tmp_path):

@@ -91,12 +91,12 @@ def test_what_another_nemesis_did_is_named(tmp_path):
     assert text[text.index("Nemesis, not drawn") + 1] == "kill and start-partition"
 
 
-def test_moments_of_a_history_without_times_are_left_out(tmp_path):
+def test_moments_of_a_history_without_times_are_op_indexes(tmp_path):
     lines = [(0, "invoke", "add", 1), (0, "ok", "add", 1), (1, "invoke", "read", None), (1, "ok", "read", [])]
     found = made([*lines, (1, "invoke", "read", None), (1, "ok", "read", [])])
     text = report(tmp_path, found, [check(found, checker="set-full")]).text
     told = next(line for line in text if line.startswith("Element 1"))
-    assert "was acknowledged to process 0, and is missing from the read" in told
+    assert "was acknowledged to process 0 at op 1, and is missing from the read" in told
     assert "0.000000" not in told
 
 

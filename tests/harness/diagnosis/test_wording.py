@@ -1,0 +1,185 @@
+"""A diagnosis depends on the fields of results, never on their wording, and tolerates fields that are missing."""
+
+from __future__ import annotations
+
+import ast
+import shutil
+from collections.abc import Callable, Iterator
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import pytest
+from msgspec.structs import replace
+
+from checkers import registry, selftest
+from checkers.columns import columnar
+from checkers.result import NOT_CHECKED, Anomaly, Result
+from harness.diagnosis.case import Case, of_history, of_run
+from harness.diagnosis.findings import findings
+from harness.diagnosis.headline import Headline, headline
+from harness.diagnosis.verdict_summary import judged
+from harness.planning.spec import RunSpec
+from harness.report import run_report
+from harness.running.run import execute
+from harness.storage import run_directory
+from tests.harness.diagnosis.test_headline import Run
+from tests.harness.report.reader import Text
+
+ROOT = Path(__file__).parents[3]
+EARLIER = Path(__file__).parent / "earlier"
+OTHER = "lorem ipsum. Dolor: n9 at 7.000000 s"
+
+PLANTED: dict[str, dict[str, Any]] = {
+    "raft": {"bug": "acknowledges-before-sync", "nemesis": ["power-loss:all"], "nodes": 3},
+    "gossip": {"bug": "counts-twice", "workload": "pn-counter", "nemesis": ["link:duplication"], "nodes": 3},
+    "bft": {"bug": "short-quorum", "nemesis": ["partition"], "nodes": 4},
+    "fleet": {"bug": "own-clock", "workload": "tasks", "nemesis": ["clock"], "nodes": 3},
+}
+
+
+pairs = cache(selftest.cases)
+
+
+def summary(case: Case) -> Headline:
+    found = headline(case, findings(case, []))
+    assert found is not None
+    return found
+
+
+def diagnosis(case: Case) -> tuple[object, ...]:
+    """Return all of the summary but the lines that may quote a checker."""
+    found = summary(case)
+    return found.promise, found.cause, found.caveat, found.effect, replace(found.suspicion, how="")
+
+
+def changed(case: Case, change: Callable[[Anomaly], Anomaly], **fields: Any) -> Case:
+    results = [replace(r, anomalies=[change(a) for a in r.anomalies], **fields) for r in case.results]
+    return replace(case, results=results)
+
+
+def reworded(case: Case, text: str) -> Case:
+    return changed(case, lambda a: replace(a, explanation=text, summary=a.summary and text), why=text)
+
+
+def rejected(checker: str, directory: Path) -> Iterator[Case]:
+    """Yield the checker's result for each invalid record of its self-test."""
+    for pair in pairs(checker):
+        record = selftest.records(pair)[1]
+        result = registry.create(checker).check(record)
+        if result.verdict == "invalid":
+            trace = directory / "trace.jsonl"
+            trace.write_bytes(msgspec.json.Encoder().encode_lines(record.trace))
+            yield of_history(columnar(record.history), [result], trace)
+
+
+@pytest.mark.parametrize("system", PLANTED)
+def test_a_planted_bug_gets_the_same_diagnosis_in_other_words(tmp_path, system):
+    spec = RunSpec(system=system, time_limit=2, interval=0.5, quiet=1, rate=40, **PLANTED[system])
+    for seed in range(1, 20):
+        (directory := tmp_path / str(seed)).mkdir()
+        if execute(replace(spec, seed=seed), directory, report=False).verdict == "invalid":
+            break
+    case = of_run(run_directory.read(directory))
+    assert summary(case).suspicion.who
+    assert diagnosis(reworded(case, OTHER)) == diagnosis(reworded(case, "")) == diagnosis(case)
+
+
+@pytest.mark.parametrize("checker", registry.BUILT_IN)
+def test_every_type_of_anomaly_gets_the_same_diagnosis_in_other_words(tmp_path, checker):
+    for case in rejected(checker, tmp_path):
+        assert diagnosis(reworded(case, OTHER)) == diagnosis(reworded(case, "")) == diagnosis(case)
+        bare = changed(case, lambda anomaly: replace(anomaly, data={}, summary=""))
+        assert summary(bare).lines()
+
+
+def test_a_checker_that_checked_nothing_is_recognized_by_its_reason():
+    results = [Result("valid", "mine", why=OTHER, reason=NOT_CHECKED), Result("valid", "set", why=OTHER)]
+    assert "judged by set, and" in judged(of_history(columnar(Run().ops), results), [])
+
+
+@pytest.mark.parametrize(
+    ("anomaly", "how", "suspect", "defect"),
+    [
+        (
+            "CurrentTermCommit",
+            "to commit entry 1 of an earlier term",
+            "n1",
+            "commits entries of earlier terms",
+        ),
+        ("ElectionRestriction", "for n2, whose log ends with entry 0 of term 0", "n1", "whose log is older"),
+        ("state-divergence", "the state of n1 is 78", "n0 and n1", "leads to different data"),
+        (
+            "resurrected-element",
+            "was removed at n4 (15.977 s), yet n0",
+            "n4",
+            "record of a remove is dropped",
+        ),
+    ],
+)
+def test_results_of_the_last_release_get_a_report(tmp_path, anomaly, how, suspect, defect):
+    shutil.copytree(EARLIER / anomaly, tmp_path, dirs_exist_ok=True)
+    found = summary(of_run(run_directory.read(tmp_path))).suspicion
+    assert how in found.how
+    assert found.who.startswith(suspect)
+    assert defect in found.defect
+    assert found.defect in Text(run_report(tmp_path).read_text("utf-8")).text
+
+
+@pytest.mark.parametrize(
+    ("checker", "anomaly", "how"),
+    [
+        ("raft-invariants", "CurrentTermCommit", "to commit entry 1 of term 1"),
+        (
+            "raft-invariants",
+            "ElectionRestriction",
+            "entry 0 of term 0. Its own is more up to date: it ends with entry 1",
+        ),
+        (
+            "state-divergence",
+            "state-divergence",
+            "n1 was 78, and that of n0 was 77; they last agreed after entry 1",
+        ),
+    ],
+)
+def test_the_details_of_a_violation_come_from_its_fields(tmp_path, checker, anomaly, how):
+    case = next(c for c in rejected(checker, tmp_path) if c.results[0].anomalies[0].type == anomaly)
+    assert how in summary(reworded(case, OTHER)).suspicion.how
+
+
+def test_a_history_without_times_is_explained_without_times():
+    """Checkers that are about time are exempt."""
+    for checker in registry.BUILT_IN.keys() - {"bite", "leases", "tasks"}:
+        for pair in pairs(checker):
+            record = selftest.records(pair)[1]
+            if not record.trace:
+                untimed = replace(record, history=[replace(op, time=0) for op in record.history])
+                assert "0.000000" not in str(registry.create(checker).check(untimed).anomalies), checker
+
+
+TEXTS = ("explanation", "why")
+PARSERS = {"startswith", "endswith", "split", "rsplit", "partition", "rpartition", "replace", "find", "index"}
+PATTERNS = {"match", "fullmatch", "search", "sub", "findall", "finditer", "split"}
+
+
+def parsed(node: ast.AST) -> list[ast.expr]:
+    """Return the expressions whose text ``node`` takes apart or searches."""
+    match node:
+        case ast.Call(func=ast.Attribute(value=owner, attr=name), args=arguments):
+            return [owner] * (name in PARSERS) + arguments * (name in PATTERNS)
+        case ast.Compare(ops=[ast.In() | ast.NotIn()], comparators=searched):
+            return searched
+    return []
+
+
+def test_no_code_of_the_harness_parses_what_a_checker_wrote():
+    found = [
+        f"{path.relative_to(ROOT)}:{text.lineno}"
+        for path in sorted((ROOT / "harness").rglob("*.py"))
+        if any(f".{name}" in path.read_text("utf-8") for name in TEXTS)
+        for node in ast.walk(ast.parse(path.read_bytes()))
+        for text in parsed(node)
+        if isinstance(text, ast.Attribute) and text.attr in TEXTS
+    ]
+    assert found == []
