@@ -13,7 +13,10 @@ from nodes.sessions import LASTS_MS
 Count = Annotated[int, msgspec.Meta(ge=1)]
 Millis = Annotated[int, msgspec.Meta(ge=1, le=3_600_000)]
 
-
+MS = 1_000_000
+"""a millisecond in ns"""
+LONG_AGO = -(1 << 62)
+"""the time, in ns, of something that has not happened"""
 SLOW_MS = 100
 """if a broadcast takes at least this long, ``tuned`` chooses only short time-outs: elections would take too long"""
 

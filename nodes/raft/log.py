@@ -68,6 +68,25 @@ class Log:
             end = max(at + 1, bisect_right(self._ends, self._ends[at - 1] + size, at, end))
         return tuple(self._entries[at:end])
 
+    def match_below(self, prev: int, commit: int) -> int:
+        """Return the index from which a leader should retry after a mismatch at ``prev``.
+
+        It skips the whole conflicting term, but no entry up to ``commit``.
+        """
+        if prev > self.last_index:
+            return self.last_index
+        conflict = self.term_at(prev)
+        while prev > commit and self.term_at(prev) == conflict:
+            prev -= 1
+        return prev
+
+    def records_before(self, index: int, size: int) -> tuple[RaftRecord, ...]:
+        """Return records with the last entries up to ``index`` that fit into ``size`` bytes; () if none does."""
+        first = self.first_within(size, index) if self.start < index else index
+        if first == index:
+            return ()
+        return Beginning(first, self.term_at(first)), Entries(first + 1, self.slice(first + 1, index - first))
+
     def extend(self, entries: Sequence[Entry]) -> None:
         ends, end = self._ends, self._ends[-1]
         for entry in entries:

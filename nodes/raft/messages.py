@@ -197,11 +197,12 @@ class PendingRead(msgspec.Struct, frozen=True, gc=False):
 
 
 class HardState(Record, frozen=True, tag="hard", gc=False):
-    """Raft's persistent ``currentTerm`` and ``votedFor``, plus the protocol version that all members support."""
+    """Raft's persistent ``currentTerm`` and ``votedFor``, plus the protocol version."""
 
     term: int
     vote: str | None
     edition: int = 0
+    """the protocol version in use: the members have reported that they support it (``EDITION``)"""
     fresh: bool = False
     """whether ``edition`` is still 0 although this node has supported version 1 ever since its disk was empty"""
 

@@ -1,7 +1,8 @@
 """Chunked snapshots of the state machine and client sessions (Raft paper section 7, thesis chapter 5).
 
 Chunks are ``Snapshot`` records numbered from 1. The first holds the scalar fields, the rest hold the tables. The
-same format is written to disk and sent to lagging followers.
+same format is written to disk and sent to lagging followers, one chunk at a time, so the node keeps serving. Waiting
+for each chunk to become durable provides backpressure. A follower gets a fresh snapshot, not the one on disk.
 """
 
 from __future__ import annotations
@@ -12,8 +13,9 @@ import msgspec
 
 from nodes.kv import KeyValue
 from nodes.machine import Machine
+from nodes.raft.config import RaftConfig
 from nodes.raft.configurations import Configuration
-from nodes.raft.messages import Snapshot
+from nodes.raft.messages import InstallSnapshot, Snapshot, SnapshotArrived
 from nodes.sessions import Sessions
 from nodes.tables import Image, read
 
@@ -25,7 +27,7 @@ _decode_text = msgspec.json.Decoder(tuple[list[Any], dict[str, tuple[int, dict[s
 class Outgoing:
     """A point-in-time snapshot that is encoded chunk by chunk while the state machine keeps running."""
 
-    __slots__ = ("_figures", "_image", "_members", "bytes", "index", "piece", "repeated", "since_ns", "term")
+    __slots__ = ("_figures", "_image", "_members", "bytes", "index", "piece", "term")
 
     def __init__(
         self, index: int, term: int, members: Configuration | None, machine: Machine, sessions: Sessions
@@ -38,10 +40,6 @@ class Outgoing:
         self.piece: Snapshot | None = None
         """the piece that was made last; None before the first one"""
         self.bytes = 0
-        self.since_ns = 0
-        """when the latest piece was sent to the follower"""
-        self.repeated = False
-        """whether that piece was sent again, as its acknowledgement was overdue"""
 
     @property
     def done(self) -> bool:
@@ -56,7 +54,6 @@ class Outgoing:
             state = self._image.take(size)
             self.piece = Snapshot(self.index, self.term, state, number=self.piece.number + 1)
         self.bytes += len(self.piece.state)
-        self.repeated = False
         return self.piece
 
     def close(self) -> None:
@@ -69,11 +66,9 @@ class Incoming:
     The chunks are loaded into ``machine``, which must be empty. ``number`` identifies the last chunk loaded.
     """
 
-    __slots__ = ("bytes", "index", "leader_term", "machine", "members", "number", "sessions", "term")
+    __slots__ = ("bytes", "index", "machine", "members", "number", "sessions", "term")
 
-    def __init__(self, first: Snapshot, machine: Machine, session_ms: int, leader_term: int = 0) -> None:
-        self.leader_term = leader_term
-        """the term of the leader that sends it. Two leaders may cut the same state into different chunks"""
+    def __init__(self, first: Snapshot, machine: Machine, session_ms: int) -> None:
         self.index, self.term, self.number, self.members = (
             first.index,
             first.term,
@@ -101,3 +96,112 @@ class Incoming:
         self.number += 1
         self.bytes += len(piece.state)
         return True
+
+
+class Transfer:
+    """A snapshot on its way from a leader to one follower. One chunk is in flight at a time."""
+
+    __slots__ = ("_number", "_outgoing", "_repeated", "_size", "index", "sent_ns")
+
+    def __init__(self, outgoing: Outgoing, size: int) -> None:
+        self._outgoing, self._size = outgoing, size
+        self.index = outgoing.index
+        self.sent_ns = self._number = 0
+        """when the chunk in flight was last sent, and its number"""
+        self._repeated = False
+
+    @property
+    def bytes(self) -> int:
+        return self._outgoing.bytes
+
+    def advance(self, term: int, now_ns: int) -> InstallSnapshot:
+        """Return the message with the next chunk."""
+        piece = self._outgoing.take(self._size)
+        self.sent_ns, self._number, self._repeated = now_ns, piece.number, False
+        return InstallSnapshot(term, piece, self._outgoing.done)
+
+    def repeat(self, term: int, now_ns: int) -> InstallSnapshot:
+        """Return the message with the chunk in flight again."""
+        assert self._outgoing.piece is not None
+        self.sent_ns, self._repeated = now_ns, True
+        return InstallSnapshot(term, self._outgoing.piece, self._outgoing.done)
+
+    def has_arrived(self, m: SnapshotArrived) -> bool:
+        """Return whether the follower has the chunk in flight, and waits for another."""
+        return m.index == self.index and m.number >= self._number and not self._outgoing.done
+
+    def is_lost(self, m: SnapshotArrived) -> bool:
+        """Return whether the follower lacks chunks that it had acknowledged.
+
+        Until the chunk in flight has been repeated, a low number above 0 is more likely a late acknowledgement.
+        """
+        return m.index == self.index and m.number < self._number - 1 and (self._repeated or not m.number)
+
+    def close(self) -> None:
+        self._outgoing.close()
+
+
+class Snapshots:
+    """The snapshots on a node's disk: the last one, and the one being written, its own or a leader's."""
+
+    __slots__ = ("_leader_term", "_log_bytes", "bytes", "incoming", "index", "saving", "token")
+
+    def __init__(self) -> None:
+        self.index = self._log_bytes = self.bytes = 0
+        """of the last snapshot: its last index, the log's cumulative size at that index, and its own size"""
+        self.saving: Outgoing | None = None
+        self.token = 0
+        """the last write of ``saving``"""
+        self.incoming: Incoming | None = None
+        self._leader_term = 0
+        """the term of the leader that sends ``incoming``. Two leaders may cut the same state into different chunks"""
+
+    def is_due(self, commit: int, log_bytes: int, config: RaftConfig) -> bool:
+        """Return whether the log, of cumulative size ``log_bytes`` at ``commit``, justifies a snapshot (5.1.3)."""
+        if self.saving is not None or (self.incoming is not None and self.incoming.index > commit):
+            return False
+        written = log_bytes - self._log_bytes
+        many = commit - self.index >= config.log_entries_max
+        return (many or written >= config.log_bytes_max) and written >= self.bytes // 2
+
+    def begin(self, outgoing: Outgoing, commit: int, log_bytes: int) -> None:
+        """Begin to save this node's own state, and abandon any snapshot from a leader."""
+        self.saving, self.incoming = outgoing, None
+        self.index, self._log_bytes = commit, log_bytes
+
+    def finish(self, saved: Outgoing) -> None:
+        saved.close()
+        self.saving, self.bytes = None, saved.bytes
+
+    def restored(self, state: Incoming, log_bytes: int) -> None:
+        self.index, self._log_bytes, self.bytes = state.index, log_bytes, state.bytes
+
+    def begins_with(self, piece: Snapshot, term: int) -> bool:
+        """Return whether this chunk begins a new snapshot. A late copy of a first chunk does not."""
+        held = self._from(term)
+        return piece.number <= 1 and (held is None or piece.index > held.index)
+
+    def receive(self, incoming: Incoming, term: int) -> None:
+        """Begin to receive a snapshot from the leader of ``term``, and abandon any other."""
+        if self.saving is not None:
+            self.saving.close()
+        self.saving, self.incoming, self._leader_term = None, incoming, term
+
+    def add(self, piece: Snapshot, term: int) -> bool:
+        """Load a later chunk. Return False if it is out of sequence."""
+        held = self._from(term)
+        return held is not None and held.take(piece)
+
+    def chunks_of(self, term: int, index: int) -> int:
+        """Return how many chunks of the snapshot at ``index`` have arrived from the leader of ``term``."""
+        held = self._from(term)
+        return held.number if held is not None and held.index == index else 0
+
+    def received(self) -> Incoming:
+        """Remove and return the incoming snapshot, whose last chunk has arrived."""
+        state, self.incoming = self.incoming, None
+        assert state is not None
+        return state
+
+    def _from(self, term: int) -> Incoming | None:
+        return self.incoming if term == self._leader_term else None

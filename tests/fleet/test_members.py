@@ -54,7 +54,7 @@ def test_a_lease_given_in_the_moment_of_a_snapshot_is_the_same_after_a_restart()
     before = member.core.machine.digest
     for command in ("kill n0", "restart n0", "timer n0 election", "settle"):
         conversation.do(command)
-    assert 1 < member.core.saved_index < member.core.commit
+    assert 1 < member.core.snapshots.index < member.core.commit
     assert member.core.machine.digest == before
 
 

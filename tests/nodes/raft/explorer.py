@@ -12,7 +12,6 @@ state and the event. States are deduplicated by their canonical encoding.
 from __future__ import annotations
 
 import copy
-from collections import deque
 from dataclasses import dataclass, field
 
 from nodes.kernel import Now, Persist, Receive, Send, Start, Stored, Timer
@@ -41,13 +40,8 @@ def _clone(core: Raft) -> Raft:
     new.log = Log()
     new.log.extend(core.log[i] for i in range(1, core.log.last_index + 1))
     new.votes = set(core.votes)
-    for name in ("next", "match", "match_at_tick", "pending"):
-        setattr(new, name, dict(getattr(core, name)))
-    new.sessions = copy.deepcopy(core.sessions)
-    new.unstored = deque(core.unstored)
-    new.rounds = copy.deepcopy(core.rounds)
-    new.forwarded = dict(core.forwarded)
-    new.reads, new.next_reads = list(core.reads), list(core.next_reads)
+    for part in ("followers", "own", "hand_over", "rounds", "reads", "sessions", "pending", "forwarded"):
+        setattr(new, part, copy.deepcopy(getattr(core, part)))
     new._receivers = {kind: getattr(new, method.__name__) for kind, method in core._receivers.items()}
     return new
 
@@ -58,8 +52,7 @@ def _canonical(core: Raft):
     return (
         core.id, core.term, core.vote, core.role, core.leader, core.commit, _terms(core),
         tuple(sorted(core.votes)) if core.role == "candidate" else (),
-        tuple(sorted(core.next.items())) if leads else (),
-        tuple(sorted(core.match.items())) if leads else (),
+        (core.own.match, *((p.next, p.match) for p in core.followers.values())) if leads else (),
     )  # fmt: skip
 
 

@@ -81,7 +81,7 @@ def test_7_chunks_of_two_leaders_are_never_mixed():
     _, _, first = chunk(cluster, 1)
     chunk(cluster, 4)
     cluster.arrive("n1", "n2", InstallSnapshot(first.term + 1, first.piece, last=False))
-    assert cluster.core("n2").incoming.number == 1
+    assert cluster.core("n2").snapshots.incoming.number == 1
 
 
 def damaged():

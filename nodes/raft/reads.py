@@ -1,9 +1,14 @@
-"""Numbered heartbeat rounds. A majority of acknowledgements confirms leadership as of the round's start."""
+"""Reads that bypass the log (Raft thesis 6.4).
+
+A leader numbers its heartbeat rounds. A majority of acknowledgements confirms its leadership as of a round's start.
+"""
 
 from __future__ import annotations
 
 from collections import deque
 from collections.abc import Container
+
+from nodes.raft.messages import PendingRead
 
 
 class Rounds:
@@ -11,7 +16,7 @@ class Rounds:
     majority.
     """
 
-    __slots__ = ("_answered", "_began", "_others", "confirmed", "contact_ns", "number")
+    __slots__ = ("_answered", "_began", "_lease_after", "_others", "confirmed", "contact_ns", "number")
 
     def __init__(self) -> None:
         self.number = 0
@@ -25,12 +30,21 @@ class Rounds:
         self.confirmed = 0
         """number of the last round that a majority answered; 0: none yet"""
         self.contact_ns = now_ns
+        self.revoke_lease()
 
     def change(self, voters: Container[str], others: int) -> None:
         """Switch to a new set of voters. A majority now needs acknowledgements from ``others`` peers."""
         self._others = others
         self._answered = {peer: number for peer, number in self._answered.items() if peer in voters}
         self._count()
+        self.revoke_lease()  # it was granted by a majority of the old voters
+
+    def revoke_lease(self) -> None:
+        """Let only rounds that begin after this call grant a lease."""
+        self._lease_after = self.number
+
+    def grants_lease(self, now_ns: int, lease_ns: float) -> bool:
+        return self.confirmed > self._lease_after and now_ns - self.contact_ns < lease_ns
 
     def begin(self, now_ns: int) -> None:
         self.number += 1
@@ -54,3 +68,27 @@ class Rounds:
         self.confirmed = self.answered_by(self._others)
         while self._began and self._began[0][0] <= self.confirmed:
             self.contact_ns = self._began.popleft()[1]
+
+
+class Reads:
+    """The reads that wait at a leader. One round confirms a whole batch, while the next batch queues up."""
+
+    __slots__ = ("confirming", "queued", "round")
+
+    def __init__(self) -> None:
+        self.queued: list[PendingRead] = []
+        self.confirming: list[PendingRead] = []
+        self.round = 0
+        """the heartbeat round that ``confirming`` waits for"""
+
+    def confirm_by(self, number: int) -> None:
+        """Make the queued reads wait for the heartbeat round ``number``."""
+        self.confirming, self.queued, self.round = self.queued, [], number
+
+    def take_queued(self) -> list[PendingRead]:
+        queued, self.queued = self.queued, []
+        return queued
+
+    def take_confirming(self) -> list[PendingRead]:
+        confirming, self.confirming = self.confirming, []
+        return confirming

@@ -1,0 +1,140 @@
+"""A leader's view of replication: how far each follower and its own disk are (Raft thesis 3.5, 3.10, 10.2.1)."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable
+
+from nodes.raft.config import LONG_AGO
+from nodes.raft.snapshots import Transfer
+
+
+class Progress:
+    """What a leader knows about one follower."""
+
+    __slots__ = ("_match_at_tick", "answered_ns", "edition", "fresh", "match", "next", "transfer")
+
+    def __init__(self, next_index: int) -> None:
+        self.next = next_index
+        """the next entry to send. It advances without waiting for responses; a rejection or a stall rewinds it"""
+        self.match = 0
+        """the last entry that is known to be durable on the follower; 0 until it has acknowledged one"""
+        self._match_at_tick = -1  # so that a new leader's first tick sees progress, and resends nothing
+        self.transfer: Transfer | None = None
+        """the snapshot that is being sent to the follower"""
+        self.answered_ns = LONG_AGO
+        """when the follower last responded to a heartbeat"""
+        self.edition = 0
+        self.fresh = False
+        """``edition`` and ``fresh``: what its ``HeartbeatReply`` reported"""
+
+    def rejoin(self, next_index: int) -> None:
+        """Start over with a node that was added to the cluster during this term."""
+        self.next = next_index
+        self.match = self._match_at_tick = 0
+
+    def acknowledge(self, index: int) -> bool:
+        """Note that the follower has the log up to ``index``. Return whether that is news."""
+        if index <= self.match:
+            return False
+        self.match = index
+        self.next = max(self.next, index + 1)
+        return True
+
+    def reject(self, rejected: int, hint: int) -> bool:
+        """Rewind after a failed consistency check at index ``rejected``. Return False if the rejection is stale.
+
+        It is stale if the follower has acknowledged that entry since. The follower's ``hint`` skips a whole term, so
+        it can be below the match index even if the rejection is not stale (etcd's ``MaybeDecrTo``).
+        """
+        resume = max(hint, self.match) + 1
+        if (rejected <= self.match and hint < self.match) or resume >= self.next:
+            return False
+        self.next = resume
+        return True
+
+    def tick(self, sent: int, term_start: int) -> bool:
+        """Rewind and return True if the follower lacks entries up to ``sent`` and got none since the last tick."""
+        stalled = self.match == self._match_at_tick and self.match < sent
+        self._match_at_tick = self.match
+        if stalled:
+            self.next = self.match + 1 if self.match else min(self.next, term_start)
+        return stalled
+
+    def stop_transfer(self) -> None:
+        if self.transfer is not None:
+            self.transfer.close()
+            self.transfer = None
+
+
+class Followers(dict[str, Progress]):
+    """The progress of each node that has been a leader's peer in its current term."""
+
+    __slots__ = ("last_at_tick", "since_ns")
+
+    def __init__(self, peers: Iterable[str] = (), next_index: int = 1, now_ns: int = 0) -> None:
+        super().__init__((peer, Progress(next_index)) for peer in peers)
+        self.since_ns = now_ns
+        """when the leader was elected"""
+        self.last_at_tick = 0
+        """the end of the leader's log at its last heartbeat tick"""
+
+    def change(self, before: tuple[str, ...], peers: tuple[str, ...], next_index: int) -> None:
+        """Follow a membership change that replaced the peers ``before``."""
+        for peer in peers:
+            if peer not in before:
+                self.setdefault(peer, Progress(next_index)).rejoin(next_index)
+        for peer in before:
+            if peer not in peers:
+                self[peer].stop_transfer()
+
+    def stop_transfers(self) -> None:
+        for progress in self.values():
+            progress.stop_transfer()
+
+
+class OwnWrites:
+    """A leader's progress on its own disk, which it writes in parallel with replication (thesis 10.2.1)."""
+
+    __slots__ = ("_unstored", "match", "unsaved")
+
+    def __init__(self) -> None:
+        self.match = 0
+        """the last entry that is durable"""
+        self.unsaved = 0
+        """the first entry that was appended and not yet handed to the disk; 0: none"""
+        self._unstored: deque[tuple[int, int]] = deque()
+
+    def saving(self, token: int, last_index: int) -> None:
+        """Note that the write ``token`` has all entries up to ``last_index``."""
+        self.unsaved = 0
+        self._unstored.append((token, last_index))
+
+    def stored(self, token: int) -> None:
+        while self._unstored and self._unstored[0][0] <= token:
+            self.match = max(self.match, self._unstored.popleft()[1])
+
+    def forget(self) -> None:
+        self.match = 0
+        self._unstored.clear()
+
+
+class HandOver:
+    """The leadership transfers of one term (thesis 3.10)."""
+
+    __slots__ = ("_until_ns", "asked", "successor")
+
+    def __init__(self) -> None:
+        self.successor = ""
+        """the target of the transfer in progress; "" if there is none"""
+        self._until_ns = 0
+        self.asked = False
+        """whether ``TakeOver`` was sent. The others may then vote at any time, so the leader has no lease any more"""
+
+    def begin(self, successor: str, until_ns: int) -> None:
+        self.successor, self._until_ns = successor, until_ns
+
+    def expire(self, now_ns: int) -> None:
+        """Abort the transfer if it has timed out."""
+        if now_ns > self._until_ns:
+            self.successor = ""
