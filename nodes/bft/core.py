@@ -213,8 +213,9 @@ class Tendermint(Rules):
         if m.height > self.height:
             self._ask(src)
             return False
-        if m.round in self.proposals and not m.proposed:
-            self._respond(src, (PROPOSAL, self.height, m.round), self.proposals[m.round])
+        proposal = self.proposals.get(m.round)
+        if proposal is not None and proposal.statement.value in self.values and not m.proposed:
+            self._respond(src, proposal.statement, proposal)
         for round_ in sorted({m.round, self.round}):
             for kind in (PREVOTE, PRECOMMIT):
                 for said in self.tally.said(round_, kind):

@@ -109,6 +109,8 @@ class Member:
         """Verify the signatures in an event. Returns whether the core should get the event."""
         match event:
             case Receive():
+                if event.src == self._id or event.src not in self._public.members:
+                    return False
                 try:
                     heard = self._verified(event.message)
                 except UNWRITABLE:
@@ -178,7 +180,11 @@ class Member:
             message = command_bytes(self._public.chain, client, msg_id, body)
         except UNWRITABLE:
             return False
-        return isinstance(signature, str) and self._is_signature(self._public.clients, signature, message)
+        return (
+            kernel.is_msg_id(msg_id)
+            and isinstance(signature, str)
+            and self._is_signature(self._public.clients, signature, message)
+        )
 
     def _is_signature(self, key: str, signature: str, message: bytes) -> bool:
         return self._ed25519.is_signed(key, signature, message)

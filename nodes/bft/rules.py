@@ -258,8 +258,9 @@ class Rules:
             said = m.statement
             self.speakers.add(said.by)
             if said.round not in self.proposals:
-                self.proposals[said.round] = m
-                self._learn(said.value, m.batch, m.state)
+                # An invalid batch is neither kept nor passed on: it may be huge, or impossible to encode.
+                valid = self._learn(said.value, m.batch, m.state)
+                self.proposals[said.round] = m if valid else Proposal(said, ())
             return True
         self.speakers.add(m.by)
         return (not self._is_repeated(m) and self.tally.add(m)) or (asleep and self._has_work())
