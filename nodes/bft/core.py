@@ -295,6 +295,8 @@ class Tendermint(Rules):
         if at == self.at_tick:
             self._send_to_peers(self._status())
         self.at_tick = at
+        if self.sync.is_overtaken(self.height):
+            self.sync = self._new_sync()
         self._out += self.sync.tick()
         late = self.pool.late(self.config.batch_max)
         if late:

@@ -35,6 +35,10 @@ class StateSync:
         """Whether a snapshot is being fetched."""
         return self._offer is not None
 
+    def is_overtaken(self, height: int) -> bool:
+        """Return whether a member that has reached ``height`` by decisions no longer needs the snapshot."""
+        return self._offer is not None and self._offer.height < height
+
     def take_offer(self, src: str, offer: Offer, height: int, quorum: int) -> list[Effect]:
         """Start downloading an offered snapshot if it is certified by a quorum and not older than ``height``.
 

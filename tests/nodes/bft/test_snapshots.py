@@ -334,3 +334,16 @@ def test_a_snapshot_arrives_although_each_chunk_takes_longer_than_the_timeout(mo
     assert len(chain.told("n3", "restored")) == len(states(chain)) == 1
     requests = sum(isinstance(m, ChunkRequest) for _, _, m in chain.said)
     assert requests < chunks + ticks, "the timeout adapts"
+
+
+def test_a_download_ends_when_decisions_have_overtaken_its_snapshot():
+    chain = grown(EVERY + 2, away={"n3"})
+    chain.away, chain.lost = set(), lambda _, __, m: isinstance(m, Chunk)
+    chain.give("n3", Receive("n0", chain.members["n0"].core.ledger.offer()))
+    for _ in range(3):
+        chain.pass_time("status")
+    assert len(states(chain)) == 1
+    chain.said.clear()
+    for _ in range(10):
+        chain.pass_time("status")
+    assert not any(isinstance(m, ChunkRequest) for _, _, m in chain.said)
