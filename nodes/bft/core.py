@@ -155,6 +155,10 @@ class Tendermint(Rules):
         return True
 
     def _on_statement(self, src: str, m: Statement) -> bool:
+        if m.kind == PROPOSAL:
+            return (
+                False  # without its batch it is useless, and would take the proposal's place in the backlog
+            )
         if m.height != self.height or m.round > self.round:
             return self._keep_for_later(src, m)
         return self._take_in(m)

@@ -269,3 +269,16 @@ def test_a_liar_that_always_speaks_first_does_not_slow_a_catch_up_down():
     chain.give("n3", Receive("n0", Status(41, 0, -1)))
     chain.settle()
     assert chain.heights()["n3"] == 41
+
+
+def test_a_proposal_that_a_liar_strips_of_its_batch_does_not_displace_the_whole_one():
+    chain = Chain()
+    chain.away = {"n0"}
+    for number in (1, 2):
+        chain.ask("c1", number, write(number))
+    proposal = next(m for _, _, m in chain.said if isinstance(m, Proposal) and m.statement.height == 2)
+    chain.give("n0", Receive("n3", proposal.statement))
+    chain.give("n0", Receive("n2", proposal))
+    chain.said.clear()
+    chain.give("n0", Receive("n2", chain.members["n2"].core.ledger.decisions[0]))
+    assert {m.value for _, _, m in chain.said if isinstance(m, Statement)} == {proposal.statement.value}
