@@ -103,7 +103,7 @@ class Pool:
             if command.msg_id > last.get(command.client, command.msg_id - 1):
                 last[command.client] = command.msg_id
                 chosen.append(command)
-                room -= len(_encode(command.body))
+                room -= len(_encode(command))
         if len(chosen) == size and len(self._waiting) > waiting_max:
             chosen += self._excess(last, waiting_max, room)
         return tuple(chosen)
@@ -122,7 +122,7 @@ class Pool:
                 waiting.add(command.client)
             elif room > 0 and command.client not in waiting:
                 waiting.add(command.client)
-                room -= len(_encode(command.body))
+                room -= len(_encode(command))
                 yield command.refuse()
 
     def late(self, size: int) -> Batch:

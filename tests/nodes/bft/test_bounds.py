@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from nodes.bft import ledger
-from nodes.bft.messages import ChunkRequest, Statement, Status
+from nodes.bft import ledger, pool
+from nodes.bft.messages import ChunkRequest, Command, Statement, Status
+from nodes.bft.sessions import Sessions
 from nodes.kernel import Receive
 from tests.nodes.bft.chain import Chain, write
 
@@ -54,3 +55,12 @@ def test_a_peer_gets_a_limited_number_of_bytes_per_tick(chain, monkeypatch):
     assert len(responses(chain, *requests)) == 2 < len(requests)
     chain.pass_time("status", "n0")
     assert len(responses(chain, *requests[2:])) == 2
+
+
+def test_long_client_names_count_towards_the_size_of_a_batch(monkeypatch):
+    """A proposal that fits into no message would be made again in every round."""
+    monkeypatch.setattr(pool, "BATCH_BYTES", 1000)
+    waiting = pool.Pool(Sessions())
+    for number in range(10):
+        waiting.add(Command(str(number) * 600, 1, write(1), ""))
+    assert len(waiting.next(64)) == 2
