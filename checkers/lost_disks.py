@@ -10,6 +10,9 @@ A node that lost its disk restarts empty under its old name. In the rewritten hi
 
 The trace events ``update`` and ``learned`` show which node stored which update (docs/formats.md). Without a trace the
 history is left unchanged.
+
+In an eventually consistent system (option ``eventual``), an update is also gone if only nodes hold it that permanent
+faults keep away. If the trace does not show who holds what, that may be true of any update that such a node accepted.
 """
 
 from __future__ import annotations
@@ -18,7 +21,7 @@ from collections.abc import Iterable, Sequence
 
 import msgspec
 
-from checkers.faults import faults
+from checkers.faults import away, faults
 from checkers.history import Op
 from checkers.record import Record, TraceEvent
 from checkers.words import canonical
@@ -26,6 +29,9 @@ from checkers.words import canonical
 KIND = "disk_lost"
 """the trace event of a member that lost its disk"""
 FAULT = "disk:lost"
+EXCUSES = WIPED, STRANDED = "it went with a lost disk", "it may have stayed with a node that never came back"
+"""the errors of operations that succeeded, and whose outcome was made unknown"""
+FOREVER = 1 << 62
 
 
 class _Holder(msgspec.Struct, gc=False):
@@ -41,6 +47,9 @@ class _UpdateTracker:
 
     def __init__(self) -> None:
         self.losses: dict[str, list[int]] = {}
+        self.away: frozenset[str] = frozenset()
+        self._power_losses: dict[str, int] = {}
+        """node -> when it last lost unsynced data"""
         self._holders: dict[str, list[_Holder]] = {}
         self._removed: dict[str, bytes] = {}
         """id of an update that removed an element -> the element"""
@@ -52,12 +61,34 @@ class _UpdateTracker:
                 if event.data.get("f") == "remove":
                     self._removed[name] = _element(event.data.get("key"), event.data.get("value"))
                 self._holders.setdefault(name, []).append(_Holder(event.node, event.time))
+            elif event.kind == "power_lost" and event.data.get("lost_bytes"):
+                self._power_losses[event.node] = event.time
             elif event.kind == KIND:
                 self.losses.setdefault(event.node, []).append(event.time)
                 for holders in self._holders.values():
                     for holder in holders:
                         if holder.node == event.node and holder.until is None:
                             holder.until = event.time
+
+    def strand(self, nodes: frozenset[str]) -> None:
+        """Record that ``nodes`` stay away, so that their copies do not count.
+
+        Nor does a copy that another node may have lost in a power loss, since it cannot fetch the update again.
+        """
+        self.away = nodes
+        for holders in self._holders.values():
+            if not any(holder.node in nodes for holder in holders):
+                continue
+            for holder in holders:
+                if holder.until is None and holder.node in nodes:
+                    holder.until = FOREVER
+                elif holder.until is None and self._power_losses.get(holder.node, -1) >= holder.since:
+                    holder.until = self._power_losses[holder.node]
+
+    @property
+    def untraced(self) -> frozenset[str]:
+        """The nodes that stay away, if the trace does not show which updates they passed on."""
+        return frozenset() if self._holders else self.away
 
     def gone(self) -> list[tuple[list[_Holder], bytes | None]]:
         """Return the updates that no node stores any more.
@@ -79,13 +110,16 @@ def _element(key: object, value: object) -> bytes:
 
 def excused(record: Record) -> Record:
     """Return the record with the operations affected by a wiped disk marked as having an unknown outcome, so that
-    unavoidable data loss is not reported. If no disk was lost, the record is unchanged.
+    unavoidable data loss is not reported. If no disk was lost and no node stays away, the record is unchanged.
     """
-    if not any(fault.kind == FAULT for fault in faults(record.history)):
+    found = faults(record.history)
+    stranded = away(found) if record.options.get("eventual") else frozenset()
+    if not stranded and not any(fault.kind == FAULT for fault in found):
         return record
     account = _UpdateTracker()
     account.read(record.trace)
-    if not account.losses:
+    account.strand(stranded)
+    if not account.losses and not stranded:
         return record
     history = _Rewriter(account).apply(record.history)
     return msgspec.structs.replace(record, history=history)
@@ -99,6 +133,7 @@ class _Rewriter:
 
     def __init__(self, account: _UpdateTracker) -> None:
         self._losses = account.losses
+        self._away, self._untraced = account.away, account.untraced
         self._updates: dict[str, list[int]] = {}
         """member -> when it accepted an update that no member has any more"""
         self._shown: dict[str, list[tuple[int, int]]] = {}
@@ -154,6 +189,8 @@ class _Rewriter:
 
     def _excuses(self, begin: Op, end: Op) -> bool:
         node = end.node or begin.node or ""
+        if node in self._untraced:
+            return True
         if any(begin.time <= loss <= end.time for loss in self._losses.get(node, ())):
             return True  # the node may have answered before or after it lost its disk
         held: Sequence[tuple[int, int]] = ()
@@ -167,7 +204,6 @@ class _Rewriter:
             begin.time <= taken <= end.time for taken in self._updates.get(node, ())
         )
 
-    @staticmethod
-    def _unknown(op: Op, begin: Op, name: int) -> Op:
-        why = "it went with a lost disk"
+    def _unknown(self, op: Op, begin: Op, name: int) -> Op:
+        why = STRANDED if (op.node or begin.node) in self._away else WIPED
         return Op(op.index, op.time, name, "info", op.f, op.key, begin.value, op.node, why)

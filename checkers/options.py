@@ -35,13 +35,22 @@ TEXT = OptionType("a name", lambda value: isinstance(value, str))
 TEXTS = OptionType("a list of names", _texts)
 LIST = OptionType("a list", lambda value: isinstance(value, list | tuple))
 DRAINED = OptionType("true, false or auto", lambda value: isinstance(value, bool) or value == "auto")
+COUNTS = OptionType(
+    "a number of nodes, or a list with one for each size of the cluster",
+    lambda value: all(
+        type(n) is int and n >= 0 for n in (value if value and isinstance(value, list | tuple) else [value])
+    ),
+)
 ANYTHING = OptionType("a value", lambda _: True)
 
 OPTIONS: dict[str, OptionType] = {
     **dict.fromkeys(("budget_mb", "budget_s", "effort"), NUMBER),
     **dict.fromkeys(("catch_up_s", "drift_ppm", "grace_ms", "lease_s", "skew_ms"), NUMBER),
     **dict.fromkeys(("max_convergence_s", "max_recovery_s", "patience_s", "settle_s", "startup_s"), NUMBER),
-    "standstill_s": NUMBER,
+    **dict.fromkeys(("allowance_s", "may_lie", "standstill_s"), NUMBER),
+    **dict.fromkeys(("eventual", "half_connected", "simulated"), TRUTH),
+    "may_fail": COUNTS,
+    "read_operations": TEXTS,
     **dict.fromkeys(("false_positives_max", "leader_changes_max", "panics_max"), NUMBER),
     **dict.fromkeys(("rounds_max", "terms_max"), NUMBER),
     **dict.fromkeys(("balance", "total", "total_amount"), AMOUNT),
@@ -63,6 +72,9 @@ OPTIONS: dict[str, OptionType] = {
 BUDGETS = ("budget_mb", "budget_s", "effort")
 """limits of a search; checkers that do not search ignore them"""
 
+QUORUM = ("allowance_s", "byzantine", "half_connected", "leader", "may_fail", "may_lie", "nodes", "simulated")
+"""the options that say what a healthy quorum is, and how long it may take to work"""
+
 READ: dict[str, tuple[str, ...]] = {
     "accountability": ("byzantine",),
     "agreement": ("byzantine", "gaps", "nodes", "repeats"),
@@ -70,12 +82,21 @@ READ: dict[str, tuple[str, ...]] = {
     "bft-agreement": ("byzantine",),
     "bft-progress": ("byzantine", "rounds_max"),
     "bite": ("nemesis",),
-    "catch-up": ("byzantine", "catch_up_s", "settle_s"),
+    "catch-up": (*QUORUM, "catch_up_s", "settle_s"),
     "causal": ("initial", "level"),
     "causal-register": ("initial",),
     "convergence": ("max_convergence_s", "nodes", "ordered_reads"),
     "crdt": ("crdt", "initial", "skew_ms"),
-    "elections": ("byzantine", "epoch", "leader", "leader_changes_max", "settle_s", "terms_max"),
+    "elections": (
+        "allowance_s",
+        "byzantine",
+        "epoch",
+        "leader",
+        "leader_changes_max",
+        "settle_s",
+        "simulated",
+        "terms_max",
+    ),
     "kafka": ("allow", "ww_deps"),
     "leadership": ("epoch", "leader", "lease_s", "one_clock", "patience_s"),
     "leases": ("drift_ppm", "grace_ms"),
@@ -86,7 +107,7 @@ READ: dict[str, tuple[str, ...]] = {
     "membership": ("byzantine", "false_positives_max", "settle_s", "standstill_s"),
     "monotonic": ("fs", "realtime"),
     "pn-counter": ("final_from", "linearizable", "quiet"),
-    "progress": ("asks_all", "max_recovery_s", "patience_s"),
+    "progress": (*QUORUM, "answers", "asks_all", "max_recovery_s", "patience_s", "read_operations"),
     "queue": ("at_least_once",),
     "raft-invariants": ("nodes", "one_clock"),
     "rest": ("byzantine", "nodes", "patience_s", "settle_s"),

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 import msgspec
 
 from checkers.record import TraceEvent
@@ -28,11 +30,20 @@ class Voters:
         """node -> the configuration that it uses now"""
         self._agreed: list[tuple[int, Configuration]] = []
         """configurations that a majority of their voters used, each with the time from which on it did"""
+        self._reports: dict[str, list[tuple[int, Configuration]]] = {}
+        """node -> each configuration that it used, with the time from which on it did"""
+
+    @property
+    def known(self) -> bool:
+        """Whether any node has reported a configuration."""
+        return bool(self._held)
 
     def observe(self, event: TraceEvent) -> None:
         """Process a ``members`` trace event, in which a node reports its current configuration."""
         voters, learners = (frozenset(event.data.get(way) or ()) for way in ("voters", "learners"))
         new = Configuration(integer(event, "index"), voters, learners)
+        if self._held.get(event.node) != new:
+            self._reports.setdefault(event.node, []).append((event.time, new))
         self._held[event.node] = new
         if self._agreed and self._agreed[-1][1].index >= new.index:
             return
@@ -42,6 +53,27 @@ class Voters:
     def at(self, time: int) -> frozenset[str]:
         """Return the voting members at ``time``, or an empty set if they are unknown."""
         return next((c.voters for since, c in reversed(self._agreed) if since <= time), frozenset())
+
+    def in_force(self, first: int, last: int, nodes: Iterable[str]) -> list[Configuration]:
+        """Return the configurations whose quorums ``nodes`` may need between the two times: the one in effect, and
+        later ones that some of these nodes use. The list is empty if the one in effect is unknown or changed.
+        """
+        since, current = next(
+            (agreed for agreed in reversed(self._agreed) if agreed[0] <= last), (last, None)
+        )
+        if current is None or since > first:
+            return []
+        used = (c for node in sorted(nodes) for c in self._used(node, first, last))
+        return list(dict.fromkeys([current, *(c for c in used if c.index > current.index)]))
+
+    def includes(self, observer: str, node: str, first: int, last: int) -> bool:
+        """Return whether ``node`` was a voter or learner in each configuration that ``observer`` used meanwhile."""
+        return all(node in c.voters or node in c.learners for c in self._used(observer, first, last))
+
+    def _used(self, node: str, first: int, last: int) -> list[Configuration]:
+        reports = self._reports.get(node, [])
+        before = [c for since, c in reports if since <= first]
+        return before[-1:] + [c for since, c in reports if first < since <= last]
 
     def is_outside(self, node: str) -> bool:
         """Return whether ``node`` is outside the latest configuration: it was removed or never joined."""

@@ -26,6 +26,8 @@ RETURN = 6
 """The attempts to restore the cluster's size may take this many times as long as those to change it, because other
 faults may have to end first
 """
+UNFINISHED = frozenset({"not done in time", "given up"})
+"""the last lines of a log of ``regroup`` after which the members are not known for sure"""
 
 
 async def _wanted(fault: Fault, port: FaultPort, stream: Draws) -> tuple[list[str], dict[str, Any]]:
@@ -81,7 +83,9 @@ async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator
     except Exception:
         await _restore_size(port, stream, patience)
         raise
-    effect.evidence["undone"] = await _restore_size(port, stream, patience)
+    undone = effect.evidence["undone"] = await _restore_size(port, stream, patience)
+    if not fault.permanent and UNFINISHED.isdisjoint(undone):
+        effect.evidence["after"] = list(port.members)
 
 
 async def _restore_size(port: FaultPort, stream: Draws, patience_ns: int) -> list[str]:

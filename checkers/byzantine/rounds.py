@@ -78,6 +78,6 @@ class BftProgress(Testimony):
         unknown = ""
         if not self._events or not members:
             unknown = "no member told of its rounds"
-        elif any(self._decided <= last for _, last in disturbed):
+        elif not any(f.permanent for f in faults) and any(self._decided <= last for _, last in disturbed):
             unknown = "nothing was decided once the last fault was healed"
         return self._verdict(coverage, unknown)

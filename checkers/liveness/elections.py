@@ -20,8 +20,9 @@ from typing import Any
 import msgspec
 
 from checkers.history import Op
+from checkers.liveness.quorums import allowance_ns
 from checkers.record import TraceEvent
-from checkers.result import Anomaly, Result
+from checkers.result import NOT_CHECKED, Anomaly, Result
 from checkers.stepwise import SECOND, Disturbances, Stepwise, integer, names, number
 from checkers.words import listing, plural, seconds
 
@@ -50,6 +51,7 @@ class Elections(Stepwise):
 
     Options: ``settle_s`` (2), ``leader_changes_max`` (2), ``terms_max`` (20). ``leader`` ("leader") and ``epoch``
     ("term"): what the trace calls a leader and a term. ``byzantine``: nodes whose events do not count.
+    ``simulated``: ``allowance_s`` replaces the 2 s of ``no-leader`` if it is shorter.
     """
 
     name = "elections"
@@ -64,6 +66,9 @@ class Elections(Stepwise):
         self._liars = frozenset(names(self.options, "byzantine"))
         self._leader = str(self.options.get("leader", "leader"))
         self._epoch = str(self.options.get("epoch", "term"))
+        simulated = self.options.get("simulated")
+        self._least = allowance_ns(self.options) if simulated else int(SETTLE_S * SECOND)
+        self._least = min(self._least, int(SETTLE_S * SECOND))
         self._nemesis = Disturbances()
         self._terms: list[_Term] = []  # in order; a term that got a leader has two entries
         self._high = -1
@@ -119,6 +124,16 @@ class Elections(Stepwise):
             why = "the trace tells of no roles"
         elif not calm:
             why = f"no time without faults was longer than {seconds(self._settle)}"
+            permanent = any(fault.permanent for fault in self._nemesis.faults())
+            if permanent or (self._leading and self.options.get("simulated")):
+                # "progress" checks that a quorum serves; a short simulated run ends as soon as it does.
+                return Result(
+                    "valid",
+                    self.name,
+                    why=f"stability was not checked: {why}",
+                    coverage=coverage,
+                    reason=NOT_CHECKED,
+                )
         found = [*self._instability(), *self._no_leader(calm)]
         return self._verdict(coverage, why, found)
 
@@ -172,7 +187,7 @@ class Elections(Stepwise):
         if self._leading or not self._events or not calm or calm[-1][1] <= self._end:
             return []
         since = max(self._lost_at, calm[-1][0] - self._settle)
-        if self._end - since < max(self._settle, int(SETTLE_S * SECOND)):
+        if self._end - since < max(self._settle, self._least):
             return []
         lost = (
             f"the last leader was lost at {seconds(self._lost_at)}"

@@ -1,4 +1,4 @@
-"""Do operations succeed again once faults are healed? ("progress")
+"""Do operations succeed whenever a quorum is healthy, and again once faults are healed? ("progress")
 
 In the following, the *bound* is the time that the system may take to recover: the option ``max_recovery_s``, or a
 default.
@@ -10,6 +10,11 @@ default.
 | slow-after-heal | after the bound had elapsed, throughput was below a tenth of its pre-fault level |
 | dead-node | after the last heal a node answered nothing, not even with a refusal, though others answered |
 | dead-key | after the last heal no operation on a key succeeded, though others did |
+| quorum-unavailable | at any time, a healthy quorum served no reads, or no writes, for longer than ``allowance_s`` |
+| node-unavailable | the same for one node of a healthy quorum |
+
+The last two (outages.py) are reported only if there is no other anomaly, and only for a run that recorded its phases:
+other histories may not show their faults. A run with permanent faults has no last heal, so only these two apply.
 
 ``no-progress-after-heal`` is also reported if some operations succeeded within the bound, but all later ones failed,
 over a time of at least half the bound. See pace.py for how throughput is compared.
@@ -29,16 +34,19 @@ of faults, and of keys used since the last heal.
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Mapping
+from collections.abc import Hashable, Iterable, Mapping
 from typing import Any
 
 import msgspec
 
-from checkers.faults import FINAL, PHASE, Fault
+from checkers.faults import FINAL, MAIN, PHASE, Fault
 from checkers.history import Op
 from checkers.liveness.contention import Contention
-from checkers.liveness.pace import ASKED_MIN, SHOWN_MAX, SILENT_NS, Pace, timed_out
+from checkers.liveness.outages import UNAVAILABLE, UNSERVED, Outages
+from checkers.liveness.pace import ASKED_MIN, SHOWN_MAX, SILENT_NS, Pace, is_served, timed_out
+from checkers.lost_disks import EXCUSES
 from checkers.operations import Operation
+from checkers.record import Record, TraceEvent
 from checkers.result import Anomaly, Result
 from checkers.running import Running
 from checkers.runs.stats import answered, refused
@@ -74,11 +82,20 @@ class Progress(Running):
     Options: ``max_recovery_s``: the longest time from a heal to the first success. Without this option the bound is 2
     s, and only the time after the last heal is judged, not the recovery from each single fault. ``patience_s``: a
     longer default for systems that are known to recover slowly. ``asks_all`` (false): skip the ``dead-node`` check,
-    because clients send each request to all nodes.
+    because clients send each request to all nodes. ``allowance_s`` (5): how long a healthy quorum may take to serve.
+    quorums.py and outages.py describe the options that define such a quorum.
     """
 
     name = "progress"
-    anomalies = ("slow-recovery", "no-progress-after-heal", "slow-after-heal", "dead-node", "dead-key")
+    anomalies = (
+        "slow-recovery",
+        "no-progress-after-heal",
+        "slow-after-heal",
+        "dead-node",
+        "dead-key",
+        UNAVAILABLE,
+        UNSERVED,
+    )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
@@ -98,9 +115,19 @@ class Progress(Running):
         self._first: dict[int, int] = {}
         """fault -> time of the first success after its heal, without the pause before the final phase"""
         self._operations = self._answered = 0
-        self._end = 0
+        self._end = self._last_ok = 0
         self._begin: int | None = None
+        self._outages = Outages(self.options)
+        self._main: int | None = None
+        """when the main phase began"""
+        self._trace: Iterable[TraceEvent] = ()
         self._since_heal(None)
+
+    def check(self, record: Record) -> Result:
+        fresh = type(self)({"nodes": record.nodes, **record.options})
+        fresh._trace = record.trace  # noqa: SLF001
+        fresh.observe_all(record.history)
+        return fresh.result()
 
     def _since_heal(self, heal: Op | None) -> None:
         self._heal = heal
@@ -118,7 +145,9 @@ class Progress(Running):
         del position
         self._nemesis.observe(op)
         value = op.value
-        if op.f == PHASE and isinstance(value, dict) and value.get("name") == FINAL:
+        if op.f == PHASE and isinstance(value, dict) and value.get("name") == MAIN:
+            self._main = op.time
+        elif op.f == PHASE and isinstance(value, dict) and value.get("name") == FINAL:
             heals = {f.number: f.stop.time for f in self._nemesis.faults() if f.stop is not None}
             self._pace.finish()
             self._final = {}
@@ -152,9 +181,13 @@ class Progress(Running):
         if not contended:
             self._pace.ended(invoke, op)
         good = answered(Operation(invoke, begin, op, end))
+        excused = isinstance(op.error, str) and op.error in EXCUSES
+        if not contended:
+            self._outages.ended(invoke, op, served=good or excused or is_served(op))
         self._count_final(invoke.node, good=good)
         if good:
             self._answered += 1
+            self._last_ok = op.time
             self._answered_since += 1
             for fault, quiet in self._recovering.items():
                 self._first[fault] = op.time - quiet
@@ -221,15 +254,29 @@ class Progress(Running):
         }
         if not self._operations:
             return Result("unknown", self.name, why="nothing was invoked", coverage=coverage)
-        found = [
-            *(self._slow() if self._gated else ()),
-            *self._stopped(),
-            *(self._silence("dead-node", "node", s) for s in dead_nodes),
-            *(self._silence("dead-key", "key", s) for s in dead_keys),
-        ]
+        found = self._slow() if self._gated else []
+        permanent = any(fault.permanent for fault in applied)
+        if not permanent:
+            found += self._stopped()
+            found += [self._silence("dead-node", "node", s) for s in dead_nodes]
+            found += [self._silence("dead-key", "key", s) for s in dead_keys]
+        if not found and self._main is not None:
+            found = self._outages.anomalies(applied, self._trace, self._main)
         if found:
             return Result("invalid", self.name, found, found[0].explanation, coverage)
         why = self._why_unknown()
+        if (
+            permanent
+            and self._answered
+            and self._last_ok < max(f.stop.time if f.stop else f.since for f in applied)
+        ):
+            if self._outages.health(self._trace).quorums(applied, self._end - 1, self._end):
+                why = (
+                    "nothing succeeded after the last fault, but the history ends too soon to show an outage"
+                )
+            else:
+                note = "nothing was demanded in the end: the permanent faults left no healthy quorum"
+                return Result("valid", self.name, why=note, coverage=coverage)
         return Result("unknown" if why else "valid", self.name, why=why, coverage=coverage)
 
     def _why_unknown(self) -> str:

@@ -24,6 +24,7 @@ from typing import Any
 
 import msgspec
 
+from checkers.faults import away
 from checkers.history import Op
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result
@@ -192,7 +193,11 @@ class Startup(Stepwise):
         if not self._starts and not self._panics:
             return Result("unknown", self.name, why="the trace tells of no node's start", coverage=coverage)
         since, calm = self._since()
-        found = [a for node in sorted(self._lives) if (a := self._judged(node, since, calm=calm)) is not None]
+        found = [
+            a
+            for node in sorted(self._lives.keys() - away(self._nemesis.faults()))
+            if (a := self._judged(node, since, calm=calm)) is not None
+        ]
         return self._verdict(
             coverage, "", [*raised, *self._loops()[:KEPT_MAX], *found, *(self._absent(since) if calm else ())]
         )
@@ -201,9 +206,9 @@ class Startup(Stepwise):
         return life.worked or (life.state == UP and self._answers.get(node, -1) >= life.time)
 
     def _since(self) -> tuple[int, bool]:
-        """Return the time of the last heal, and whether every fault has been healed."""
+        """Return the time of the last heal, and whether every fault has been healed that is not permanent."""
         applied = self._nemesis.faults()
-        stops = [f.stop.time for f in applied if f.stop is not None]
+        stops = [f.stop.time if f.stop else f.since for f in applied if f.stop is not None or f.permanent]
         return max(stops, default=0), len(stops) == len(applied)
 
     def _judged(self, node: str, since: int, *, calm: bool) -> Anomaly | None:
@@ -228,7 +233,7 @@ class Startup(Stepwise):
     def _absent(self, since: int) -> list[Anomaly]:
         if self._end - since < self._patience:
             return []
-        seen = self._lives.keys() | self._answers.keys() | self._liars
+        seen = self._lives.keys() | self._answers.keys() | self._liars | away(self._nemesis.faults())
         others = plural(len(self._lives), "other node")
         shown = sorted(life.event for life in self._lives.values())[:SHOWN_MAX]
         return [

@@ -230,6 +230,8 @@ class Takeover(Stepwise):
         leader = next((node for time, node in reversed(self._led) if time <= fault.start.time), None)
         if leader not in fault.targets or LED.isdisjoint(fault.takes):
             return None
+        if fault.permanent and fault.kind == "partition:partial":
+            return None  # the leader may keep a majority, and "progress" checks that somebody serves
         groups = fault.detail.get("groups")
         if isinstance(groups, list) and all(isinstance(group, list) for group in groups):
             own = next((len(group) for group in groups if leader in group), 0)

@@ -94,3 +94,31 @@
     - [0, invoke, write, x, 1, {time_ms: 33000}]
     - [0, ok, write, x, 1, {time_ms: 38000}]
   twin: {51: [0, info, write, x, 1, {time_ms: 38000}]}
+- anomaly: quorum-unavailable # n2 stays down; n0 and n1 serve reads, and no write for longer than the 1 s allowed
+  options: {nodes: [n0, n1, n2], may_fail: 1, allowance_s: 1, answers: false}
+  ops:
+    - [nemesis, info, phase, null, {name: main}]
+    - [nemesis, info, kill, null, {fault: 0, phase: start, targets: [n2], permanent: true}]
+    - [0, invoke, write, x, 1, {time_ms: 1100, node: n0}]
+    - [0, info, write, x, 1, {time_ms: 1700, node: n0, error: no answer in time}]
+    - [1, invoke, read, x, null, {node: n1}]
+    - [1, ok, read, x, null, {node: n1}]
+    - [1, invoke, write, x, 2, {node: n1}]
+    - [1, info, write, x, 2, {time_ms: 2300, node: n1, error: no answer in time}]
+    - [2, invoke, write, x, 3, {node: n0}]
+    - [2, ok, write, x, 3, {time_ms: 2900, node: n0}]
+  twin: {9: [2, info, write, x, 3, {time_ms: 2900, node: n0, error: no answer in time}]}
+- anomaly: node-unavailable   # n2 stays down; n0 serves writes, and n1 does not
+  options: {nodes: [n0, n1, n2], may_fail: 1, allowance_s: 1}
+  ops:
+    - [nemesis, info, phase, null, {name: main}]
+    - [nemesis, info, kill, null, {fault: 0, phase: start, targets: [n2], permanent: true}]
+    - [0, invoke, write, x, 1, {time_ms: 1100, node: n1}]
+    - [0, info, write, x, 1, {time_ms: 1700, node: n1, error: no answer in time}]
+    - [1, invoke, write, x, 2, {node: n0}]
+    - [1, ok, write, x, 2, {node: n0}]
+    - [1, invoke, write, x, 3, {node: n1}]
+    - [1, info, write, x, 3, {time_ms: 2300, node: n1, error: no answer in time}]
+    - [2, invoke, write, x, 4, {node: n1}]
+    - [2, ok, write, x, 4, {time_ms: 2900, node: n1}]
+  twin: {9: [2, info, write, x, 4, {time_ms: 2900, node: n1, error: no answer in time}]}

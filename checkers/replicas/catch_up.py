@@ -1,110 +1,41 @@
-"""Does every running member catch up with the others once the faults are over? ("catch-up")
+"""Does every healthy node catch up with the others? ("catch-up")
 
-Members report their progress in the trace (docs/formats.md) as a commit index, applied index, decided height or
-update count. After the last fault is healed, a running member that lags behind another must make progress within
-``settle_s``, or it is reported as ``left-behind``. Catching up fully may take longer, as long as the member keeps
-advancing or its stored data keeps growing (``usage`` events), as it does while a snapshot arrives.
+Nodes report their progress in the trace (docs/formats.md) as a commit index, applied index, decided height or update
+count. A node that lags behind another must advance within ``settle_s``, or it is reported as ``left-behind``. This
+holds at any time of a run in which no fault is in force, or in which both nodes belong to a healthy quorum
+(checkers/liveness/quorums.py). Catching up fully may take longer, as long as the node keeps advancing or keeps
+receiving the pieces of a snapshot (``receiving`` events). Growing memory is not progress.
 
-Byzantine members are not checked. If the run ends before ``settle_s`` has passed, or no member reports progress, the
-result is valid, with a note in ``why`` that nobody was checked.
+Byzantine nodes are not checked. If no node reports progress, or the run has no such time, the result is valid, with a
+note in ``why`` that nobody was checked.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-import msgspec
-
+from checkers.faults import Fault
 from checkers.history import Op
+from checkers.liveness.positions import SCALES, Stall
+from checkers.liveness.quorums import HARMLESS, KINDS, STEPS, Health, overlaps
 from checkers.liveness.startup import OUTSIDE
 from checkers.record import TraceEvent
 from checkers.result import NOT_CHECKED, Anomaly, Result
 from checkers.stepwise import SECOND, Disturbances, Stepwise, names, number
 from checkers.testimony import LYING
-from checkers.words import seconds
+from checkers.words import listing, seconds
 
 SETTLE_S = 10.0
-SCALES = {
-    "commit": (("index",), "committed"),
-    "apply": (("index",), "applied"),
-    "decide": (("height", "index"), "decided"),
-    "status": (("updates",), "has the updates up to"),
-}
-"""kind of event -> the fields that may hold a member's position, and the words for it"""
-GROWTH_MIN = 100
-"""the least growth in bytes that shows that a member is receiving a snapshot"""
-ENDS = frozenset({"killed", "power_lost", "panic"})
-
-
-class _Position(msgspec.Struct, gc=False):
-    """A node's replication progress, and the trace event that reported it.
-
-    ``at`` is the position, such as a commit index. ``since`` is the time from which the node has been both at this
-    position and behind another node, or None if no node is ahead.
-    """
-
-    at: int
-    event: int
-    moved: int
-    since: int | None = None
-
-
-class _Scale:
-    """The progress of every node by one measure, such as commit index or applied index. Positions start at 0."""
-
-    def __init__(self) -> None:
-        self.begun = 0
-        """when the first member left position 0"""
-        self.top = _Position(0, -1, 0)
-        self.positions: dict[str, _Position] = {}
-        self._first: set[str] = set()
-        """the members at the greatest position, ``top``"""
-
-    def restart(self, member: str) -> None:
-        """Forget the progress of a node that has restarted."""
-        self.positions.pop(member, None)
-        self._first.discard(member)
-
-    def move(self, member: str, at: int, event: TraceEvent) -> None:
-        """Record that ``member`` has advanced to position ``at``."""
-        before = self.positions.get(member)
-        if before is not None and before.at == at:
-            return
-        position = self.positions[member] = _Position(at, event.index, event.time, event.time)
-        self._first.discard(member)
-        if at > self.top.at:
-            self.begun = self.begun or event.time
-            self.top = position
-            for name in self._first:
-                self.positions[name].since = event.time
-            self._first.clear()
-        if at == self.top.at:
-            position.since = None
-            self._first.add(member)
-
-    def behind(self, member: str, running: Mapping[str, int]) -> tuple[_Position, str] | None:
-        """Return a member's position and the running member that is furthest ahead of it; None if nobody is ahead.
-
-        ``running`` maps each running member to its start time. Stopped members are ignored.
-        """
-        started = max(running[member], self.begun)
-        own = self.positions.get(member) or _Position(0, -1, started, started)
-        ahead = [name for name in running if name in self.positions and self.positions[name].at > own.at]
-        if own.since is None or not ahead:
-            return None
-        first = max(ahead, key=lambda name: self.positions[name].at)
-        is_top = self.positions[first].at == self.top.at
-        since = own.since if is_top else max(own.since, self.positions[first].moved)
-        return msgspec.structs.replace(own, since=since), first
 
 
 class CatchUp(Stepwise):
-    """Checks that lagging members catch up after the last fault is healed.
+    """Checks that lagging nodes catch up while they are healthy.
 
-    Options: ``settle_s`` (10), ``catch_up_s`` (0): a lagging member may stall for the longer of these two durations.
-    ``settle_s`` is shared with other checkers; ``catch_up_s`` affects only this one. ``byzantine``: members to
-    ignore.
+    Options: ``settle_s`` (10), ``catch_up_s`` (0): a lagging node may stall for the longer of these two durations.
+    ``settle_s`` is shared with other checkers; ``catch_up_s`` affects only this one. ``allowance_s`` (0): a stall
+    that ends before the run does, or while other nodes have faults, may also last this long. ``byzantine``: nodes to
+    ignore. The options that define a quorum are those of the checker "progress".
     """
 
     name = "catch-up"
@@ -112,20 +43,15 @@ class CatchUp(Stepwise):
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
-        settle_s = number(self.options, "settle_s", SETTLE_S)
-        self._settle = int(max(settle_s, number(self.options, "catch_up_s", 0)) * SECOND)
+        settle_s = max(number(self.options, "settle_s", SETTLE_S), number(self.options, "catch_up_s", 0))
+        self._settle = max(STEPS, int(settle_s * SECOND))
+        self._allowance = max(self._settle, int(number(self.options, "allowance_s", 0) * SECOND))
         self._liars = set(names(self.options, "byzantine"))
         self._nemesis = Disturbances()
-        self._scales: dict[str, _Scale] = {}
-        self._lives: dict[str, tuple[int, int | None]] = {}
-        """member -> when it started, and when it ended, or None"""
+        self._health = Health(self.options, self._settle // STEPS)
         self._silent: set[str] = set()
         """nodes without activity since they started; these are left to the "startup" checker"""
-        self._held: dict[str, tuple[int, int]] = {}
-        """member -> how many bytes it held last, and when they last grew"""
-        self._members: dict[str, frozenset[str]] = {}
-        """node -> the members of the cluster, by the node's last ``members`` event"""
-        self._last_op = self._last_event = self._reports = 0
+        self._last_op = self._last_event = 0
 
     def observe(self, op: Op) -> None:
         self._last_op = max(self._last_op, op.time)
@@ -134,86 +60,102 @@ class CatchUp(Stepwise):
     def observe_trace(self, event: TraceEvent) -> None:
         self._last_event = max(self._last_event, event.time)
         kind, node = event.kind, event.node
-        if kind not in OUTSIDE:
+        if kind == "started":
+            self._silent.add(node)
+        elif self._silent and kind not in OUTSIDE:
             self._silent.discard(node)
         if kind == LYING:
             self._liars.add(node)
-        elif kind == "started":
-            self._silent.add(node)
-            self._lives[node] = event.time, None
-            for scale in self._scales.values():
-                scale.restart(node)
-        elif kind in ENDS:
-            since, ended = self._lives.get(node, (0, None))
-            self._lives[node] = (
-                since,
-                event.time if ended is None else ended,
-            )  # keep the earlier end time of a member that had already left the cluster
-        elif kind == "member" and event.data.get("member") == node:
-            since, ended = self._lives.get(node, (event.time, None))
-            if event.data.get("state") == "left":
-                self._lives[node] = since, event.time
-            elif ended is not None:
-                self._lives[node] = event.time, None
-        elif kind == "members":
-            self._members[node] = frozenset(
-                name for way in ("voters", "learners") for name in event.data.get(way) or ()
-            )
-        elif kind == "usage" and type(size := event.data.get("data_bytes")) is int:
-            before, grown = self._held.get(node, (0, 0))
-            self._held[node] = size, event.time if size >= before + GROWTH_MIN else grown
-        elif kind in SCALES and node not in self._liars:
-            at = next((v for f in SCALES[kind][0] if type(v := event.data.get(f)) is int), None)
-            if at is not None:
-                self._reports += 1
-                self._scales.setdefault(kind, _Scale()).move(node, at, event)
+        elif kind in KINDS and node not in self._liars:
+            self._health.observe(event)
 
     def violated(self) -> bool:
-        """Return False: no violation is certain before the run ends, because a lagging member may still catch up."""
+        """Return False: no violation is certain before the run ends, because faults may be recorded with a delay."""
         return False
 
     def result(self) -> Result:
         end = self._last_op or self._last_event  # events after the last op come from shutting the run down
-        spans = self._nemesis.spans(end)
-        calm = spans[-1][1] if spans else 0
-        running = {
-            node: started
-            for node, (started, ended) in sorted(self._lives.items())
-            if node not in self._liars | self._silent and (ended is None or ended > end)
-        }
-        if not self._last_op and not self._last_event:
+        if not end:
             return Result("unknown", self.name, why="there is neither a history nor a trace")
-        coverage = {"positions": self._reports, "running": len(running)}
+        positions = self._health.positions
+        coverage = {"positions": positions.reports, "running": len(self._running(end, end))}
+        faults = [fault for fault in self._nemesis.faults() if fault.family not in HARMLESS]
+        found: dict[str, Anomaly] = {}
+        for kind in positions.scales:
+            if kind == "decide" and "apply" in positions.scales:
+                continue  # a node that installs a snapshot skips ``decide`` events, so use ``apply``
+            for node, stall in positions.stalls(kind, self._settle, end):
+                if node not in found and (anomaly := self._left_behind(kind, node, stall, faults, end)):
+                    found[node] = anomaly
         why = ""
-        if not self._reports:
+        if not positions.reports:
             why = "the trace tells of no member how far it is"
-        elif end - calm < self._settle:
+        elif not found and (end < self._settle or not self._groups(faults, end - self._settle, end)):
             why = f"the history ends less than {seconds(self._settle)} after the last fault"
         if why:
             return Result(
                 "valid", self.name, why=f"nobody was judged: {why}", coverage=coverage, reason=NOT_CHECKED
             )
-        found = [a for node in running if (a := self._left_behind(node, running, calm, end)) is not None]
-        return self._verdict(coverage, "", found)
+        return self._verdict(coverage, "", [found[node] for node in sorted(found)])
 
-    def _left_behind(self, node: str, running: Mapping[str, int], calm: int, end: int) -> Anomaly | None:
-        for kind, scale in self._scales.items():
-            if kind == "decide" and "apply" in self._scales:
-                continue  # a node that installs a snapshot skips ``decide`` events, so use ``apply``
-            seen = scale.behind(node, running)
-            if seen is None:
+    def _running(self, first: int, last: int) -> frozenset[str]:
+        return self._health.running(first, last) - self._liars - self._silent
+
+    def _groups(self, faults: Sequence[Fault], first: int, last: int) -> list[frozenset[str]]:
+        """Return the sets of nodes that must catch up with each other between the two times."""
+        running = self._running(first, last)
+        if not any(overlaps(fault, first, last) for fault in faults):
+            return [running]
+        return [
+            quorum.nodes & running for quorum in self._health.quorums(faults, first, last) if quorum.whole
+        ]
+
+    def _intervals(self, stall: Stall, faults: Sequence[Fault], end: int) -> Iterator[tuple[int, int]]:
+        """Yield intervals of a stall that are long enough to be judged, the latest first."""
+        if stall.until == end and not any(overlaps(fault, end - self._settle, end) for fault in faults):
+            yield end - self._settle, end
+        for first in range(stall.until - self._allowance, stall.since - 1, -(self._allowance // STEPS)):
+            yield first, first + self._allowance
+
+    def _left_behind(
+        self, kind: str, node: str, stall: Stall, faults: Sequence[Fault], end: int
+    ) -> Anomaly | None:
+        positions, voters = self._health.positions, self._health.voters
+        for first, last in self._intervals(stall, faults, end):
+            ahead = {
+                other: sample
+                for other in positions.scales[kind]
+                if positions.at(kind, other, first)[1] > stall.at
+                and (sample := positions.at(kind, other, last))[1] > stall.at
+            }
+            if not ahead or positions.receives(node, first, last):
                 continue
-            position, first = seen
-            if node not in self._members.get(first, (node,)):
-                continue  # the node is not a cluster member, so it need not catch up
-            since = max(position.since or 0, calm, self._held.get(node, (0, 0))[1])
-            if end - since < self._settle:
-                continue
-            further = scale.positions[first]
-            text = (
-                f"{node} {SCALES[kind][1]} {position.at} of {further.at} that {first} has, and took no step "
-                f"from {seconds(since)} to the end ({seconds(end)}), though no fault was in force"
-            )
-            events = sorted(e for e in (position.event, further.event) if e >= 0)
-            return Anomaly("left-behind", [], events, text, {"member": node, "kind": kind})
+            for group in self._groups(faults, first, last):
+                if node not in group or group.isdisjoint(ahead):
+                    continue
+                other = max(sorted(group.intersection(ahead)), key=lambda name: ahead[name][1])
+                if not voters.includes(other, node, first, last):
+                    continue  # the node is not a member, so it need not catch up
+                heals = (f.stop.time for f in faults if f.stop is not None and f.stop.time <= first)
+                since = max(stall.since, positions.passed(kind, other, stall.at, first), *heals)
+                disturbed = any(overlaps(fault, since, last) for fault in faults)
+                since = first if disturbed else since
+                _, further, event = ahead[other]
+                until = f"the end ({seconds(end)})" if last == end else seconds(last)
+                healthy = f"{listing(sorted(group))} were up, connected and free of faults"
+                text = (
+                    f"{node} {SCALES[kind][1]} {stall.at} of {further} that {other} has, and took no step from "
+                    f"{seconds(since)} to {until}, though {healthy if disturbed else 'no fault was in force'}"
+                )
+                data = {
+                    "member": node,
+                    "kind": kind,
+                    "position": stall.at,
+                    "ahead": other,
+                    "ahead_position": further,
+                }
+                data |= {"since_ns": since, "until_ns": last}
+                return Anomaly(
+                    "left-behind", [], sorted(e for e in (stall.event, event) if e >= 0), text, data
+                )
         return None

@@ -26,7 +26,7 @@ from typing import Any
 
 import msgspec
 
-from checkers.faults import MESSAGES, MOTION, PERHAPS_LIFE, TIMELY_MESSAGES
+from checkers.faults import LIFE, MESSAGES, MOTION, PERHAPS_LIFE, TIMELY_MESSAGES, Fault
 from checkers.history import Op
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result
@@ -261,8 +261,7 @@ class Membership(Stepwise):
     def result(self) -> Result:
         # events after the last op come from shutting the run down
         end = self._last_op or self._last_event
-        spans = self._nemesis.spans(end)
-        calm = end - (spans[-1][1] if spans else 0)
+        calm = end - max((self._calm_from(fault, end) for fault in self._nemesis.faults()), default=0)
         processes = {
             name: process
             for name, lives in sorted(self._lives.items())
@@ -286,6 +285,8 @@ class Membership(Stepwise):
         why, found = "", []
         if not self._events:
             why = "the trace tells nothing of how members see one another"
+        elif calm < self._settle and any(fault.permanent for fault in self._nemesis.faults()):
+            pass  # views may differ for good, or the last death may not have been detected yet
         elif calm < self._settle:
             why = f"the history ends less than {seconds(self._settle)} after the last fault"
         elif not running:
@@ -301,6 +302,15 @@ class Membership(Stepwise):
         if self._allowed is not None and len(wrong[DEAD]) > self._allowed:
             found.append(self._false_positives(wrong[DEAD]))
         return self._verdict(coverage, why, found)
+
+    def _calm_from(self, fault: Fault, end: int) -> int:
+        """Return from when on a fault no longer keeps views from settling.
+
+        A permanent crash must first be detected, which may take the longest suspicion: three times ``standstill_s``.
+        """
+        if fault.permanent and LIFE in fault.takes:
+            return fault.since + 3 * self._standstill
+        return end if fault.stop is None else fault.stop.time
 
     def _excused(self, claim: _Claim) -> bool:
         """Return whether a fault may have caused the suspicion."""

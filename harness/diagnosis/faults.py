@@ -117,9 +117,9 @@ def _fault(
         detail=fault.detail,
         bite=bite,
         phrase=_phrase(wording, fault, nodes),
-        seen=_observed(wording, evidence) if fault.stop else seen,
+        seen=_observed(wording, evidence) if fault.stop or fault.kept else seen,
         after=_describe_availability(measured),
-        indexes=[op.index for op in (fault.start, fault.stop, fault.unfired) if op is not None],
+        indexes=[op.index for op in (fault.start, fault.stop, fault.kept, fault.unfired) if op is not None],
         takes=fault.takes,
         rank=wording.rank,
         lost_writes=[

@@ -15,7 +15,7 @@ _PROMISES = {
     "bft-agreement": "Honest members decide one chain, each decision by a quorum, whatever liars say.",
     "bft-progress": "Honest members decide within a few rounds once nothing disturbs the network.",
     "bite": "The planned faults had an effect that was observed on the affected side.",
-    "catch-up": "Once every fault is healed, every running member catches up with the others.",
+    "catch-up": "Every healthy node catches up with the others.",
     "causal": "A client that sees a write also sees everything that the write depends on.",
     "causal-register": "A client that sees a write also sees everything that the write depends on.",
     "causal-reverse": "A read that sees a write also sees every write that ended before that one began.",
@@ -35,7 +35,7 @@ _PROMISES = {
     "membership": "Everybody knows which members run and which do not, once every fault is healed.",
     "monotonic": "A value that can only grow never goes back.",
     "pn-counter": "In the end every member shows the sum of all additions, each counted once.",
-    "progress": "Operations succeed again once a fault is healed, on every node and key.",
+    "progress": "Operations succeed while a quorum is healthy, and on every node and key once faults are healed.",
     "queue": "A queue delivers only what was enqueued, and no more often than allowed.",
     "raft-invariants": "Raft's safety: one leader per term, logs agree, committed entries are durable, "
     "and each request is executed once.",

@@ -169,9 +169,25 @@ def _describe_outage(result: Result, _: Incident) -> str:
     return f"none of the last {words.count(asked, 'operation')} succeeded, though every fault was healed"
 
 
+def _describe_unavailability(result: Result, incident: Incident) -> str:
+    """Describe the first outage of a healthy quorum: who served no requests of which kind, and for how long."""
+    found = [a.data for a in result.anomalies if a.type == incident.type]
+    first = found[0]
+    during = [data for data in found if data["since_ns"] <= first["until_ns"]]
+    nodes = sorted({data["node"] for data in during if "node" in data})
+    kinds = " or ".join(sorted({data["requests"] for data in during}))
+    return (
+        f"{words.listing(nodes) or 'the cluster'} served no {kinds} for "
+        f"{words.duration(first['until_ns'] - first['since_ns'])}, though {words.listing(first['quorum'])} "
+        f"{'was up' if len(first['quorum']) == 1 else 'were up, connected'} and free of faults"
+    )
+
+
 _EXTENT_FORMATTERS: dict[tuple[str, str], Callable[[Result, Incident], str]] = {
     ("set-full", "lost"): _describe_loss,
     ("progress", "no-progress-after-heal"): _describe_outage,
+    ("progress", "quorum-unavailable"): _describe_unavailability,
+    ("progress", "node-unavailable"): _describe_unavailability,
 }
 """(checker, anomaly) -> a function that describes the damage with the checker's counts"""
 

@@ -15,7 +15,13 @@ from harness.diagnosis.operations import Operation, Operations
 BEFORE, AFTER = 2, 6
 """The number of operations to show before and after the start of an outage."""
 
-SILENCES = {"no-progress-after-heal": "", "dead-node": "node", "dead-key": "key"}
+SILENCES = {
+    "no-progress-after-heal": "",
+    "dead-node": "node",
+    "dead-key": "key",
+    "quorum-unavailable": "",
+    "node-unavailable": "node",
+}
 """Maps each anomaly type that reports an outage to the data field naming the affected node or key ("" if all are
 affected).
 """
@@ -30,6 +36,8 @@ def silent_since(history: History, anomaly: Anomaly, faults: Sequence[Fault]) ->
     field = SILENCES.get(anomaly.type)
     if field is None:
         return None
+    if type(since := anomaly.data.get("since_ns")) is int:
+        return since
     done = (history.process != NEMESIS) & (history.type != INVOKE)
     first = 0
     if field:

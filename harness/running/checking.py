@@ -21,7 +21,7 @@ from harness.errors import HarnessError, one_line
 from harness.planning.plan import Plan
 from harness.planning.spec import RunSpec
 from harness.planning.subject import role_options
-from harness.running.phases import PATIENCE, settle_s
+from harness.running.phases import PATIENCE, allowance_s, settle_s
 from harness.running.self_checks.audit import vacuous
 from harness.systems.port import HISTORIES
 from nodes.systems import System
@@ -34,13 +34,14 @@ SUPERVISED = 1_000_000
 CATCH_UP_S = 10.0
 """Seconds that a node of a third-party system may make no progress before it is reported as lagging."""
 OWN_CATCH_UP_S = 2.0
-"""The same for the project's own nodes, however short the quiet period is: followers always lag by a heartbeat."""
+"""The same for the project's own nodes in real time, however short the quiet period is."""
 
 
 def options_of(planned: Plan) -> dict[str, Any]:
     """Build the options of this run's checkers."""
     spec, system = planned.spec, planned.system
     patience_s = PATIENCE * (spec.recovery_s or 0.0)
+    allowance = allowance_s(planned)
     return {
         "nodes": spec.member_names(),
         "nemesis": planned.nemesis,
@@ -53,7 +54,11 @@ def options_of(planned: Plan) -> dict[str, Any]:
         **role_options(planned.roles),
         "asks_all": system is not None and system.answers(spec.nodes) > 1,
         "answers": system is None or not system.sessions,
-        "catch_up_s": CATCH_UP_S if system is None else OWN_CATCH_UP_S,
+        "catch_up_s": CATCH_UP_S if system is None else allowance if spec.simulated else OWN_CATCH_UP_S,
+        "allowance_s": allowance,
+        "simulated": spec.simulated,
+        "read_operations": sorted(planned.workload.reads),
+        **_quorum_options(planned),
         **({"startup_s": SILENT_S} if system is None else {}),
         **({"exceptions_only": True} if system is not None and "startup" not in system.monitors else {}),
         # Allow any number of panics if a supervisor restarts crashed nodes. A node that is still down at the end of
@@ -62,6 +67,25 @@ def options_of(planned: Plan) -> dict[str, Any]:
         **({"lease_s": system.lease_s(planned.config)} if system is not None and system.lease_s else {}),
         **planned.workload.judging,
         **spec.options.get("checker", {}),
+    }
+
+
+def _quorum_options(planned: Plan) -> dict[str, Any]:
+    """Return the options that say which faults a quorum must survive, and which writes may stay away with a node.
+
+    A third-party system that does not state ``may_fail`` has to serve only while all its nodes are healthy, unless
+    the run has permanent faults.
+    """
+    spec, system, adapter = planned.spec, planned.system, planned.adapter
+    described = system is not None or (adapter is not None and adapter.may_fail is not None)
+    tolerant = described or any(fault.permanent for fault in planned.schedule.faults)
+    sizes = range(1, len(spec.node_names()) + 1)
+    weak = "linearizability" in system.unpromised if system is not None else not described
+    return {
+        "may_fail": [0, *(planned.may_fail(n) for n in sizes)] if tolerant else 0,
+        "may_lie": system.may_lie(spec.nodes) if system is not None else 0,
+        "half_connected": planned.half_connected,
+        "eventual": weak and "convergence" in planned.checkers,
     }
 
 
@@ -77,12 +101,14 @@ def _standstill_s(planned: Plan) -> float:
 def watchers(system: System | None) -> tuple[str, ...]:
     """Return the names of a system's trace checkers.
 
-    Every protocol is watched for exceptions by ``startup``, and leader-based ones also by ``takeover``.
+    Every protocol is watched for exceptions by ``startup``, and leader-based ones also by ``takeover``. Liveness is
+    checked by ``catch-up`` and ``progress``, whatever the description and the workload list.
     """
     if system is None:
-        return ("startup", "takeover", "catch-up")
+        return ("startup", "takeover", "catch-up", "progress")
     always = ("startup",) if system.roles.leader is None else ("startup", "takeover")
-    return tuple(dict.fromkeys((*system.monitors, *always)))
+    live = (name for name in ("catch-up", "progress") if name not in system.unpromised)
+    return tuple(dict.fromkeys((*system.monitors, *always, *live)))
 
 
 class Monitors:

@@ -10,6 +10,8 @@ from functools import partial
 
 from checkers.faults import away
 from checkers.faults import faults as recorded_faults
+from checkers.liveness import quorums
+from checkers.liveness.progress import BOUND_S
 from harness.planning.environment import Cluster
 from harness.planning.plan import Plan
 from harness.planning.spec import SECOND
@@ -25,9 +27,12 @@ from workloads.generators import time_limit
 SETUP_PROCESS = 1_000_000_000
 """Process number of the client that sends setup requests. They are not recorded in the history."""
 START_S = 1.0
-"""Time allowed for a node to start serving when healing the last fault restarts it."""
-PATIENCE = 4
-"""after a fault, a system may take this many times its usual recovery time until it serves again"""
+"""Time allowed for a node to start serving when healing the last fault restarts it. In simulation, one
+recovery time if that is shorter.
+"""
+PATIENCE = quorums.RECOVERIES
+TRIPS = 4
+"""one-way message delays that a recovery takes beside its timeouts: a pre-vote and a vote, or a request's commit"""
 PROGRESS_NS = SECOND // 5
 
 OnProgress = Callable[[int, int], None]
@@ -68,9 +73,8 @@ async def take(
     setup_call = caller(process=SETUP_PROCESS)
     await requests.set_up(workload, cluster, setup_call, patience_s, founders, absent)
     if planned.system is None:
-        await requests.await_set_up(
-            planned, cluster, setup_call, [n for n in planned.served[:founders] if n not in absent]
-        )
+        present = [node for node in planned.served[:founders] if node not in absent]
+        await requests.await_set_up(planned, cluster, setup_call, present)
     ledger.nemesis(cluster.now(), "phase", {"name": "main"})
     faults, ended = cluster.mailbox(), cluster.mailbox()
 
@@ -128,15 +132,41 @@ def quiet_s(planned: Plan) -> float:
         # A third-party system needs no extra margin: ``requests.settle`` later polls until its nodes agree.
         return max(planned.spec.quiet, recovery_s)
     promised = max(settle_s(planned), PATIENCE * recovery_s)
-    return max(planned.spec.quiet, promised + START_S if promised else 0.0)
+    start_s = min(START_S, allowance_s(planned) / PATIENCE) if planned.spec.simulated else START_S
+    return max(planned.spec.quiet, promised + start_s if promised else 0.0)
+
+
+def allowance_s(planned: Plan) -> float:
+    """Return the seconds for which a quorum may be healthy without serving requests or catching up.
+
+    That is a few times the recovery time that the run or the system states, plus the delay of slow links. A long
+    ``quiet`` period or a checker option can also say that the system is slow (docs/liveness.md).
+    """
+    spec, system, adapter = planned.spec, planned.system, planned.adapter
+    recovery_s = spec.recovery_s or (adapter.recovery_s if adapter is not None else None)
+    if recovery_s is None and system is not None and system.recovery_s is not None:
+        recovery_s = system.recovery_s(planned.config)
+    delay_s: float = TRIPS * spec.options.get("latency", {}).get("mean_us", 0) / 1e6
+    alone = (
+        system is not None
+        and system.roles.leader is None
+        and 0 < system.may_fail(spec.nodes) == spec.nodes - 1
+    )
+    usual_s = quorums.allowance_s(recovery_s, simulated=spec.simulated, alone=alone) + PATIENCE * delay_s
+    quiet_s = 0.0 if spec.simulated and recovery_s else spec.quiet + BOUND_S
+    given = spec.options.get("checker", {})
+    stated_s: float = max(given.get("max_recovery_s") or 0.0, given.get("patience_s", 0.0))
+    return float(given.get("allowance_s", max(usual_s, quiet_s, stated_s)))
 
 
 def settle_s(planned: Plan) -> float:
     """Return the seconds that replicas may take to converge after the last heal.
 
-    The system's default is scaled up if the run's configuration makes recovery slower.
+    The system's default is scaled up if the run's configuration makes recovery slower. In simulation it is also
+    scaled down, with a margin for delays that the settings do not shorten.
     """
     system = planned.system
     if system is None or not system.settle_s or system.recovery_s is None:
         return system.settle_s if system is not None else 0.0
-    return system.settle_s * max(1.0, system.recovery_s(planned.config) / system.recovery_s({}))
+    scaled = system.settle_s * system.recovery_s(planned.config) / system.recovery_s({})
+    return max(scaled, min(system.settle_s, 2 * scaled) if planned.spec.simulated else system.settle_s)

@@ -63,7 +63,7 @@ class StateSync:
             return [accusation, *(self._turn() if src == self._source else ())]
         self._chunks.append(chunk.text)
         self._source = src
-        return self._request_next()
+        return [*self._request_next(), Trace("receiving", {"pieces": len(self._chunks)})]
 
     def fetched(self) -> Checkpoint | None:
         """Return the whole snapshot once all its chunks have arrived; until then None."""

@@ -85,9 +85,13 @@ def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
 
 
 def recovery_s(config: Mapping[str, Any]) -> float:
-    """Estimate the seconds needed to detect a failed member: one probe interval plus the suspicion timeout."""
+    """Estimate the seconds needed to detect a failed member: one probe interval plus the suspicion timeout.
+
+    If finding a member again that was declared dead takes longer, that time is returned.
+    """
     settings = msgspec.convert(dict(config), GossipConfig)
-    return settings.probe_interval_ms * (1 + settings.suspicion_mult) / 1000
+    detect_ms = settings.probe_interval_ms * (1 + settings.suspicion_mult)
+    return max(detect_ms, settings.reconnect_interval_ms) / 1000
 
 
 def standstill_s(n: int, config: Mapping[str, Any]) -> float:

@@ -987,6 +987,7 @@ class Raft:
         elif not self.snapshots.add(piece, self.term):
             return False
         self._persist((piece,), compacts="goes on")
+        self._trace("receiving", {"pieces": piece.number})
         return True
 
     def _install(self, state: Incoming) -> None:

@@ -12,6 +12,8 @@ import pytest
 
 import checkers
 from checkers import options, registry
+from checkers.liveness.outages import Outages
+from checkers.liveness.quorums import Health
 from checkers.txn import evidence
 
 SOURCES = Path(checkers.__file__).parent
@@ -35,6 +37,11 @@ def read_by(name: str) -> set[str]:
         c for c in type(registry.create(name)).__mro__ if re.match(r"checkers\.(?!kernels)", c.__module__)
     ]
     texts = [inspect.getsource(c) for c in classes]
+    # helpers of the liveness checkers, which are given the options
+    for helper in (Outages, Health):
+        if any(f"{helper.__name__}(self.options" in text for text in texts):
+            texts.append(inspect.getsource(helper))
+            classes.append(helper)
     for place in {import_module(c.__module__) for c in classes}:
         functions = [f for _, f in inspect.getmembers(place, inspect.isfunction)]
         texts += [inspect.getsource(f) for f in functions if "options" in inspect.signature(f).parameters]

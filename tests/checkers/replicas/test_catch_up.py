@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Any
 
 import pytest
@@ -33,7 +34,15 @@ def test_who_stands_behind_the_others_is_named() -> None:
         "n2 applied 54 of 900 that n0 has, and took no step from 20.000000 s to the end (60.000000 s), though no "
         "fault was in force"
     )
-    assert result.anomalies[0].data == {"member": "n2", "kind": "apply"}
+    assert result.anomalies[0].data == {
+        "member": "n2",
+        "kind": "apply",
+        "position": 54,
+        "ahead": "n0",
+        "ahead_position": 900,
+        "since_ns": 20 * 10**9,
+        "until_ns": 60 * 10**9,
+    }
 
 
 @pytest.mark.parametrize(
@@ -43,7 +52,7 @@ def test_who_stands_behind_the_others_is_named() -> None:
         [*AHEAD, *(at("n2", 10 * n, 20_000 + 900 * n) for n in range(1, 44))],  # it has much to catch up with
         [*AHEAD, ("n2", "killed", {}, 10_000)],  # it does not run
         [*AHEAD, ("n2", "member", {"member": "n2", "state": "left"}, 10_000), ("n2", "killed", {}, 60_001)],
-        [*AHEAD, ("n2", "started", {}, 55_000), ("n2", "role", {}, 55_001)],  # it has just started
+        [*AHEAD, ("n2", "killed", {}, 9000), ("n2", "started", {}, 55_000), ("n2", "role", {}, 55_001)],
         [("n2", "lying", {}, 500), *AHEAD],
         [at("n0", 900, 55_000)],  # the others have not been there for long
         AHEAD,  # it said nothing at all
@@ -99,12 +108,32 @@ def test_what_was_lost_with_a_disk_is_nothing_to_catch_up_with() -> None:
 
 
 def test_a_snapshot_that_arrives_in_pieces_is_a_step() -> None:
-    def held(size: int, at_ms: int) -> Event:
-        return ("n2", "usage", {"data_bytes": size}, at_ms)
+    def receiving(numbers: Iterable[int]) -> list[Event]:
+        return [("n2", "receiving", {"pieces": n}, 21_000 + 1000 * i) for i, n in enumerate(numbers)]
 
-    behind = [at("n2", 54, 900), *AHEAD, held(5000, 21_000)]
-    assert found(*behind, held(5050, 55_000)) == ["left-behind"]
-    assert found(*behind, held(9000, 55_000)) == []
+    behind = [at("n2", 54, 900), *AHEAD]
+    assert found(*behind, *receiving(range(1, 39))) == []
+    assert found(*behind, *receiving(range(1, 20))) == ["left-behind"]
+    assert found(*behind, *receiving([1, 2] * 19)) == ["left-behind"]
+
+
+def test_growing_memory_is_no_step() -> None:
+    growing: list[Event] = [("n2", "usage", {"data_bytes": 1000 * s}, 1000 * s) for s in range(21, 60)]
+    assert found(at("n2", 54, 900), *AHEAD, *growing) == ["left-behind"]
+
+
+def test_a_stall_counts_although_it_ends_before_the_run() -> None:
+    assert found(at("n2", 54, 900), *AHEAD, at("n2", 900, 29_000)) == []
+    assert found(at("n2", 54, 900), *AHEAD, at("n2", 900, 31_000)) == ["left-behind"]
+    assert found(at("n2", 54, 900), *AHEAD, at("n2", 900, 31_000), allowance_s=12) == []
+
+
+def test_a_quorum_must_catch_up_while_another_node_is_down() -> None:
+    stuck = [at("n2", 54, 900), *AHEAD]
+    options = {"nodes": ("n0", "n1", "n2"), "may_fail": 1}
+    assert found(*stuck, history=ops(("kill", ["n1"], 6000, 59_000)), **options) == ["left-behind"]
+    assert found(*stuck, history=ops(("kill", ["n0", "n1"], 6000, 59_000)), **options) == []
+    assert found(*stuck, history=ops(("link", ["n2"], 6000, 59_000)), **options) == []
 
 
 def test_who_is_no_member_has_nothing_to_catch_up_with() -> None:

@@ -89,6 +89,7 @@ TRACES = {
     "vote": lambda d: f"votes for {d['for']} in term {d['term']}",
     "append": lambda d: f"log + {d['index']}: [{' '.join(f'{t}:{i or DASH}' for t, i in d['entries'])}]",
     "snapshot": lambda d: f"log replaced by a snapshot up to {d['last_index']} of term {d['last_term']}",
+    "receiving": lambda d: f"has {d['pieces']} pieces of a snapshot",
     "truncate": lambda d: f"log cut after {d['after']}",
     "members": lambda d: (
         f"goes by {' '.join([*d['voters'], *(f'+{name}' for name in d['learners'])])} of {d['index']}"

@@ -1,0 +1,217 @@
+"""Finds times in which a healthy quorum (quorums.py) did not serve, for the "progress" checker.
+
+Reads and writes are followed separately, for the whole cluster and for each node. A *streak* is a series of failed
+requests of one kind with no success in between. It is an outage if
+
+- a quorum had been healthy, and nothing of that kind had succeeded, for the allowance;
+- ``ASKED_MIN`` requests that were sent to its nodes after that failed, while it stayed healthy;
+- not all failed requests of the streak were concurrent, and they span the allowance (in simulation a quarter of it),
+  so that a short hiccup after an idle time is no outage;
+- no node of the quorum was still catching up.
+
+A node that rejects requests while others serve may be a backup, so that counts only in a system without leaders. For
+the same reason, rejections by all nodes count only if each node of the quorum was asked. They also need a majority,
+because a node without data may wait for one. A timeout counts only if the client waited long enough.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any, NamedTuple
+
+import msgspec
+
+from checkers.faults import Fault
+from checkers.history import Op
+from checkers.liveness.pace import ASKED_MIN, SHOWN_MAX, SILENT_NS, timed_out
+from checkers.liveness.quorums import KINDS, RECOVERIES, STEPS, Health, Quorum, allowance_ns
+from checkers.record import TraceEvent
+from checkers.result import Anomaly
+from checkers.runs.stats import refused
+from checkers.stepwise import KEPT_MAX, names
+from checkers.words import listing, plural, seconds
+
+UNAVAILABLE, UNSERVED = "quorum-unavailable", "node-unavailable"
+READS, WRITES = "reads", "writes"
+
+
+class _Failure(NamedTuple):
+    """A failed request: when it was sent and when it ended, its node, its index in the history, and its error."""
+
+    sent: int
+    ended: int
+    node: str
+    op: int
+    error: Any
+
+
+class _Streak(msgspec.Struct):
+    """The failures of one ``kind`` of request, at ``node`` or (None) anywhere, after the success at ``since``."""
+
+    kind: str
+    node: str | None
+    since: int
+    failures: list[_Failure] = []
+
+
+class Outages:
+    """Collects streaks of failed requests, and decides which of them are outages.
+
+    Options: ``allowance_s``, ``read_operations`` (["read"]), ``asks_all``, ``answers``, and those of ``Health``.
+    """
+
+    def __init__(self, options: Mapping[str, Any]) -> None:
+        self.options = options
+        self._allowance = allowance_ns(options)
+        simulated = bool(options.get("simulated"))
+        self._span = self._allowance // RECOVERIES if simulated else self._allowance
+        self._patient = min(SILENT_NS, self._span // 2) if simulated else SILENT_NS
+        self._reads = frozenset(
+            names(options, "read_operations") if "read_operations" in options else ("read",)
+        )
+        self._asks_one = not options.get("asks_all")
+        self._fails_over = not options.get("answers", True)
+        self._leaderless = options.get("leader") == ""
+        self._open: dict[tuple[str, str | None], _Streak] = {}
+        self._closed: list[_Streak] = []
+        self._served: dict[tuple[str, str | None], int] = {}
+        """(kind, node or None) -> when a request was last served"""
+        self._asked: set[str] = set()
+
+    def ended(self, invoke: Op, op: Op, *, served: bool) -> None:
+        """Add a completed request."""
+        node = invoke.node
+        if node is None:
+            return
+        self._asked.add(node)
+        kind = READS if invoke.f in self._reads else WRITES
+        if served:
+            for place in (None, node, op.node):
+                self._served[kind, place] = op.time
+                if self._open and (streak := self._open.pop((kind, place), None)) and self._is_long(streak):
+                    self._closed.append(streak)
+        elif not timed_out(op.error) or op.time - invoke.time >= self._patient:
+            failure = _Failure(invoke.time, op.time, node, invoke.index, op.error)
+            for place in (None, node) if self._asks_one else (None,):
+                if (kind, place) not in self._open:
+                    self._open[kind, place] = _Streak(kind, place, self._served.get((kind, place), 0))
+                self._open[kind, place].failures.append(failure)
+
+    def _is_long(self, streak: _Streak) -> bool:
+        return (
+            len(streak.failures) >= ASKED_MIN and streak.failures[-1].ended > streak.since + self._allowance
+        )
+
+    def anomalies(self, faults: Sequence[Fault], trace: Iterable[TraceEvent], begin: int) -> list[Anomaly]:
+        """Return the outages of a run whose main phase started at ``begin``. The trace is read only if needed."""
+        streaks = [*self._closed, *filter(self._is_long, self._open.values())]
+        if not streaks:
+            return []
+        health = self.health(trace)
+        streaks.sort(key=lambda streak: (streak.failures[0].sent, streak.kind))
+        for of_cluster in (True, False):
+            chosen = (streak for streak in streaks if (streak.node is None) == of_cluster)
+            found = [a for streak in chosen if (a := self._outage(streak, health, faults, begin)) is not None]
+            if found:
+                return found[:KEPT_MAX]
+        return []
+
+    def health(self, trace: Iterable[TraceEvent]) -> Health:
+        """Read the trace."""
+        health = Health(self.options, self._allowance // STEPS)
+        for event in trace:
+            if event.kind in KINDS:
+                health.observe(event)
+        return health
+
+    def _outage(self, streak: _Streak, health: Health, faults: Sequence[Fault], begin: int) -> Anomaly | None:
+        failures = sorted(streak.failures, key=lambda failure: failure.op)
+        if streak.node is not None and not self._leaderless:
+            # A rejection shows that the node lives.
+            alive = max((failure.ended for failure in failures if refused(failure.error)), default=0)
+            begin = max(begin, alive)
+        for first in self._starts(failures, max(begin, streak.since)):
+            due = first + self._allowance
+            for quorum in health.quorums(faults, first, due, self._asked):
+                proof = self._proof(streak, failures, quorum, first)
+                if not proof:
+                    continue
+                last = max(failure.ended for failure in proof)
+                if quorum in health.quorums(faults, first, last, self._asked) and not any(
+                    health.positions.catches_up(node, first, last) for node in quorum.nodes
+                ):
+                    return self._anomaly(streak, failures, proof, quorum, first)
+        return None
+
+    def _starts(self, failures: Sequence[_Failure], earliest: int) -> Iterator[int]:
+        """Yield the times from which a quorum would have to be healthy for some of ``failures`` to be overdue."""
+        for number, failure in enumerate(failures[: len(failures) - ASKED_MIN + 1]):
+            first = failure.sent - self._allowance
+            if first >= earliest:
+                yield first
+                if number < len(failures) - 2 * STEPS * ASKED_MIN:  # near the end, try each request
+                    earliest = first + self._allowance // STEPS
+
+    def _proof(
+        self, streak: _Streak, failures: Sequence[_Failure], quorum: Quorum, first: int
+    ) -> list[_Failure]:
+        """Return the fewest overdue failures that prove an outage of a quorum that is healthy from ``first`` on."""
+        if streak.node is not None and not quorum.whole:
+            return []
+        overdue: list[_Failure] = []
+        asked: set[str] = set()
+        began = ended = None
+        everywhere = streak.node is not None or self._fails_over or not self._asks_one
+        for failure in failures:
+            rejected = refused(failure.error)
+            if failure.ended <= first or (rejected and not quorum.majority):
+                continue
+            if self._asks_one and failure.node not in quorum.voters:
+                continue
+            asked.add(failure.node)
+            began = max(first, failure.sent) if began is None else began
+            ended = failure.ended if ended is None else min(ended, failure.ended)
+            if failure.sent < first + self._allowance:
+                continue
+            overdue.append(failure)
+            if (
+                len(overdue) >= ASKED_MIN
+                and failure.sent >= ended
+                and failure.ended - began >= self._span
+                and (everywhere or asked >= quorum.voters)
+            ):
+                return overdue
+        return []
+
+    def _anomaly(
+        self,
+        streak: _Streak,
+        failures: Sequence[_Failure],
+        proof: Sequence[_Failure],
+        quorum: Quorum,
+        first: int,
+    ) -> Anomaly:
+        nodes = sorted(quorum.voters)
+        failed = [f for f in failures if f.ended > first and (f.node in quorum.voters or not self._asks_one)]
+        since, until = failed[0].sent, max(failure.ended for failure in failed)
+        error = proof[-1].error
+        error_text = ": ".join(map(str, error)) if isinstance(error, list | tuple) else str(error or "")
+        text = (
+            f"{streak.node or 'the cluster'} served no {streak.kind} from {seconds(since)} to {seconds(until)} "
+            f"({plural(len(failed), 'request')} failed), though {listing(nodes)} had been up, connected and free of "
+            f"faults at least since {seconds(first)}; allowed: {seconds(self._allowance)}"
+            f"{f'; last error: {error_text}' if error_text else ''}"
+        )
+        data = {
+            **({} if streak.node is None else {"node": streak.node}),
+            "requests": streak.kind,
+            "failed": len(failed),
+            "quorum": nodes,
+            "healthy_since_ns": first,
+            "since_ns": since,
+            "until_ns": until,
+            "allowance_ns": self._allowance,
+            "error": error_text,
+        }
+        kind = UNAVAILABLE if streak.node is None else UNSERVED
+        return Anomaly(kind, [failure.op for failure in proof[:SHOWN_MAX]], explanation=text, data=data)
