@@ -30,6 +30,7 @@ from nodes.bft.messages import (
     signed_bytes,
     value_of,
 )
+from nodes.bft.pool import POOL_MAX
 from nodes.bft.testimony import Testimony
 from nodes.kernel import Core, Effect, Event, Now, Receive, Reply, Request, Send, Stored, Timer, Trace
 
@@ -57,6 +58,7 @@ class Member:
         self.core: Core = self.protocol(node_id, node_ids, config)
         self._id = node_id
         self._members = node_ids
+        self._batch_max = config.batch_max
         self._public: Public = keys.derived(config.chain, node_ids)
         self._private = keys.derived_key(config.chain, node_id)
         self._heard = self.testimony()
@@ -158,6 +160,9 @@ class Member:
                 batch = message.batch
                 if any(command.refused for command in batch):
                     return None  # invalid: only a proposer may mark requests as refused
+        # No honest member sends more requests at once, and each would cost a signature check.
+        if len(batch) > self._batch_max + (0 if isinstance(message, Requests) else POOL_MAX):
+            return None
         signed = all(map(self._signed_by_member, said)) and all(
             self._signed_by_client(c.client, c.msg_id, c.body, c.signature.removeprefix(REFUSAL))
             for c in batch

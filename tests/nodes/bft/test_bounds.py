@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from nodes.bft import ledger, pool
-from nodes.bft.messages import ChunkRequest, Command, Statement, Status
+from nodes.bft.messages import ChunkRequest, Command, Proposal, Requests, Statement, Status, value_of
 from nodes.bft.sessions import Sessions
 from nodes.kernel import Receive
 from tests.nodes.bft.chain import Chain, write
@@ -64,3 +64,14 @@ def test_long_client_names_count_towards_the_size_of_a_batch(monkeypatch):
     for number in range(10):
         waiting.add(Command(str(number) * 600, 1, write(1), ""))
     assert len(waiting.next(64)) == 2
+
+
+@pytest.mark.parametrize("excess", [0, 1])
+@pytest.mark.parametrize("proposed", [False, True])
+def test_a_batch_that_no_honest_node_would_send_is_rejected_unverified(monkeypatch, proposed, excess):
+    chain, checked = Chain(batch_max=4), []
+    batch = (Command("c1", 1, write(1), ""),) * (4 + proposed * pool.POOL_MAX + excess)
+    said = chain.members["n3"]._sign_statement(Statement("n3", "proposal", 3, 0, value_of(batch)))
+    monkeypatch.setattr(chain.members["n0"], "_signed_by_client", lambda *request: checked.append(request))
+    responses(chain, Proposal(said, batch) if proposed else Requests(batch))
+    assert bool(checked) != bool(excess)
