@@ -1,0 +1,37 @@
+"""The warnings of a campaign's valid runs."""
+
+from __future__ import annotations
+
+from harness.campaigns.journal_entry import Entry, warnings
+
+
+def valid(number: int, why: str, reason: str) -> Entry:
+    return Entry(
+        number=number,
+        cell=0,
+        group="",
+        expect="valid",
+        folder=f"runs/{number}",
+        seed=number,
+        system="raft",
+        bug=None,
+        workload="lease",
+        nemesis=[],
+        env="sim",
+        verdict="valid",
+        why=why,
+        reason=reason,
+    )
+
+
+def test_warnings_are_merged_by_their_reason_and_not_by_their_text():
+    entries = [
+        valid(1, "one", "no-takeover"),
+        valid(2, "one", "no-lease-contention"),
+        valid(3, "other", "no-takeover"),
+        valid(4, "", ""),
+    ]
+    assert warnings(entries) == [
+        "warning in 2 valid runs, first in runs/1: one",
+        "warning in 1 valid run, first in runs/2: one",
+    ]
