@@ -184,17 +184,16 @@ class Raft:
         return self.machine.counts
 
     def _handle(self, event: kernel.Event) -> None:
-        match event:
-            case kernel.Request():
-                self._on_request(event.client, event.msg_id, event.body, None)
-            case kernel.Receive():
-                self._receivers[type(event.message)](event.src, event.message)
-            case kernel.Stored():
-                self._on_stored(event.token)
-            case kernel.Timer():
-                self._on_timer(event.name)
-            case kernel.Start():
-                self._on_start(event)
+        if type(event) is kernel.Receive:
+            self._receivers[type(event.message)](event.src, event.message)
+        elif type(event) is kernel.Request:
+            self._on_request(event.client, event.msg_id, event.body, None)
+        elif type(event) is kernel.Stored:
+            self._on_stored(event.token)
+        elif type(event) is kernel.Timer:
+            self._on_timer(event.name)
+        elif type(event) is kernel.Start:
+            self._on_start(event)
 
     def _on_timer(self, name: str) -> None:
         # Check the role, because a cancelled timer can still fire after the process was paused.
