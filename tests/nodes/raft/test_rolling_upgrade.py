@@ -1,17 +1,23 @@
-"""A rolling upgrade of three Raft processes from the first release to this build, while a client writes."""
+"""Rolling upgrades of three Raft processes from earlier releases to this build, while a client writes."""
 
 from __future__ import annotations
 
+import json
+import signal
 import subprocess
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from itertools import count
 from pathlib import Path
 
 import pytest
 
 from harness.live.ports import free_ports
-from tests.nodes.tcp.test_node import Node, patient
+from tests.nodes.tcp.test_node import PATIENCE_S, Client, Node, leader, patient
 
-RELEASE = "ed555e2"
+FIRST, WITH_SNAPSHOTS = "ed555e2", "c7ec365"
 ROOT = Path(__file__).parents[3]
 SNAPSHOTS = ("--config", '{"log_entries_max": 10}')
 
@@ -19,11 +25,12 @@ pytestmark = pytest.mark.external  # needs the repository's history, which a sha
 
 
 @pytest.fixture
-def release(tmp_path):
+def release(request, tmp_path):
     """Unpack the release's nodes, and return the environment variables that make Python run them."""
-    archive = subprocess.run(["git", "archive", RELEASE, "nodes"], cwd=ROOT, capture_output=True, check=False)
+    commit = request.param
+    archive = subprocess.run(["git", "archive", commit, "nodes"], cwd=ROOT, capture_output=True, check=False)
     if archive.returncode:
-        pytest.skip(f"this checkout lacks commit {RELEASE}")
+        pytest.skip(f"this checkout lacks commit {commit}")
     tree = tmp_path / "release"
     # This metadata hides the installed build's entry points, which the release cannot load.
     (tree / "splitbrain-0.dist-info").mkdir(parents=True)
@@ -47,6 +54,7 @@ def ask(node, **body):
     raise AssertionError(f"{node.name} does not answer {body}")
 
 
+@pytest.mark.parametrize("release", [FIRST], indirect=True)
 def test_no_write_is_lost_and_snapshots_wait_for_the_last_old_member(tmp_path, release):
     names = ("n0", "n1", "n2")
     book = ",".join(f"{name}=127.0.0.1:{port}" for name, port in zip(names, free_ports(3), strict=True))
@@ -84,3 +92,78 @@ def test_no_write_is_lost_and_snapshots_wait_for_the_last_old_member(tmp_path, r
         for node in nodes.values():
             node.process.kill()
             node.process.wait()
+
+
+def wait_for(condition):
+    deadline = time.monotonic() + PATIENCE_S
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.02)
+
+
+def write_until(stop, nodes, acknowledged):
+    """Write new keys at each node in turn, also while it is stopping or down."""
+    for key in count():
+        if stop.wait(0.01):
+            return
+        node = nodes[f"n{key % 3}"]
+        with suppress(OSError, ValueError):
+            client = Client(json.loads(node.ports_file.read_text())["client"])
+            with client.socket, client.file:
+                body = {"type": "write", "key": key, "value": -key, "msg_id": key}
+                client.send({"src": "c1", "dest": node.name, "body": body})
+                if client.receive()["body"]["type"] == "write_ok":
+                    acknowledged.append(key)
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("release", [WITH_SNAPSHOTS], indirect=True)
+def test_no_write_is_lost_while_old_and_new_nodes_send_each_other_snapshots(tmp_path, release):
+    book = ",".join(f"n{i}=127.0.0.1:{port}" for i, port in enumerate(free_ports(3)))
+    config = json.dumps({"log_entries_max": 10, "log_bytes_max": 200, "snapshot_piece_bytes": 500})
+    nodes, acknowledged, stop = {}, [], threading.Event()
+
+    def start(name, variables):
+        trace = tmp_path / f"{name}-{len(acknowledged)}.trace"
+        nodes[name] = Node(name, tmp_path, book, "--config", config, "--trace", str(trace), **variables)
+        return trace
+
+    def more_writes(number):
+        wanted = len(acknowledged) + number
+        wait_for(lambda: len(acknowledged) >= wanted)
+
+    def restart(name, how, variables):
+        """Keep a node down until it needs a snapshot, and start it on its directory."""
+        assert list((tmp_path / name / "data").glob("summary.*"))
+        nodes[name].end(how)
+        more_writes(30 + len(acknowledged) // 5)  # more bytes of log than the state has
+        trace = start(name, variables)
+        wait_for(lambda: trace.exists() and '"snapshot"' in trace.read_text())
+        more_writes(10)
+
+    with ThreadPoolExecutor(1) as pool:
+        try:
+            for name in ("n0", "n1", "n2"):
+                start(name, release)
+            writer = pool.submit(write_until, stop, nodes, acknowledged)
+            wait_for(lambda: len({path.parent for path in tmp_path.glob("n?/data/summary.*")}) == 3)
+            restart("n0", signal.SIGKILL, {})  # gets its snapshot from an old leader
+            restart("n1", signal.SIGTERM, {})
+            restart("n2", signal.SIGKILL, release)  # gets its snapshot from a new leader
+            nodes["n2"].end()
+            start("n2", {})
+            more_writes(10)
+            stop.set()
+            writer.result()
+            for node in nodes.values():
+                node.end(signal.SIGKILL)
+            for name in nodes:
+                start(name, {})
+            client = leader(list(nodes.values())).connect()
+            for key in acknowledged:
+                assert patient(client, type="read", key=key)["value"] == -key
+        finally:
+            stop.set()
+            for node in nodes.values():
+                node.process.kill()
+                node.process.wait()
