@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from harness.planning.random_streams import Streams
 from nodes.bft.member import UNWRITABLE, Member
-from nodes.bft.messages import BftMessage, BftRecord, Proposal, Requests, Statement, value_of
+from nodes.bft.messages import BftMessage, BftRecord, Command, Proposal, Requests, Statement, Status, value_of
 from nodes.bft.system import sign
 from nodes.kernel import Receive, Request
 from tests.nodes.bft.chain import Chain, write
@@ -88,6 +88,31 @@ def storm(seed, steps):
     return len(digests)
 
 
-@pytest.mark.parametrize("seeds", [range(3), pytest.param(range(3, 300), marks=pytest.mark.nightly)])
+@pytest.mark.parametrize("seeds", [range(2), pytest.param(range(2, 300), marks=pytest.mark.nightly)])
 def test_no_input_raises_or_spoils_the_log(seeds):
     assert sum(storm(seed, 40) for seed in seeds) > 5 * len(seeds), "heights were decided"
+
+
+def test_a_message_under_the_nodes_own_name_is_ignored():
+    chain = Chain()
+    chain.ask("c1", 1, write(1))
+    chain.said.clear()
+    chain.give("n0", Receive("n0", Status(1, 0, -1)))
+    assert not chain.said
+
+
+def test_a_forwarded_request_whose_number_does_not_fit_in_the_log_is_rejected():
+    chain = Chain()
+    request = Command("c1", 1 << 64, write(1), sign({}, "c1", 1 << 64, write(1))["signature"])
+    chain.give("n0", Receive(LIAR, Requests((request,))))
+    assert len(chain.members["n0"].core.pool) == 0
+
+
+def test_an_invalid_proposal_is_not_passed_on():
+    chain = Chain()
+    batch = (Command("c1", 1, write(1 << 64), sign({}, "c1", 1, write(1 << 64))["signature"]),)
+    said = chain.members["n1"]._sign_statement(Statement("n1", "proposal", 1, 0, value_of(batch)))
+    chain.give("n0", Receive("n1", Proposal(said, batch)))
+    chain.said.clear()
+    chain.give("n0", Receive("n2", Status(1, 0, -1)))
+    assert [(m.kind, m.value) for _, _, m in chain.said] == [("prevote", None)]
