@@ -171,7 +171,9 @@ def _describe_outage(result: Result, _: Incident) -> str:
 
 def _describe_unavailability(result: Result, incident: Incident) -> str:
     """Describe the first outage of a healthy quorum: who served no requests of which kind, and for how long."""
-    found = [a.data for a in result.anomalies if a.type == incident.type]
+    found = [a.data for a in result.anomalies if a.type == incident.type and "since_ns" in a.data]
+    if not found:
+        return ""
     first = found[0]
     during = [data for data in found if data["since_ns"] <= first["until_ns"]]
     nodes = sorted({data["node"] for data in during if "node" in data})

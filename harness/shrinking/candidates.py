@@ -282,10 +282,12 @@ def weaker_faults(spec: RunSpec, find: Find) -> RunSpec:
 
 
 def _weaker(fault: Fault, nodes: Sequence[str]) -> Iterator[Fault]:
-    """Yield weaker versions of the fault: with fewer targets, shorter, or with smaller parameters. Those that
-    simplify the run most come first.
+    """Yield weaker versions of the fault: healed, with fewer targets, shorter, or with smaller parameters. Those
+    that simplify the run most come first.
     """
     replace, shrinking = msgspec.structs.replace, get(fault.family).shrinking
+    if fault.permanent and fault.shape != NEVER_STARTS:
+        yield replace(fault, permanent=False)
     if not isinstance(fault.target, str):
         yield from shrinking.parts(fault, nodes)
         for name in fault.target if len(fault.target) > 1 else ():
@@ -293,7 +295,8 @@ def _weaker(fault: Fault, nodes: Sequence[str]) -> Iterator[Fault]:
     length = fault.stop_ms - fault.start_ms
     for part in sorted({length // 2, length // 4, length // 8} - {0}, reverse=True):
         yield replace(fault, stop_ms=fault.stop_ms - part)
-        yield replace(fault, start_ms=fault.start_ms + part)
+        if fault.shape != NEVER_STARTS:
+            yield replace(fault, start_ms=fault.start_ms + part)
     for name, value in fault.parameters.items():
         if isinstance(value, int) and abs(value) >= 10:
             for less in (0, int(value / 10)):

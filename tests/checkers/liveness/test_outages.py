@@ -1,0 +1,205 @@
+"""A healthy quorum must serve at any time of a run; without one, nothing is demanded."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+import pytest
+
+from checkers.history import NEMESIS, Op
+from checkers.liveness.progress import Progress
+from checkers.liveness.quorums import allowance_s
+from checkers.result import Result
+from tests.checkers.histories import types
+from tests.checkers.traces import MS, Event, judge
+
+NODES = ("n0", "n1", "n2")
+OPTIONS = {"nodes": NODES, "may_fail": 1, "allowance_s": 1, "half_connected": True, "simulated": True}
+TIMEOUT, REJECTED = "no answer in time", [11, "not now"]
+Outcome = Callable[[str, str, int], Any]
+"""(node, f, ms) -> the error of a request; None if it succeeds"""
+
+
+def nemesis(at_ms: int, f: str, **value: Any) -> Op:
+    return Op(-1, at_ms * MS, NEMESIS, "info", f, value=value)
+
+
+def fault(
+    family: str, targets: Sequence[str], start: int = 1000, stop: int = 6000, **detail: Any
+) -> list[Op]:
+    takes = ["honesty"] if family == "byzantine" else []
+    return [
+        nemesis(start, family, fault=start, phase="start", targets=list(targets), detail=detail, takes=takes),
+        nemesis(stop, family, fault=start, phase="stop", targets=list(targets)),
+    ]
+
+
+def failing(
+    nodes: Sequence[str] = NODES, fs: str = "read write", until: int = 6000, error: Any = TIMEOUT
+) -> Outcome:
+    return lambda node, f, ms: error if node in nodes and f in fs and 1000 <= ms < until else None
+
+
+def check(
+    outcome: Outcome, faults: Sequence[Op] = (), *events: Event, asked: Sequence[str] = NODES, **options: Any
+) -> Result:
+    """Check 8 s in which each node gets a read and a write every 200 ms."""
+    ops = [nemesis(0, "phase", name="main"), *faults]
+    for ms in range(10, 8000, 200):
+        for node in asked:
+            for f in ("read", "write"):
+                error, process = outcome(node, f, ms), len(ops)
+                ops.append(Op(-1, ms * MS, process, "invoke", f, node=node))
+                kind, took = (
+                    ("ok", 5) if error is None else ("info", 150) if error == TIMEOUT else ("fail", 5)
+                )
+                ops.append(Op(-1, (ms + took) * MS, process, kind, f, node=node, error=error))
+    ops.sort(key=lambda op: op.time)
+    for index, op in enumerate(ops):
+        op.index = index
+    started: list[Event] = [(node, "started", {}, 0) for node in (*NODES, "n3")]
+    return judge(Progress(), *started, *events, ops=ops, **{**OPTIONS, **options})
+
+
+def found(*args: Any, **options: Any) -> set[str]:
+    return set(types(check(*args, **options)))
+
+
+def leads(node: str) -> Event:
+    return (node, "role", {"role": "leader", "term": 1}, 100)
+
+
+def uses(voters: str, index: int, at_ms: int, nodes: str = "n0 n1 n2") -> list[Event]:
+    return [(node, "members", {"index": index, "voters": voters.split()}, at_ms) for node in nodes.split()]
+
+
+CLUSTER, NODE = {"quorum-unavailable"}, {"node-unavailable"}
+KILL = fault("kill", ["n2"])
+PARTIAL = fault("partition", ["n2"], shape="partial", groups=[["n2"], ["n1"], ["n0"]])
+DEAF = fault("partition", ["n2"], shape="one-way", groups=[["n2"], ["n0", "n1"]], direction="in")
+ISOLATED = fault("partition", ["n2"], groups=[["n2"], ["n0", "n1"]])
+
+
+def test_an_outage_that_ends_with_the_fault_is_reported_with_its_facts() -> None:
+    (anomaly,) = check(failing(fs="write"), KILL).anomalies
+    assert (anomaly.type, anomaly.data["requests"], anomaly.data["quorum"]) == (
+        "quorum-unavailable",
+        "writes",
+        ["n0", "n1"],
+    )
+    assert (anomaly.data["since_ns"], anomaly.data["until_ns"]) == (1010 * MS, 5960 * MS)
+
+
+def test_an_outage_within_the_allowance_is_a_recovery() -> None:
+    assert found(failing(until=2000), KILL) == set()
+    assert found(failing(until=2400), KILL) == CLUSTER
+
+
+def test_silence_without_any_fault_is_an_outage() -> None:
+    assert found(failing(until=9000), may_fail=0) == CLUSTER
+
+
+@pytest.mark.parametrize(
+    "family", ["kill", "pause", "link", "disk", "clock", "resource", "step", "of-a-user"]
+)
+def test_a_node_under_any_fault_does_not_count_for_the_quorum(family: str) -> None:
+    assert found(failing(), fault(family, ["n2"]), leads("n0")) == CLUSTER
+    assert found(failing(), [*KILL, *fault(family, ["n1"], 1001)], leads("n0")) == set()
+
+
+def test_a_fault_without_targets_disturbs_all_nodes_and_a_request_none() -> None:
+    assert found(failing(), fault("of-a-user", [])) == set()
+    assert found(failing(), fault("request", NODES)) == CLUSTER
+
+
+def test_a_system_that_tolerates_no_failure_need_not_serve_under_one() -> None:
+    assert found(failing(), KILL, may_fail=0) == set()
+
+
+def test_a_node_that_is_down_by_the_trace_does_not_count() -> None:
+    down: list[Event] = [("n1", "killed", {}, 1000), ("n1", "started", {}, 6000)]
+    assert found(failing(), KILL, *down) == set()
+
+
+def test_two_partitions_may_leave_no_connected_quorum() -> None:
+    second = fault("partition", ["n0"], 1001, groups=[["n0"], ["n1"]])
+    assert found(failing(), ISOLATED, leads("n0")) == CLUSTER
+    assert found(failing(), [*ISOLATED, *second], leads("n0")) == set()
+
+
+def test_a_half_connected_outsider_excuses_only_a_system_that_opts_out() -> None:
+    assert found(failing(), DEAF, leads("n2")) == CLUSTER
+    assert found(failing(), DEAF, leads("n2"), half_connected=False) == set()
+    assert found(failing(), ISOLATED, leads("n2"), half_connected=False) == CLUSTER
+
+
+def test_a_half_connected_leader_need_not_reach_each_node() -> None:
+    assert found(failing(["n1"]), PARTIAL, leads("n2")) == set()
+    assert found(failing(["n1"]), PARTIAL, leads("n0")) == NODE
+
+
+def test_a_degraded_leader_may_stay_in_office() -> None:
+    assert found(failing(), fault("disk", ["n2"]), leads("n2")) == set()
+
+
+def test_each_fault_on_a_leader_starts_the_allowance_again() -> None:
+    kills = [op for start in range(1000, 6000, 500) for op in fault("kill", ["n2"], start, start + 100)]
+    assert found(failing(), kills, leads("n2")) == set()
+    assert found(failing(), kills, leads("n0")) == CLUSTER
+
+
+def test_a_byzantine_node_never_counts_again_and_must_be_tolerated() -> None:
+    lie = fault("byzantine", ["n1"], 100, 200)
+    assert found(failing(), lie, leader="", may_lie=1) == CLUSTER
+    assert found(failing(), lie, leader="", may_lie=0) == set()
+    assert found(failing(), [*lie, *KILL], leader="", may_lie=1) == set()
+
+
+def test_the_quorum_is_that_of_the_configuration_in_force() -> None:
+    first, table = uses("n0 n1 n2", 0, 0), [0, 0, 0, 1, 1]
+    assert found(failing(), KILL, *first, may_fail=table) == CLUSTER
+    assert found(failing(), KILL, *first, *uses("n0 n2", 5, 500), may_fail=table) == set()
+    assert found(failing(), KILL, *first, *uses("n0 n2", 5, 500, "n0"), may_fail=table) == set()
+    assert found(failing(), KILL, *first, *uses("n0 n1", 5, 500), may_fail=table) == CLUSTER
+
+
+def test_a_backup_may_reject_requests_but_not_fall_silent() -> None:
+    assert found(failing(["n1"], error=REJECTED), KILL) == set()
+    assert found(failing(["n1"], error=REJECTED), KILL, leader="") == NODE
+    assert found(failing(["n1"]), KILL) == NODE
+
+
+def test_rejections_count_only_if_each_node_of_the_quorum_was_asked() -> None:
+    assert found(failing(error=REJECTED), KILL) == CLUSTER
+    assert found(failing(error=REJECTED), KILL, asked=["n1"]) == set()
+    assert found(failing(error=REJECTED), KILL, asked=["n1"], answers=False) == CLUSTER
+
+
+def test_a_failed_precondition_is_service() -> None:
+    assert found(failing(error=[22, "no match"]), KILL) == set()
+
+
+def test_impatient_clients_prove_nothing_in_real_time() -> None:
+    assert found(failing(), KILL, simulated=False) == set()
+
+
+def test_the_quorum_may_wait_for_a_node_that_fetches_a_snapshot() -> None:
+    pieces: list[Event] = [("n1", "receiving", {"pieces": n}, 1000 + 100 * n) for n in range(1, 50)]
+    assert found(failing(), KILL, *pieces) == set()
+    assert found(failing(), KILL, *pieces[:10]) == CLUSTER
+
+
+def test_permanent_faults_demand_service_of_a_quorum_and_nothing_without_one() -> None:
+    def stays(*nodes: str) -> list[Op]:
+        return [nemesis(1000, "kill", fault=0, phase="start", targets=list(nodes), permanent=True)]
+
+    assert check(failing(["n2"], until=9000), stays("n2")).verdict == "valid"
+    assert found(failing(until=9000), stays("n2")) == CLUSTER
+    assert check(failing(until=9000), stays("n2"), allowance_s=60).verdict == "unknown"
+    assert check(failing(until=9000), stays("n1", "n2")).verdict == "valid"
+
+
+def test_the_allowance_has_no_floor_in_simulation() -> None:
+    assert allowance_s(0.01, simulated=True) == pytest.approx(0.04)
+    assert allowance_s(0.01, simulated=False) == allowance_s(None, simulated=True) == 5
