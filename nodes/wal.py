@@ -30,6 +30,7 @@ from nodes.wal_files import (
     FOLLOWED,
     FRAME,
     MARKER_AT,
+    MORE_AT,
     SECTOR,
     SUMMED,
     VERSION,
@@ -372,6 +373,8 @@ class Wal:
         if isinstance(segment, WalCorruptError):
             raise segment
         found, data = segment
+        if found.version == SUMMED and (number or not SECTOR < found.more <= len(data)):
+            raise WalCorruptError(self._log(number), MORE_AT, "not a log of format 2")
         replaced = self._replaced_summary(found, data) if found.version == SUMMED else []
         start = found.more if replaced else SECTOR
         records, marks, end = self._read_frames(self._log(number), data, found.synced, start)

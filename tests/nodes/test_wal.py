@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from nodes.files import DirectoryInUseError, RealFiles
 from nodes.kernel import Record
 from nodes.wal import SECTOR, Wal, WalCorruptError
-from nodes.wal_files import header
+from nodes.wal_files import header, marker
 
 
 class Term(Record, frozen=True):
@@ -464,3 +464,11 @@ def test_a_snapshot_without_any_segment_is_not_an_empty_log() -> None:
     files, _ = compacted([Term(7, "n1")])
     with pytest.raises(WalCorruptError, match=r"^wal: corrupt at byte 0: it is missing"):
         Wal(Memory({"summary.1": files.files["summary.1"]}), Records).recover()
+
+
+def test_a_log_of_format_2_whose_snapshot_ends_beyond_the_file_is_corrupt() -> None:
+    """What is appended to it would count as a part of the snapshot."""
+    content, end = image(SYNCED[:1], [])
+    fields = header(2, end) + marker(end + 3)
+    with pytest.raises(WalCorruptError, match="not a log of format 2"):
+        recover(fields + content[len(fields) :])
