@@ -139,6 +139,17 @@ class RealFiles:
             os.close(fd)
 
 
+def write_atomically(path: Path, data: bytes) -> None:
+    """Create or replace a small file durably. After a crash it has its old content or the new one."""
+    temporary = path.with_suffix(".tmp")
+    with temporary.open("wb") as file:
+        file.write(data)
+        file.flush()
+        os.fdatasync(file.fileno())
+    temporary.replace(path)
+    _sync_directory(path.parent)
+
+
 def _write_all(fd: int, data: bytes) -> None:
     while data:
         data = data[os.write(fd, data) :]

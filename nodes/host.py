@@ -23,6 +23,7 @@ from nodes.kernel import (
     CountingCore,
     Effect,
     Event,
+    Identity,
     IntroducingCore,
     Lie,
     Persist,
@@ -132,6 +133,7 @@ class Host:
         self._core = core
         self._batching = core if isinstance(core, BatchingCore) else None
         self._introducing = core if isinstance(core, IntroducingCore) else None
+        self.identity = core if isinstance(core, Identity) else None
         self._liar: Liar | None = None
         self._wal = wal
         self._clock = clock

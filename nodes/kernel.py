@@ -228,6 +228,14 @@ class SigningCore(Core, Protocol):
         ...
 
 
+@runtime_checkable
+class Identity(Protocol):
+    """A core with a key of its own. Hosts use it to prove the node's name on its links, and to check its peers'."""
+
+    def sign_link(self, handshake: bytes) -> bytes: ...
+    def is_link_of(self, peer: str, signature: bytes, handshake: bytes) -> bool: ...
+
+
 # Error codes of Maelstrom's protocol. All but TIMEOUT and CRASH guarantee that the operation had no effect.
 TIMEOUT = 0
 NODE_NOT_FOUND = 1

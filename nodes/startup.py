@@ -42,6 +42,9 @@ class Settings(msgspec.Struct, frozen=True):
     roles: Roles = LED
     gauges: Mapping[str, tuple[str, str]] = {}
 
+    def directory(self, node_id: str) -> Path:
+        return Path(self.data.replace("{node}", node_id))
+
     def trouble(self) -> Trouble | None:
         """Return a new disk-fault injector, or None if fault injection (``power``) is disabled."""
         return Trouble() if self.power else None
@@ -88,7 +91,7 @@ def open_host(
     except (OSError, ValueError) as e:
         raise CannotOpenError(str(e)) from e
     try:
-        path = settings.data.replace("{node}", node_id)
+        path = settings.directory(node_id)
         files = RealFiles(path) if trouble is None else TroubledFiles(path, trouble)
         wal = settings.log(files, settings.records)
         recovered = wal.recover()

@@ -49,6 +49,11 @@ def derived(chain: str, members: Iterable[str]) -> Public:
     )
 
 
+def link_bytes(chain: str, handshake: bytes) -> bytes:
+    """Return what a member signs to open a link. No vote or request has this form."""
+    return f"splitbrain-bft/1 {chain} link {handshake.hex()}".encode()
+
+
 def read(folder: Path) -> tuple[Public, str]:
     """Read the public keys and the private one. Raises ValueError with a one-line message."""
     path = folder / PUBLIC

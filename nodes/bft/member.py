@@ -83,6 +83,14 @@ class Member:
             raise ValueError(f"{folder}: its private key is not the one of {self._id}")
         self._public, self._private = public, private
 
+    def sign_link(self, handshake: bytes) -> bytes:
+        message = self._keys.link_bytes(self._public.chain, handshake)
+        return bytes.fromhex(self._ed25519.sign(self._private, message))
+
+    def is_link_of(self, peer: str, signature: bytes, handshake: bytes) -> bool:
+        key, message = self._public.members.get(peer), self._keys.link_bytes(self._public.chain, handshake)
+        return key is not None and self._ed25519.is_signed(key, signature.hex(), message)
+
     def handle(self, event: Event, now: Now) -> list[Effect]:
         return self.handle_all((event,), now)
 

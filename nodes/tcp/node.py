@@ -33,6 +33,7 @@ from nodes.kernel import (
 from nodes.startup import CannotOpenError, Settings, open_host
 from nodes.tcp.clients import Connection
 from nodes.tcp.guarded import GuardedConnection
+from nodes.tcp.identity import UnsignedPeers
 from nodes.tcp.incoming import InboundLinks
 from nodes.tcp.listener import CLIENT, METRICS, PEER, Listener, raise_descriptor_limit
 from nodes.tcp.log import Log
@@ -77,7 +78,8 @@ class Node:
         self._incarnation = os.urandom(4).hex()
         self._connections: set[Connection] = set()
         self._touched: dict[Connection, None] = {}
-        self._inbound = InboundLinks(self)
+        self._inbound = InboundLinks(self, self._signed)
+        self._unsigned: UnsignedPeers | None = None
         self._servers: list[Listener] = []
         self._links: dict[str, Outgoing] = {}
         self._host: Host
@@ -90,6 +92,8 @@ class Node:
         Raises CannotOpenError, OSError or ValueError with a one-line message.
         """
         config = self.config
+        directory = self._settings.directory(config.node)
+        earlier = (directory / "wal").exists()
         self._host, recovered = open_host(
             self._settings,
             config.node,
@@ -104,6 +108,14 @@ class Node:
             failed=self._failed,
             synced=self.metrics.synced,
         )
+        if self._host.identity is not None:
+            self._unsigned = UnsignedPeers(directory, config.peers, config.unsigned_peers, earlier=earlier)
+            if unsigned := list(self._unsigned):
+                self.log.warning("unsigned_links_accepted", peers=unsigned)
+            if self._settings.signing_keys is None:
+                self.log.warning(
+                    "keys_not_secret", reason="without --signing-keys anybody can sign as any member"
+                )
         self._listen()
         self._tls = config.tls.context(ssl.Purpose.SERVER_AUTH) if config.tls is not None else None
         for peer in config.peers:
@@ -219,7 +231,15 @@ class Node:
         # If membership can change, accept any peer that has the key: it may be a member that we do not know of
         # yet.
         members = None if self._settings.joins else frozenset(c.peers)
-        return Acceptor(c.key, c.cluster, c.node, members, os.urandom(NONCE_BYTES))
+        nonce = os.urandom(NONCE_BYTES)
+        return Acceptor(c.key, c.cluster, c.node, members, nonce, self._host.identity, self._unsigned or ())
+
+    def _signed(self, peer: str) -> None:
+        assert self._unsigned is not None
+        try:
+            self._unsigned.signed(peer)
+        except OSError as e:
+            self._failed(e)
 
     def _link(self, peer: str) -> Outgoing:
         """Create the outgoing link to a peer.
@@ -240,7 +260,7 @@ class Node:
 
     def _dialler(self, peer: str) -> Callable[[bytes], Dialler]:
         c = self.config
-        return lambda nonce: Dialler(c.key, c.cluster, c.node, peer, nonce)
+        return lambda nonce: Dialler(c.key, c.cluster, c.node, peer, nonce, self._host.identity)
 
     def received(self, src: str, payload: bytes) -> None:
         self._arrived(Receive(src, self._decode(payload)))
@@ -350,6 +370,8 @@ class Node:
             "log_bytes": self._host.log_bytes,
             **self._host.counts,
         }
+        if self._unsigned is not None:
+            fields["unsigned_peers"] = list(self._unsigned)
         return document(503 if self._draining else 200, fields)
 
 

@@ -13,6 +13,9 @@ cluster, node names and nonces, so a tag is valid for only one connection and di
 sequence number is accepted once, within a sliding window of ``WINDOW`` frames (as in RFC 4303, 3.4.3). The frames
 of a client are parts of one stream, so they are accepted only in order.
 
+If members have keys of their own, ``Challenge`` and ``Proof`` also carry the shares of a key exchange, and ``Proof``
+a signature (identity.py).
+
 Frames are not encrypted; use mutual TLS for that. On peer links only the dialler sends frames. On client connections
 the acceptor also sends, using a separate key.
 """
@@ -20,13 +23,16 @@ the acceptor also sends, using a separate key.
 from __future__ import annotations
 
 import struct
+from collections.abc import Container
 from hashlib import blake2b
 from hmac import compare_digest
 from typing import TypeAlias, TypeVar
 
 import msgspec
 
+from nodes.kernel import Identity
 from nodes.tcp.frames import FRAME_MAX, LENGTH, UNDECODABLE
+from nodes.tcp.identity import Exchange
 
 VERSION = 1
 NONCE_BYTES = 16
@@ -53,10 +59,13 @@ class Hello(msgspec.Struct, frozen=True, array_like=True, tag="hello"):
 class Challenge(msgspec.Struct, frozen=True, array_like=True, tag="challenge"):
     nonce: bytes
     tag: bytes
+    share: bytes | None = None
 
 
 class Proof(msgspec.Struct, frozen=True, array_like=True, tag="proof"):
     tag: bytes
+    share: bytes | None = None
+    signature: bytes | None = None
 
 
 Step: TypeAlias = Hello | Challenge | Proof
@@ -81,6 +90,19 @@ def _tag(key: bytes, role: str, hello: Hello, nonce: bytes, size: int = TAG_BYTE
     return blake2b(_encode(_Transcript(role, hello, nonce)), key=key, digest_size=size).digest()
 
 
+def _signed(hello: Hello, challenge: Challenge, share: bytes) -> bytes:
+    """Return the digest that a dialler signs. It names both ends, so no other acceptor can pass the signature on."""
+    return blake2b(_encode((hello, challenge, share)), digest_size=32).digest()
+
+
+def _link_key(key: bytes, exchange: Exchange, share: bytes) -> bytes:
+    """Return a key that only the two ends of a signed link know."""
+    try:
+        return blake2b(exchange.secret(share), key=key).digest()
+    except ValueError as e:
+        raise RefusedError("not a share of a key exchange") from e
+
+
 def derive(secret: bytes) -> bytes:
     """Derive the key of a cluster from a secret of any length."""
     return blake2b(secret, person=b"splitbrain-link").digest()
@@ -89,8 +111,11 @@ def derive(secret: bytes) -> bytes:
 class Dialler:
     """The initiating side of the handshake. ``nonce`` must be random and unique to the connection."""
 
-    def __init__(self, key: bytes, cluster: str, src: str, dst: str, nonce: bytes) -> None:
+    def __init__(
+        self, key: bytes, cluster: str, src: str, dst: str, nonce: bytes, identity: Identity | None = None
+    ) -> None:
         self._key = key
+        self._identity = identity
         self._hello = Hello(VERSION, cluster, src, dst, nonce)
 
     def hello(self) -> bytes:
@@ -101,24 +126,43 @@ class Dialler:
         challenge = _step(body, Challenge)
         if not compare_digest(challenge.tag, _tag(self._key, "acceptor", self._hello, challenge.nonce)):
             raise RefusedError(f"wrong key: {self._hello.dst} does not hold the key of this cluster")
-        proof = Proof(_tag(self._key, "dialler", self._hello, challenge.nonce))
-        return _encode(proof), Sealer(_tag(self._key, "session", self._hello, challenge.nonce, 32))
+        key, tag = self._key, _tag(self._key, "dialler", self._hello, challenge.nonce)
+        proof = Proof(tag)
+        if self._identity is not None and challenge.share is not None:
+            exchange = Exchange()
+            key = _link_key(key, exchange, challenge.share)
+            signature = self._identity.sign_link(_signed(self._hello, challenge, exchange.share))
+            proof = Proof(tag, exchange.share, signature)
+        return _without_absent(proof), Sealer(_tag(key, "session", self._hello, challenge.nonce, 32))
 
 
 class Acceptor:
     """The accepting side of the handshake. ``members`` lists the allowed peer names; None allows anyone with the
-    key.
+    key. With an ``identity``, all peers but those in ``unsigned`` must also sign with their own keys.
     """
 
     def __init__(
-        self, key: bytes, cluster: str, node: str, members: frozenset[str] | None, nonce: bytes
+        self,
+        key: bytes,
+        cluster: str,
+        node: str,
+        members: frozenset[str] | None,
+        nonce: bytes,
+        identity: Identity | None = None,
+        unsigned: Container[str] = (),
     ) -> None:
         self._key = key
         self._cluster = cluster
         self._node = node
         self._members = members
         self._nonce = nonce
+        self._identity = identity
+        self._unsigned = unsigned
         self._hello: Hello | None = None
+        self._challenge: Challenge
+        self._exchange: Exchange | None = None
+        self.signed = False
+        """whether the peer that was admitted has proved its own key"""
 
     def challenge(self, body: bytes) -> bytes:
         """Answer a Hello. Raises RefusedError."""
@@ -134,7 +178,10 @@ class Acceptor:
         if len(hello.nonce) != NONCE_BYTES:
             raise RefusedError(f"a nonce of {len(hello.nonce)} bytes")
         self._hello = hello
-        return _encode(Challenge(self._nonce, _tag(self._key, "acceptor", hello, self._nonce)))
+        self._exchange = Exchange() if self._identity is not None else None
+        share = self._exchange.share if self._exchange is not None else None
+        self._challenge = Challenge(self._nonce, _tag(self._key, "acceptor", hello, self._nonce), share)
+        return _without_absent(self._challenge)
 
     def admit(self, body: bytes, *, replays: bool = False) -> tuple[str, Opener]:
         """Verify the initiator's proof. Return its name and an ``Opener`` to verify its frames. Raises
@@ -146,12 +193,36 @@ class Acceptor:
             raise RefusedError(
                 f"wrong key: who calls itself {hello.src} does not hold the key of this cluster"
             )
-        return hello.src, Opener(_tag(self._key, "session", hello, self._nonce, 32), replays=replays)
+        key = self._identify(hello, proof)
+        return hello.src, Opener(_tag(key, "session", hello, self._nonce, 32), replays=replays)
+
+    def _identify(self, hello: Hello, proof: Proof) -> bytes:
+        """Check the dialler's signature, if it needs one. Return the key from which the link's is derived."""
+        if self._identity is None or self._exchange is None:
+            return self._key
+        if proof.share is None or proof.signature is None:
+            if hello.src in self._unsigned:
+                return self._key
+            raise RefusedError(
+                f"no signature of {hello.src}; if it runs an earlier release, name it in --unsigned-peers"
+            )
+        if not self._identity.is_link_of(
+            hello.src, proof.signature, _signed(hello, self._challenge, proof.share)
+        ):
+            raise RefusedError(f"wrong signature: the dialler does not hold the signing key of {hello.src}")
+        self.signed = True
+        return _link_key(self._key, self._exchange, proof.share)
 
     def sealer(self) -> Sealer:
         """Return a ``Sealer`` for frames sent back to the initiator. Call this after ``admit``."""
         assert self._hello is not None, "a frame before the handshake"
         return Sealer(_tag(self._key, "answers", self._hello, self._nonce, 32))
+
+
+def _without_absent(step: Challenge | Proof) -> bytes:
+    """Encode a step without its absent fields, since clients expect exactly the bytes of the short form."""
+    fields = [field for field in msgspec.structs.astuple(step) if field is not None]
+    return _encode((step.__struct_config__.tag, *fields))
 
 
 def _step(body: bytes, kind: type[S]) -> S:

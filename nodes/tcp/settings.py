@@ -69,6 +69,8 @@ class TcpConfig(msgspec.Struct, frozen=True):
     """the address at which other nodes dial this one; None if this node does not know it"""
     guarded: bool
     """whether clients must prove the cluster's key"""
+    unsigned_peers: tuple[str, ...] = ()
+    """peers that may dial without proving their signing keys"""
 
     @property
     def addresses(self) -> dict[str, str]:
@@ -115,6 +117,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     tcp.add_argument("--tls-cert", type=Path, metavar="FILE", help="mutual TLS on the links")
     tcp.add_argument("--tls-key", type=Path, metavar="FILE")
     tcp.add_argument("--tls-ca", type=Path, metavar="FILE")
+    tcp.add_argument(
+        "--unsigned-peers",
+        metavar="n0,n1,...",
+        help="Tendermint: peers of an earlier release, which do not sign links",
+    )
     tcp.add_argument("--drain-s", type=float, default=2.0, help="longest time to finish after SIGTERM")
     tcp.add_argument(
         "--replays", action="store_true", help="for harnesses: deliver replayed frames as messages"
@@ -170,6 +177,9 @@ def config_of(given: argparse.Namespace, environment: Mapping[str, str]) -> TcpC
         raise ValueError(f"--members: {strangers[0]} is not in --peers")
     if own is None and given.bind not in ("0.0.0.0", "::"):  # noqa: S104  these are nowhere to dial
         own = given.bind, peer_port
+    unsigned = tuple(filter(None, (given.unsigned_peers or "").split(",")))
+    if unknown := sorted(set(unsigned) - set(known)):
+        raise ValueError(f"--unsigned-peers: {unknown[0]} is not in --peers")
     tls = _tls(given)
     secret = _secret(given, environment, tls)
     if given.guarded and not secret:
@@ -194,6 +204,7 @@ def config_of(given: argparse.Namespace, environment: Mapping[str, str]) -> TcpC
         spares=tuple(name for name in known if name not in members),
         own=own,
         guarded=given.guarded,
+        unsigned_peers=unsigned,
     )
 
 

@@ -16,6 +16,8 @@ import msgspec
 
 from fleet.notes import SYSTEM as NOTES
 from fleet.system import SYSTEM as BOARD
+from nodes.bft.config import BftConfig
+from nodes.bft.member import Member as Validator
 from nodes.description import System
 from nodes.host import Draws
 from nodes.kernel import Event, Now, Persist, Record, Reply, Request, Send, Start, Stored, Timer
@@ -37,6 +39,7 @@ T = TypeVar("T")
 
 SYSTEMS = (*OWN, completed(BOARD), completed(NOTES))
 KEY, NONCE = derive(b"secret"), bytes(16)
+VALIDATORS = {name: Validator(name, ("n0", "n1", "n2"), BftConfig()) for name in ("n1", "n2")}
 NOW = Now(10**12, 10**18)
 
 
@@ -109,6 +112,7 @@ class Edge:
         self.log: Any = self
         self.arrived: list[Any] = []
         self.decode = decoder(system.messages)
+        self.identity: Validator | None = None
 
     def error(self, event: str, **fields: Any) -> None:
         msgspec.json.encode({event: fields})
@@ -116,7 +120,7 @@ class Edge:
     warning = error
 
     def acceptor(self) -> Acceptor:
-        return Acceptor(KEY, "c", "n1", None, NONCE)
+        return Acceptor(KEY, "c", "n1", None, NONCE, self.identity)
 
     def received(self, _: str, payload: bytes) -> None:
         self.decode(payload)
@@ -142,17 +146,20 @@ def hello(dst: str, key: bytes = KEY) -> Dialler:
 
 
 async def handshake(data: bytes) -> None:
-    """Nobody without the key gets through either port, or is believed by a dialler."""
+    """Without the secret nobody gets through either port; with it, no validator does under another's name."""
     given, edge, socket = Input(data), Edge(), Socket()
-    guarded, framed, size = (
-        given.choice((False, True)),
-        given.choice((True, False)),
-        given.number() or 1 << 16,
-    )
+    port, framed = given.choice(("peer", "guarded", "validator")), given.choice((True, False))
+    guarded, size = port == "guarded", given.number() or 1 << 16
+    edge.identity = VALIDATORS["n1"] if port == "validator" else None
     acceptor = Acceptor(KEY, "c", "", None, NONCE)
     protocol = GuardedConnection(edge, "n1", acceptor, edge.log) if guarded else InboundLinks(edge)()
     protocol.connection_made(socket)
     bodies = [expanded(given.piece()), expanded(given.rest)]
+    if port == "validator":  # n2 dials as n0, and overwrites a part of its proof
+        liar = Dialler(KEY, "c", "n0", "n1", NONCE, VALIDATORS["n2"])
+        protocol.data_received(frame(liar.hello()))
+        proof, _ = liar.prove(socket.written[4:])
+        bodies[0] = proof[: len(bodies[0])] + bodies[1] + proof[len(bodies[0]) + len(bodies[1]) :]
     socket.deliver(protocol, b"".join(map(frame, bodies)) if framed else data[3:], size)
     protocol.connection_lost(None)
     assert not protocol.authenticated
@@ -364,6 +371,7 @@ def piece(data: bytes) -> bytes:
 
 
 def _handshakes() -> Iterator[bytes]:
+    yield from (bytes([2, 0, 0]) + piece(bytes(at)) + b"\xc4" for at in (0, 25, 26, 59, 60, 200))
     other = derive(b"another")
     for guarded, dst in enumerate(("n1", "")):
         dialler = hello(dst, other)
