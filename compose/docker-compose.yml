@@ -45,7 +45,7 @@ services:
       SPLITBRAIN_REPLICAS: ${NODES:-3}
       SPLITBRAIN_REPLICA_NAMES: ${COMPOSE_PROJECT_NAME:-splitbrain}-gossip-{}
 
-  # each makes its own signing key, and shows the others the public one
+  # Each validator generates a key that signs its votes and links, and publishes the public key at its first start.
   bft:
     <<: *node
     profiles: [bft]

@@ -22,6 +22,7 @@ from pathlib import Path
 import msgspec
 
 from nodes.bft.ed25519 import new_key, public_key
+from nodes.files import write_atomically
 
 CLIENTS = "clients"
 PUBLIC = "public.json"
@@ -94,18 +95,21 @@ def exchange(shared: Path, folder: Path, member: str, members: Sequence[str], ch
     """Generate a member's key pair and exchange public keys with the other members through a shared directory.
 
     The public keys are collected in ``shared``. Returns True when all members' keys are there and ``folder`` is
-    complete; until then call this again.
+    complete; until then call this again. Every member can write to ``shared``, so a complete ``folder`` is never
+    changed. Raises OSError or ValueError.
     """
-    mine = folder / PRIVATE
-    if not mine.exists():
+    if not (folder / PRIVATE).exists():
         write(folder, Public(chain, {}, ""), new_key())
-    shared.joinpath(f"{member}.public").write_text(public_key(mine.read_text().strip()))
+    known, private = read(folder)
+    shared.joinpath(f"{member}.public").write_text(public_key(private))
+    if known.members:
+        return True
     found = {name: shared / f"{name}.public" for name in members}
     keys = {name: path.read_text() for name, path in found.items() if path.exists()}
     if len(keys) < len(members) or not all(keys.values()):
         return False
     public = Public(chain, keys, public_key(derived_key(chain, CLIENTS)))
-    (folder / PUBLIC).write_bytes(msgspec.json.encode(public))
+    write_atomically(folder / PUBLIC, msgspec.json.encode(public))
     return True
 
 

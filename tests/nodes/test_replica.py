@@ -53,3 +53,6 @@ def test_replicas_that_sign_start_when_all_public_keys_are_there(tmp_path: Path)
     assert (places["n0"] / "private.key").stat().st_mode & 0o777 == 0o600
     assert sorted(path.name for path in shared.iterdir()) == ["n0.public", "n1.public"]
     assert has_keys({}, {})
+    (shared / "n1.public").write_text(public_key(mine))
+    assert start("n0")
+    assert read(places["n0"])[0] == public, "a member that overwrites another's public key is not believed"
