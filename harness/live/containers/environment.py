@@ -28,6 +28,7 @@ from pathlib import Path
 from typing import Any
 
 from harness.errors import UsageError
+from harness.live import signing_keys
 from harness.live.cluster import Hear, LiveCluster
 from harness.live.containers import context, engine, hosts
 from harness.live.containers.engine import FIRST_ADDRESS, TROUBLE, Engine, one_line
@@ -47,13 +48,13 @@ from harness.live.remote.container import namespaces
 from harness.live.remote.local import LocalRemote
 from harness.live.remote.port import Remote, RemoteError
 from harness.live.settings import latency
+from harness.live.signing_keys import SIGNING_KEYS
 from harness.planning.environment import Environment
 from harness.planning.options import WAYS
 from harness.planning.random_streams import Streams
 from harness.planning.subject import Subject
 
 GATEWAY_NAME = "host.docker.internal"
-SIGNING_KEYS = "signing-keys"
 """the folder of a member's keys, which only its own container gets"""
 NODES_MAX = 100
 FAULTS = frozenset(
@@ -96,7 +97,7 @@ class Containers:
         self.means: dict[str, str] = {}
         """family of faults -> the means that injects it; the run's record shows it"""
         self._spec = spec
-        self._make_keys = subject.system.make_keys
+        self._subject = subject
         self._folder = folder
         self._host = host
         self._image = image
@@ -114,9 +115,7 @@ class Containers:
         """Create the signing keys and the network. ``between`` enables link faults other than partitions, such as
         delays.
         """
-        if self._make_keys is not None:
-            folders = {name: self._folder / "nodes" / name / SIGNING_KEYS for name in self._names}
-            self._make_keys(folders, self._spec.options.get("config", {}))
+        signing_keys.generate(self._subject, self._folder)
         name = f"splitbrain-{os.getpid()}-{self._streams.stream('network').bits() >> 40:06x}"
         made = await asyncio.to_thread(engine.make_network, self._host.client, name, self._marks)
         self._network, prefix = made
@@ -158,8 +157,7 @@ class Containers:
 
     def close(self) -> None:
         """Release everything; blocking. Deletes the members' private keys and keeps the public ones."""
-        for key in self._folder.glob(f"nodes/*/{SIGNING_KEYS}/*.key"):
-            key.unlink()
+        signing_keys.delete_private(self._folder)
         if self.proxies is not None:
             self.proxies.close()
         self._exits.close()

@@ -35,6 +35,7 @@ from harness.live.remote.port import (
     UnknownOutcomeError,
     checked,
 )
+from harness.live.signing_keys import SIGNING_KEYS
 
 FREE_KB_MIN = 50_000
 PYTHON_MIN = (3, 11)
@@ -257,9 +258,17 @@ class Machine:
                 "if that one is gone: splitbrain cluster sweep --hosts FILE --force"
             )
 
-    def share(self, key: str) -> None:
-        """Write the cluster's secret key to a file on the host."""
-        checked(self.remote, f"umask 077; printf %s {quote(key)} > {quote(self.run)}/key", repeatable=True)
+    def share(self, key: str, signing_keys: Path | None = None) -> None:
+        """Write the cluster's secret key to a file on the host, and copy its own node's signing keys there."""
+        files = {"key": key}
+        for path in sorted(signing_keys.iterdir()) if signing_keys is not None else ():
+            files[f"{SIGNING_KEYS}/{path.name}"] = path.read_text()
+        writes = " && ".join(f"printf %s {quote(text)} > {quote(name)}" for name, text in files.items())
+        checked(
+            self.remote,
+            f"umask 077; cd {quote(self.run)} && mkdir -p {SIGNING_KEYS} && {writes}",
+            repeatable=True,
+        )
 
     def install(self, archive: Path, digest: str) -> None:
         """Install the packages that nodes need, unless the host has them already."""

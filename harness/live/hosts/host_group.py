@@ -20,6 +20,7 @@ from typing import TypeVar
 import msgspec
 
 from harness.errors import UsageError
+from harness.live import signing_keys
 from harness.live.cluster import Hear, LiveCluster
 from harness.live.faults.firewall import Firewall
 from harness.live.hosts.host import Facts, Lease, Machine
@@ -32,6 +33,7 @@ from harness.live.processes.tcp import peers
 from harness.live.remote.packages import digest, libraries_of, vendor
 from harness.live.remote.port import RemoteError
 from harness.live.settings import latency
+from harness.live.signing_keys import SIGNING_KEYS
 from harness.planning.subject import Subject
 
 LOOK_S = 1.0
@@ -61,6 +63,7 @@ class Fleet:
         spec, streams = subject.spec, subject.streams
         assert subject.system is not None
         self._system = subject.system
+        self._subject = subject
         self._spec = spec
         self._folder = folder
         self._streams = streams
@@ -114,7 +117,16 @@ class Fleet:
                 if not machine.packages
             }
             everywhere(list(packed), lambda machine: machine.install(*packed[machine]))
-        everywhere(list(machines.values()), lambda machine: machine.share(self._secret))
+        try:
+            keys = {
+                machines[name]: path
+                for name, path in signing_keys.generate(self._subject, self._folder).items()
+            }
+            everywhere(
+                list(machines.values()), lambda machine: machine.share(self._secret, keys.get(machine))
+            )
+        finally:
+            signing_keys.delete_private(self._folder)
 
     def close(self) -> None:
         """Fetch the nodes' data and clean up the hosts. Reports what fails. Blocking."""
@@ -155,6 +167,7 @@ class Fleet:
             *("--seed", str((seed + incarnation) % (1 << 63)), "--replays"),
             *("--tcp", "--node", name, "--peers", peers(book), "--bind", machine.host.listens_on),
             *("--client-port", "0", "--metrics-port", "0", "--key-file", f"{machine.run}/key"),
+            *(("--signing-keys", f"{machine.run}/{SIGNING_KEYS}") if self._system.make_keys else ()),
             *("--ports-file", f"{place}/ports-{incarnation}.json"),
         ]
 

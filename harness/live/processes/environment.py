@@ -8,6 +8,7 @@ from functools import partial
 from pathlib import Path
 
 from harness.errors import UsageError
+from harness.live import signing_keys
 from harness.live.cluster import Hear, LiveCluster
 from harness.live.drive import drive
 from harness.live.faults.faketime import refusal
@@ -84,12 +85,14 @@ async def opened(subject: Subject, folder: Path, hear: Hear) -> AsyncIterator[Li
 
     try:
         if proxies is not None:
+            signing_keys.generate(subject, folder)
             await proxies.open()
         yield LiveCluster(subject, folder, faults(subject), member, hear, proxies)
     finally:
         if proxies is not None:
             proxies.close()
         reaper.close()
+        signing_keys.delete_private(folder)
 
 
 ENVIRONMENT = Environment(faults, check, partial(drive, opened))

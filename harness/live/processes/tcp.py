@@ -16,6 +16,7 @@ from harness.live.members.connection import Connection
 from harness.live.members.member import OnExit, OnLine, last_line
 from harness.live.processes.process import PYTHONPATH, ProcessMember, own_command
 from harness.live.reaper import Reaper
+from harness.live.signing_keys import SIGNING_KEYS
 from harness.planning.spec import RunSpec
 
 POLL_S = 0.005
@@ -60,10 +61,12 @@ class TcpMember(ProcessMember):
 
     def command(self, incarnation: int) -> list[str]:
         book = {self.name: (HOST, 0), **self._proxies.address_book(self.name)}
+        keys = self.folder / SIGNING_KEYS
         return [
             *own_command(self._spec, self.folder, self._seed, incarnation),
             *("--tcp", "--node", self.name, "--peers", peers(book)),
             *("--client-port", "0", "--metrics-port", "0", "--ports-file", str(self._ports_file)),
+            *(("--signing-keys", str(keys)) if keys.exists() else ()),
             "--replays",
         ]
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 from collections.abc import Callable, Iterable
 from pathlib import Path
@@ -12,6 +13,7 @@ from harness.running.run import Outcome, execute
 from nemeses.fault import Fault
 from nemeses.partition import FAMILY as PARTITION
 from nemeses.schedule import Schedule
+from nodes.bft.keys import derived
 
 SHAPES = [s for s in PARTITION.shapes if s.bout.__name__ == "single" and s.weight]
 
@@ -77,3 +79,11 @@ def proved(folder: Path, run: Callable[[], Outcome]) -> Outcome:
 def bites(outcome: Outcome) -> dict[str, tuple[int, int]]:
     """Return for each family how many faults took effect, and how many there were."""
     return {name: (row["bit"], sum(row.values())) for name, row in outcome.summary["bite"].items()}
+
+
+def has_secret_keys(folder: Path) -> bool:
+    """Return whether a Tendermint run's validators used keys that cannot be derived, and left no private one."""
+    events = map(json.loads, (folder / "trace.jsonl").read_text().splitlines())
+    keys = next(event["data"]["keys"] for event in events if event["kind"] == "started")
+    derivable = derived("splitbrain", keys).members
+    return set(keys.values()).isdisjoint(derivable.values()) and not list(folder.rglob("private.key"))

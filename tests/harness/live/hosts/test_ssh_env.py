@@ -31,7 +31,7 @@ from nemeses.fault import Fault
 from nemeses.registry import FAMILIES
 from nemeses.schedule import Schedule
 from tests.harness.live.clusters import Client, run, until
-from tests.harness.live.played import bites, fault, proved
+from tests.harness.live.played import bites, fault, has_secret_keys, proved
 from tests.harness.live.rented import Hosts
 from tests.harness.live.sshd import SSHD, Sshd
 
@@ -310,3 +310,10 @@ def test_spares_on_hosts_take_the_place_of_members(hosts: Hosts, tmp_path: Path)
     outcome = played(hosts.file, tmp_path, [turnover], nodes=3, spares=2, time_limit=10, rate=20)
     assert outcome.verdict == "valid", [r.why for r in outcome.results if r.why]
     assert outcome.summary["bite"]["membership"]["bit"] == 1
+
+
+@pytest.mark.nightly
+def test_validators_on_hosts_sign_with_keys_of_their_own(hosts: Hosts, tmp_path: Path) -> None:
+    played(hosts.file, tmp_path / "run", [], system="bft", nodes=4, time_limit=2, rate=20)
+    assert has_secret_keys(tmp_path / "run")
+    assert nothing_left(hosts)

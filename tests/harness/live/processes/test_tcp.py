@@ -21,7 +21,7 @@ from nemeses.fault import Fault
 from nemeses.port import Link, LinkRule
 from nemeses.schedule import Schedule
 from tests.harness.live.clusters import Client, live, until
-from tests.harness.live.played import bites, fault, valid
+from tests.harness.live.played import bites, fault, has_secret_keys, valid
 
 
 def test_a_run_under_faults_is_valid_and_each_bites(tmp_path: Path) -> None:
@@ -32,6 +32,11 @@ def test_a_run_under_faults_is_valid_and_each_bites(tmp_path: Path) -> None:
     ]
     outcome = valid("tcp", tmp_path / "run", faults, nodes=3, time_limit=4)
     assert bites(outcome) == {"partition": (1, 1), "kill": (1, 1)}
+
+
+def test_validators_sign_with_keys_of_their_own(tmp_path: Path) -> None:
+    valid("tcp", tmp_path / "run", [], system="bft", nodes=4, time_limit=1, quiet=0.5, rate=20)
+    assert has_secret_keys(tmp_path / "run")
 
 
 # --- the port -------------------------------------------------------------------------------------------------

@@ -1,0 +1,25 @@
+"""The signing keys of one run on a real cluster. Each node gets its own, so that none can sign as another."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from harness.planning.subject import Subject
+
+SIGNING_KEYS = "signing-keys"
+"""the name of the key directory in a node's directory"""
+
+
+def generate(subject: Subject, run: Path) -> dict[str, Path]:
+    """Write new keys into the run's directory, and return each node's; none if the system does not sign."""
+    if subject.system is None or subject.system.make_keys is None:
+        return {}
+    directories = {name: run / "nodes" / name / SIGNING_KEYS for name in subject.spec.node_names()}
+    subject.system.make_keys(directories, subject.spec.options.get("config", {}))
+    return directories
+
+
+def delete_private(run: Path) -> None:
+    """Delete the private keys in the run's directory, and keep the public ones."""
+    for key in run.glob(f"nodes/*/{SIGNING_KEYS}/*.key"):
+        key.unlink()
