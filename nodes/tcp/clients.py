@@ -64,6 +64,7 @@ class Connection(ReadingProtocol):
         self._transport: asyncio.Transport
         self._lines = LineParser(LINE_MAX)
         self._out: list[bytes] = []
+        self._out_size = 0
         self.name = ""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -94,15 +95,20 @@ class Connection(ReadingProtocol):
 
     def answer(self, client: str, msg_id: int | None, body: dict[str, Any]) -> None:
         """Queue a reply; ``flush`` sends it. The body is neither kept nor changed."""
+        if self._out_size > OUTPUT_MAX:  # small requests can ask for large responses
+            self._transport.abort()
+            return
         reply = {**body, "in_reply_to": msg_id}
-        self._out.append(_encode(reply if client == self.name else _Envelope(self._node, client, reply)))
+        line = _encode(reply if client == self.name else _Envelope(self._node, client, reply))
+        self._out.append(line)
+        self._out_size += len(line)
         self._handler.touch(self)
 
     def flush(self) -> None:
         if self._out:
             self._out.append(b"")
             data = b"\n".join(self._out)
-            self._out = []
+            self._out, self._out_size = [], 0
             if self._transport.is_closing():
                 return
             self._handler.metrics.client_bytes_out += len(data)

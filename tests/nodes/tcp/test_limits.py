@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import resource
 import socket
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
+from pathlib import Path
 
 import pytest
 
@@ -101,3 +102,15 @@ def test_a_defect_in_a_parser_ends_only_its_connection(start, tmp_path):
     assert stranger.file.readline() == b""
     assert patient(node.connect(), type="read", key=0)["code"] == 20
     assert "ZeroDivisionError" in node.events("connection_failed")[0]["detail"]
+
+
+def test_pipelined_reads_of_a_large_value_do_not_exhaust_the_memory(start):
+    node = start()
+    client = node.connect()
+    assert patient(client, type="write", key=0, value="v" * (4 << 20))["type"] == "write_ok"
+    used = int(Path(f"/proc/{node.process.pid}/statm").read_text().split()[0]) * resource.getpagesize()
+    resource.prlimit(node.process.pid, resource.RLIMIT_AS, (used + (400 << 20),) * 2)
+    client.send(*({"type": "read", "key": 0, "msg_id": n} for n in range(500)))
+    with suppress(ConnectionResetError):
+        assert client.file.readline() == b""
+    assert patient(node.connect(), type="read", key=1)["code"] == 20
