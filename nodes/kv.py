@@ -46,6 +46,8 @@ INTEGERS = range(-(1 << 63), 1 << 64)
 """the integers that members can store and send"""
 READS = frozenset({"read", "topology", "echo", "poll", "list_committed_offsets"})
 TOO_LARGE = kernel.error(kernel.PRECONDITION_FAILED, "the sum would not fit in 64 bits")
+REREAD_MAX = 64 << 20
+"""the most bytes that a transaction may get from keys that it has read before"""
 
 
 def _is_key(key: object) -> bool:
@@ -219,16 +221,30 @@ class KeyValue(Machine):
         """Execute all micro-operations in order, or none of them."""
         staged: dict[str | int, Any] = {}
         done: list[list[Any]] = []
+        read: set[str | int] = set()
+        reread = 0
+        private: set[str | int] = set()  # keys whose staged lists nothing else refers to
         for f, key, value in body["txn"]:
             held = staged[key] if key in staged else self._values.get(key)
             if f == "r":
+                reread += len(_pack(held)) if key in read else 0
+                if reread > REREAD_MAX:
+                    return kernel.error(
+                        kernel.PRECONDITION_FAILED, f"repeated reads exceed {REREAD_MAX} bytes"
+                    )
+                read.add(key)
+                private.discard(key)
                 done.append([f, key, held])
                 continue
             if f == "append":
                 if not isinstance(held, list | None):
                     return kernel.error(kernel.PRECONDITION_FAILED, f"the value of {key!r} is not a list")
-                staged[key] = [*(held or ()), value]
+                if key not in private:
+                    staged[key] = list(held or ())
+                    private.add(key)
+                staged[key].append(value)
             else:
+                private.discard(key)
                 staged[key] = value
             done.append([f, key, value])
         self._values.put(staged.items())

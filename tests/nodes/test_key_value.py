@@ -263,3 +263,12 @@ def test_sums_that_no_member_could_write_down_later_are_refused():
     assert machine.dump()[:-1] == before
     assert machine.apply({**transfer, "from": "b", "to": "a"}) == {"type": "transfer_ok"}
     assert machine.apply({"type": "add", "delta": -1}) == {"type": "add_ok"}
+
+
+def test_a_transaction_cannot_multiply_a_large_value_by_reading_it():
+    machine = KeyValue()
+    machine.apply({"type": "write", "key": "k", "value": "v" * (4 << 20)})
+    reads = [["r", "k", None]] * 18
+    assert machine.read({"type": "txn", "txn": reads[:16]})["type"] == "txn_ok"
+    assert machine.apply({"type": "txn", "txn": [["w", "j", 1], *reads]}).get("code") == 22
+    assert machine.read({"type": "read", "key": "j"})["code"] == 20
