@@ -38,6 +38,7 @@ BUILT_IN: dict[str, str] = {
     "crdt": "checkers.replicas.crdt:Crdt",
     "echo": "checkers.collections.echo:Echo",
     "elections": "checkers.liveness.elections:Elections",
+    "invariants": "checkers.replicas.invariants:Invariants",
     "leadership": "checkers.liveness.leadership:Leadership",
     "leases": "checkers.coordination.leases:Leases",
     "kafka": "checkers.collections.kafka:Kafka",

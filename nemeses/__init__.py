@@ -9,6 +9,7 @@
 | ``family`` | ``Family``: a fault type, such as partition; ``Shape``: a variant, such as one-way |
 | ``partition``, ``link``, ``kill``, ``power_loss``, ``pause``, ``clock`` | one family of faults in each |
 | ``disk``, ``resource``, ``byzantine``, ``membership`` | one family of faults in each |
+| ``step``, ``request`` | faults at single steps, and requests at critical moments; in simulation only |
 | ``crash`` | what ``kill``, ``power_loss`` and ``pause`` share |
 | ``own`` | families that users write in files of their own |
 | ``registry`` | looks up built-in and plugin families by name |

@@ -7,6 +7,7 @@ the family among its capabilities. A name ending in ``.py`` is the path of a use
 from __future__ import annotations
 
 from difflib import get_close_matches
+from functools import cache
 from importlib.metadata import entry_points
 
 from nemeses import (
@@ -20,7 +21,9 @@ from nemeses import (
     partition,
     pause,
     power_loss,
+    request,
     resource,
+    step,
 )
 from nemeses.family import Family, Shape
 
@@ -41,6 +44,9 @@ FAMILIES: dict[str, Family] = {
     )
 }
 
+SIMULATED: dict[str, Family] = {f.name: f for f in (step.FAMILY, request.FAMILY)}
+"""built-in families that only the simulator injects. A plug-in with the same name takes precedence"""
+
 
 class UnknownNameError(ValueError):
     """There is no nemesis of that name. The message is one line, and suggests the nearest name."""
@@ -48,8 +54,17 @@ class UnknownNameError(ValueError):
 
 def names() -> list[str]:
     """List the names of all fault families, built-in ones first."""
-    others = {e.name for e in entry_points(group=GROUP)} - FAMILIES.keys()
-    return [*FAMILIES, *sorted(others)]
+    return list(dict.fromkeys([*FAMILIES, *SIMULATED, *sorted(e.name for e in entry_points(group=GROUP))]))
+
+
+def built_in(name: str) -> bool:
+    """Return whether a family is built in. An environment must list such a family among its capabilities."""
+    return name in FAMILIES or (name in SIMULATED and _simulated(name) is SIMULATED[name])
+
+
+@cache
+def _simulated(name: str) -> Family:
+    return _from_others(name) or SIMULATED[name]
 
 
 def get(name: str) -> Family:
@@ -62,6 +77,8 @@ def parse(name: str) -> tuple[Family, Shape | None]:
     family_name, colon, shape_name = name.partition(":")
     if family_name.endswith(".py"):
         family: Family | None = own.from_file(family_name)
+    elif family_name in SIMULATED:
+        family = _simulated(family_name)
     else:
         family = FAMILIES.get(family_name) or _from_others(family_name)
     if family is None:

@@ -26,6 +26,11 @@ requests with ``read``, then at most one mutating request with ``ask``. It retur
 nothing was changed.
 """
 
+Invariant = Callable[[Mapping[str, Any]], object]
+"""``(cores)``: checks the state of the running, honest nodes, given by name. It fails by returning False or a
+message, or by raising an exception, as ``assert`` does. It must change nothing.
+"""
+
 C = TypeVar("C", bound=Core)
 
 
@@ -107,6 +112,12 @@ def whole(node_ids: tuple[str, ...], config: Mapping[str, Any]) -> tuple[str, ..
     """Return (): no single node's failure disconnects a full mesh. The default of ``System.cuts``."""
     del node_ids, config
     return ()
+
+
+def no_settings(draws: Draws, config: Mapping[str, Any]) -> dict[str, Any]:
+    """Return no settings. The default of ``System.small``."""
+    del draws, config
+    return {}
 
 
 def no_tuning(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
@@ -223,6 +234,18 @@ class System(msgspec.Struct, frozen=True):
     a protocol that such a node can disrupt, as it can Raft without pre-vote: the quorum then has to serve only while
     the other nodes are down, paused or cut off completely
     """
+    small: Callable[[Draws, Mapping[str, Any]], dict[str, Any]] = no_settings
+    """``(draws, config)``: chooses limits so small that a dozen requests reach them: a log of two entries, tiny
+    snapshot pieces. The short runs of a hunt apply them on top of the ``config`` from ``tuned``
+    """
+    timeouts_grow: bool = False
+    """whether nodes lengthen their timeouts until they fit the network. Hunts then try too short ones, too"""
+    drift_ppm: Callable[[Mapping[str, Any]], int] | None = None
+    """``(config)``: the greatest clock drift that the protocol tolerates; None: any"""
+    hand_over: str = ""
+    """the type of the request that asks a leader to transfer leadership; empty: there is none"""
+    invariants: tuple[Invariant, ...] = ()
+    """functions of the nodes' state, which the simulator checks after every step"""
 
     def core(
         self,

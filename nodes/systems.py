@@ -43,6 +43,8 @@ def completed(system: System, known: Iterable[System] = OWN) -> System:
         for name in System.__struct_fields__
         if getattr(system, name) != getattr(silent, name)
     }
+    if "tuned" in said:  # its settings may be of another type
+        said = {"small": system.small, "drift_ppm": system.drift_ppm, **said}
     for kin in known if "monitors" not in said else ():
         if (system.messages, system.records) == (kin.messages, kin.records):
             return msgspec.structs.replace(kin, **least, **said)

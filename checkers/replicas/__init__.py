@@ -6,6 +6,7 @@
 | state_divergence | replicas that applied the same log have the same state |
 | raft_invariants, raft_mirror | Raft's safety properties, checked at every trace event |
 | catch_up | members that are behind catch up after the last heal |
+| invariants | the invariants in a protocol's description hold after every step |
 | convergence, in_flight | replicas agree after the last heal, and how soon |
 | spreading | how soon an update reaches all members |
 | crdt, crdt_merges, resurrections | replicas show the merge of all acknowledged updates |

@@ -1,7 +1,8 @@
 """Executes a campaign's runs on a Dask cluster.
 
-Each task executes one run in a scratch directory on the worker and returns its files. Dask reschedules the tasks
-of a dead worker. To bound memory, only enough tasks to keep the workers busy are submitted at a time.
+Each task executes one run in a scratch directory on the worker and returns its files, or one batch of a hunt's short
+runs. Dask reschedules the tasks of a dead worker.
+To bound memory, only enough tasks to keep the workers busy are submitted at a time.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from typing import Any, Self
 
 import msgspec
 
-from harness.campaigns.jobs import DiedError, Failure, Job, guarded, make, write_report
+from harness.campaigns.jobs import Batch, DiedError, Failure, Job, guarded, make, write_report
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.processes import Processes
 from harness.errors import UsageError, one_line
@@ -40,7 +41,7 @@ class RunRequest(msgspec.Struct, frozen=True):
     directory.
     """
 
-    job: Job
+    job: Job | Batch
     own: Files
     folder: str
 
@@ -48,7 +49,7 @@ class RunRequest(msgspec.Struct, frozen=True):
 class RunResponse(msgspec.Struct, frozen=True):
     """The output of a Dask task: the run's outcome, its files, and the Splitbrain build that executed it."""
 
-    outcome: Entry | Failure
+    outcome: Any
     files: Files
     build: str
 
@@ -82,8 +83,10 @@ def _build(_: None) -> str:
 
 def _made(request: RunRequest) -> RunResponse:
     with TemporaryDirectory(prefix="splitbrain-run-") as scratch, chdir(_user_folder(request.own).name):
-        folder = Path(scratch)
-        outcome = guarded(request.job, lambda: make(request.job, folder))
+        folder, job = Path(scratch), request.job
+        if isinstance(job, Batch):
+            return RunResponse(job.work(), (), build())
+        outcome = guarded(job, lambda: make(job, folder))
         if request.own and (folder / RUN_FILE).is_file():
             spec = msgspec.yaml.decode((folder / RUN_FILE).read_bytes())
             spec["made_by"]["folder"] = request.folder
@@ -195,12 +198,12 @@ class DaskCluster:
             threads: int = sum(self._client.nthreads().values())
         return min(threads + threads // AHEAD + 1, self._runs or threads + AHEAD)
 
-    def begin(self, job: Job) -> Future[RunResponse]:
-        own = tuple(_read(name) for name in own_files(job.planned.spec))
+    def begin(self, job: Job | Batch) -> Future[RunResponse]:
+        own = tuple(_read(name) for name in own_files(job.spec))
         future: Future[RunResponse] = self._executor.submit(run, RunRequest(job, own, str(Path.cwd())))
         return future
 
-    def ended(self, job: Job, future: Future[RunResponse]) -> Entry | Failure:
+    def ended(self, job: Job | Batch, future: Future[RunResponse]) -> Any:
         """Return a finished job's outcome, after saving the worker's files and an HTML report in ``job.folder``."""
         from distributed import KilledWorker  # noqa: PLC0415 (an extra)
 
@@ -215,7 +218,10 @@ class DaskCluster:
         except Exception as e:
             raise UsageError(one_line(f"--dask: a worker cannot run Splitbrain: {e}")) from e
         self._compare("a worker that came later", response.build)
-        folder, outcome = Path(job.folder), response.outcome
+        if isinstance(job, Batch):
+            return response.outcome
+        folder = Path(job.folder)
+        outcome: Entry | Failure = response.outcome
         _write(folder, response.files)
         if isinstance(outcome, Failure):
             return outcome

@@ -10,6 +10,7 @@ import msgspec
 from harness.campaigns.expected_bugs import describe, hunts
 from harness.campaigns.journal_entry import Entry, Figures, figures
 from harness.campaigns.recurrence import Recurrence
+from harness.campaigns.tried import SHORT, ShortRuns
 from harness.errors import FAILED, INVALID, OK, UNKNOWN, USAGE, VERDICT_CODES
 
 Share = Annotated[float, msgspec.Meta(ge=0, le=1)]
@@ -58,17 +59,24 @@ def judge(
     baseline: Sequence[Entry],
     missing: int,
     known: Sequence[Recurrence] = (),
+    short: ShortRuns | None = None,
 ) -> Judgement:
     """Evaluate the pass criteria in ``gate`` against the campaign's finished runs.
 
     ``missing`` is the number of planned runs that were not executed. ``known`` gives the status of previously
-    known failures; at most ``gate.invalid`` of those that this campaign covers may recur.
+    known failures; at most ``gate.invalid`` of those that this campaign covers may recur. ``short`` adds a
+    hunt's short runs.
 
     The exit code is 1 if the system failed a criterion, 2 if the runs were inconclusive, 254 if a run could not
     start, and 255 after an internal error.
     """
     sound = [e for e in entries if e.expect == "valid"]
     total = figures(sound)
+    if short is not None:
+        total.invalid += max(
+            0, short.invalid - sum(e.group == SHORT and e.verdict == "invalid" for e in sound)
+        )
+        total.unknown += short.unknown
     lines: list[str] = []
     names: list[str] = []
     codes: list[int] = []

@@ -9,13 +9,14 @@ from collections.abc import Sequence
 from collections.abc import Set as AbstractSet
 from contextlib import suppress
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 from urllib.parse import quote
 
 import msgspec
 
 from harness.campaigns.failure_rate import said
 from harness.campaigns.recurrence import Recurrence
+from harness.campaigns.tried import SHORT, CodeCoverage, ShortRuns
 from harness.diagnosis import words
 from harness.errors import UsageError
 from harness.report import assets
@@ -23,6 +24,8 @@ from harness.storage.shrunk import FOLDER as SHRUNK
 
 ROWS_MAX = 3000
 TREND_MAX = 200
+T = TypeVar("T")
+
 VERDICTS = ("valid", "invalid", "unknown")
 
 
@@ -62,6 +65,8 @@ def campaign_report(folder: Path) -> Path:
     rows = [_row(run, folder, caught) for run in runs]
     kept, dropped = _limit_rows(rows)
     passed = gate.get("passed") is True and state.get("state") != "running"
+    short, code = _of_hunt(state, "short", ShortRuns), _of_hunt(state, "code", CodeCoverage)
+    long = [run for run in runs if short is None or run.get("group") != SHORT]
     text = assets.render(
         "campaign.html.j2",
         ("campaign.js",),
@@ -71,10 +76,12 @@ def campaign_report(folder: Path) -> Path:
         seeds=str(state.get("seeds") or ""),
         passed=passed,
         running=state.get("state") == "running",
-        sentence=sentence(runs, hunted),
-        failures=_failures(runs, folder, caught),
+        sentence=sentence(long, hunted) + (f" {short.verdicts}." if short is not None else ""),
+        short=short,
+        code=code,
+        failures=_failures(runs, folder, caught, short.failures if short is not None else {}),
         known=_tracked_failures(state.get("known"), folder),
-        often=_failure_rate(runs),
+        often=_failure_rate(long, short or ShortRuns()),
         lines=[str(line) for line in _list(gate.get("lines"))],
         cells=_cells(runs, caught),
         hunts=_hunts(hunted),
@@ -88,6 +95,14 @@ def campaign_report(folder: Path) -> Path:
         bars=bars(state.get("trend")),
     )
     return assets.write(folder / "report.html", text)
+
+
+def _of_hunt(state: dict[str, Any], name: str, kind: type[T]) -> T | None:
+    """Return a part of a hunt's coverage; None if the campaign has none that can be read."""
+    try:
+        return msgspec.convert(state["tried"][name], kind)
+    except (KeyError, TypeError, msgspec.ValidationError):
+        return None
 
 
 def _read(path: Path) -> dict[str, Any]:
@@ -217,8 +232,13 @@ def _cells(
     ]
 
 
-def _failures(runs: Sequence[dict[str, Any]], folder: Path, caught: AbstractSet[Any]) -> list[dict[str, str]]:
-    """Group unexpected failures by anomaly type, and return a table row for each group."""
+def _failures(
+    runs: Sequence[dict[str, Any]], folder: Path, caught: AbstractSet[Any], short: dict[str, int]
+) -> list[dict[str, str]]:
+    """Group unexpected failures by anomaly type, and return a table row for each group.
+
+    ``short`` counts the failed short runs, of which ``runs`` has only the first few.
+    """
     kinds: dict[str, list[dict[str, Any]]] = {}
     for run in runs:
         if run.get("verdict") == "invalid" and not _expected(run, caught):
@@ -233,7 +253,12 @@ def _failures(runs: Sequence[dict[str, Any]], folder: Path, caught: AbstractSet[
                 "sign": sign,
                 "meaning": words.meaning(sign.partition(":")[2])
                 or words.shorten(str(first.get("why") or sign), 200),
-                "runs": words.count(len(alike), "run"),
+                "runs": words.count(
+                    sum(run.get("group") != SHORT for run in alike) + short[sign]
+                    if sign in short
+                    else len(alike),
+                    "run",
+                ),
                 "what": f"{row.workload} under {row.nemesis}",
                 "seed": row.seed,
                 "link": row.link,
@@ -256,14 +281,14 @@ def _tracked_failures(known: Any, folder: Path) -> list[tuple[str, str]]:
     return found
 
 
-def _failure_rate(runs: Sequence[dict[str, Any]]) -> str:
+def _failure_rate(runs: Sequence[dict[str, Any]], short: ShortRuns) -> str:
     """Describe the failure rate, with its confidence bound, of the runs that were expected to be valid."""
     judged = [
         run.get("verdict") == "invalid"
         for run in runs
         if run.get("expect") != "invalid" and run.get("verdict") in ("valid", "invalid")
     ]
-    return said(sum(judged), len(judged)) if judged else ""
+    return said(sum(judged) + short.invalid, len(judged) + short.invalid + short.valid)
 
 
 def _hunts(hunted: Sequence[dict[str, Any]]) -> list[tuple[str, list[tuple[str, str]], int, bool]]:

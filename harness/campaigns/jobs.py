@@ -5,7 +5,6 @@
 from __future__ import annotations
 
 import shutil
-from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from contextlib import contextmanager, nullcontext
@@ -22,6 +21,7 @@ from harness.campaigns.limits import Limits, SpentError, within
 from harness.diagnosis.run_summary import warned, why
 from harness.diagnosis.severity import signs
 from harness.errors import UsageError
+from harness.planning.spec import RunSpec
 from harness.storage.history_cache import TWIN
 from harness.storage.store import DROPPED, RESULTS_FILE, write_sums
 
@@ -40,6 +40,20 @@ class Job(msgspec.Struct, frozen=True):
     relative: str
     keep: Keep
     limits: Limits = Limits()
+
+    @property
+    def spec(self) -> RunSpec:
+        return self.planned.spec
+
+
+class Batch(msgspec.Struct, frozen=True):
+    """Many runs of the system in ``spec`` that leave no files. A worker calls ``work()`` and sends back its
+    result.
+    """
+
+    name: str
+    work: Callable[[], Any]
+    spec: RunSpec
 
 
 class Failure(msgspec.Struct, frozen=True):
@@ -69,6 +83,8 @@ def make(job: Job, folder: Path) -> Entry:
         entry.sign = next(iter(signs(outcome.results)), "")
         entry.caught_by = [sign for sign in entry.anomalies if not entry.wanted or sign in entry.wanted]
         entry.caught = bool(entry.caught_by) or not entry.wanted
+    elif entry.verdict == "unknown":
+        entry.undecided = next((r.checker for r in outcome.results if r.verdict == "unknown"), "")
     figures = outcome.summary
     entry.operations = int(figures.get("operations", 0))
     entry.ok = int(figures.get("ok", 0))
@@ -144,8 +160,12 @@ def write_report(entry: Entry, folder: Path) -> None:
         run_report(folder)
 
 
-def attempt(job: Job) -> Entry | Failure:
-    """Execute a run and write its report. Errors are returned, not raised, so that other runs continue."""
+def attempt(job: Job | Batch) -> Any:
+    """Execute a batch, or a run with its report. A run's error is returned as a ``Failure``, so that others
+    continue.
+    """
+    if isinstance(job, Batch):
+        return job.work()
     folder = Path(job.folder)
 
     def whole() -> Entry:
@@ -194,10 +214,10 @@ class Place(Protocol):
     def capacity(self) -> int:
         """Return how many runs the pool can currently have in flight."""
 
-    def begin(self, job: Job) -> Future[Any]:
+    def begin(self, job: Job | Batch) -> Future[Any]:
         """Submit a job to a worker."""
 
-    def ended(self, job: Job, future: Future[Any]) -> Entry | Failure:
+    def ended(self, job: Job | Batch, future: Future[Any]) -> Any:
         """Return the outcome of a finished job, making sure that its files are in ``job.folder``.
 
         Raises DiedError if the worker died, and UsageError if the pool has become unusable.
@@ -205,33 +225,30 @@ class Place(Protocol):
 
 
 def results(
-    place: Place, source: Callable[[], Job | None], waiting: Callable[[], None] = lambda: None
-) -> Iterator[tuple[Job, Entry | Failure]]:
+    place: Place, source: Callable[[], Job | Batch | None], waiting: Callable[[], None] = lambda: None
+) -> Iterator[tuple[Job | Batch, Any]]:
     """Submit the jobs from ``source`` to the worker pool in order, and yield results as they complete.
 
     ``source`` is called again after each result; None means that there is no job now. The iteration ends when no job
     is left. ``waiting`` is called when no result has come for ``PATIENCE_S``.
     """
-    under_way: dict[Future[Any], Job] = {}
-    deaths: Counter[int] = Counter()
+    under_way: dict[Future[Any], tuple[Job | Batch, int]] = {}
     while True:
         capacity = place.capacity()
         while len(under_way) < capacity and (job := source()) is not None:
-            under_way[place.begin(job)] = job
+            under_way[place.begin(job)] = job, 1
         if not under_way:
             return
         done, _ = wait(under_way, PATIENCE_S, FIRST_COMPLETED)
         if not done:
             waiting()
         for future in done:
-            job = under_way.pop(future)
-            number = job.planned.number
+            job, tries = under_way.pop(future)
             try:
                 result = place.ended(job, future)
             except DiedError as e:
-                deaths[number] += 1
-                if deaths[number] < TRIES:
-                    under_way[place.begin(job)] = job
+                if tries < TRIES:
+                    under_way[place.begin(job)] = job, tries + 1
                     continue
                 result = Failure(f"{e}, {TRIES} times", "")
             yield job, result

@@ -64,6 +64,8 @@ class Entry(msgspec.Struct, kw_only=True):
     sign: str = ""
     """the worst anomaly and the checker that found it, as ``checker:type``; failures with the same sign count as one
     kind"""
+    undecided: str = ""
+    """the checker that made an unknown run unknown"""
     wanted: list[str] = []
     caught: bool = False
     caught_by: list[str] = []

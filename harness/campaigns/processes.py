@@ -16,10 +16,9 @@ from contextlib import suppress
 from multiprocessing import Pipe
 from multiprocessing.connection import Connection
 from types import TracebackType
-from typing import Self, TypeVar
+from typing import Any, Self, TypeVar
 
-from harness.campaigns.jobs import DiedError, Failure, Job, attempt
-from harness.campaigns.journal_entry import Entry
+from harness.campaigns.jobs import Batch, DiedError, Job, attempt
 
 T = TypeVar("T")
 A = TypeVar("A")
@@ -141,10 +140,10 @@ class LocalPool:
     def capacity(self) -> int:
         return self._runs
 
-    def begin(self, job: Job) -> Future[Entry | Failure]:
+    def begin(self, job: Job | Batch) -> Future[Any]:
         return self._threads.submit(self._processes.call, attempt, job)
 
-    def ended(self, job: Job, future: Future[Entry | Failure]) -> Entry | Failure:
+    def ended(self, job: Job | Batch, future: Future[Any]) -> Any:
         del job
         return future.result()
 

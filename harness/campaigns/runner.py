@@ -11,14 +11,14 @@ from collections import deque
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Literal, Protocol
+from typing import Any, Literal, Protocol
 
 import msgspec
 
 from harness.campaigns.campaign import Campaign, Keep, Planned, baselines, digest
 from harness.campaigns.expected_bugs import Hunt, hunts
 from harness.campaigns.gate import Gate, Judgement, judge
-from harness.campaigns.jobs import Failure, Job, Place, attempt, blank, heartbeat, results
+from harness.campaigns.jobs import Batch, Failure, Job, Place, attempt, blank, heartbeat, results
 from harness.campaigns.journal_entry import Entry, Figures, figures
 from harness.campaigns.junit import junit
 from harness.campaigns.known_failures import FIRST, PLACE, asks, recurrences, tries
@@ -238,23 +238,23 @@ class Conductor:
         """Return the number of simulated runs that are still queued."""
         return sum(len(lane.waiting) for lane in self._lanes.values() if not lane.live)
 
-    def more(self) -> Planned | None:
-        """Return an extra run once the plan is exhausted, or None. Overridden by the ``hunt`` command."""
+    def more(self) -> Planned | Batch | None:
+        """Return more work once the plan is exhausted, or None. Overridden by the ``hunt`` command."""
         return None
 
     def gate(self) -> Gate:
         """Return the campaign's pass criteria."""
         return self.campaign.gate
 
-    def _next(self, *, live: bool) -> Job | None:
+    def _next(self, *, live: bool) -> Job | Batch | None:
         runs = (lane.take() for lane in self._lanes.values() if live or not lane.live)
         run = next((run for run in runs if run is not None), None) or self._another()
-        return self._job(run) if run is not None else None
+        return self._job(run) if isinstance(run, Planned) else run
 
-    def _another(self) -> Planned | None:
+    def _another(self) -> Planned | Batch | None:
         run = self.more()
-        if run is None:
-            return None
+        if not isinstance(run, Planned):
+            return run
         lane = self._lanes.setdefault(_lane_of(run), _Lane(live=not run.spec.simulated, exclusive=False))
         self._lane_by_number[run.number] = lane
         lane.busy += 1
@@ -276,7 +276,8 @@ class Conductor:
         self.progress.started(relative)
         return Job(msgspec.structs.replace(run, spec=spec), str(folder), relative, keep, self.campaign.limits)
 
-    def _finished(self, job: Job, result: Entry | Failure) -> None:
+    def _finished(self, job: Job | Batch, result: Any) -> None:
+        assert isinstance(job, Job)
         if isinstance(result, Failure):
             entry = blank(job)
             entry.failed, entry.refused = not result.usage, result.usage
@@ -320,7 +321,10 @@ class Conductor:
     def _write(self, state: Literal["running", "finished"]) -> Judgement:
         runs, baseline = self._runs(), self._baseline()
         known = self.recurrences()
-        judgement = judge(self.gate(), runs, baseline, self._remaining(), known)
+        tried = self.tried()
+        judgement = judge(
+            self.gate(), runs, baseline, self._remaining(), known, tried.short if tried else None
+        )
         total = figures(runs, self.started)
         trend_file = self.folder.parent / TREND_FILE
         trend = [*read_trend(trend_file), total]
@@ -340,7 +344,7 @@ class Conductor:
             baseline=baseline,
             trend=trend,
             known=known,
-            tried=self.tried(),
+            tried=tried,
         )
         self.state = data
         write_atomic(self.folder / CAMPAIGN_FILE, msgspec.json.encode(data))

@@ -1,12 +1,111 @@
-"""Coverage statistics for the randomly generated runs of ``splitbrain hunt``."""
+"""What a hunt has tested and what it has not, as stored in ``campaign.json``."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 import msgspec
+
+from nemeses.words import count
+
+SHORT = "short"
+"""the group of the journal entries of failed short runs"""
+
+
+def add_counts(into: dict[str, int], counts: Mapping[str, int]) -> None:
+    for name, number in counts.items():
+        into[name] = into.get(name, 0) + number
+
+
+class Reason(msgspec.Struct):
+    """Why some runs were unknown: their number, and the seed and the reason of the first."""
+
+    runs: int
+    seed: int
+    why: str
+
+
+class ShortRuns(msgspec.Struct, kw_only=True):
+    """Totals of short runs. They have no journal entries, except for the first failures of each kind.
+
+    ``failures`` counts the invalid runs by their worst anomaly, and ``unknowns`` the unknown ones by checker.
+    ``telling`` counts the runs in which a fault took effect and a write was acknowledged.
+    """
+
+    valid: int = 0
+    failures: dict[str, int] = {}
+    unknowns: dict[str, Reason] = {}
+    telling: int = 0
+    operations: int = 0
+    leader_changes: int = 0
+    cpu_s: float = 0.0
+    workloads: dict[str, int] = {}
+    shapes: dict[str, int] = {}
+
+    @property
+    def invalid(self) -> int:
+        return sum(self.failures.values())
+
+    @property
+    def unknown(self) -> int:
+        return sum(reason.runs for reason in self.unknowns.values())
+
+    @property
+    def runs(self) -> int:
+        return self.valid + self.invalid + self.unknown
+
+    @property
+    def verdicts(self) -> str:
+        counts = f"{self.valid:,} valid, {self.invalid:,} invalid, {self.unknown:,} unknown"
+        return f"{count(self.runs, 'short run')}: {counts}"
+
+    def count_unknown(self, checker: str, reason: Reason) -> None:
+        first = self.unknowns.setdefault(checker, Reason(0, reason.seed, reason.why))
+        first.runs += reason.runs
+
+    def add(self, other: ShortRuns) -> None:
+        for name in ("valid", "telling", "operations", "leader_changes", "cpu_s"):
+            setattr(self, name, getattr(self, name) + getattr(other, name))
+        for name in ("failures", "workloads", "shapes"):
+            add_counts(getattr(self, name), getattr(other, name))
+        for checker, reason in other.unknowns.items():
+            self.count_unknown(checker, reason)
+
+
+class Unreached(msgspec.Struct):
+    """The ``lines`` of a function that no run executed, and the lines of its ``branches`` that went only one way."""
+
+    file: str
+    function: str
+    lines: list[int]
+    branches: list[int]
+
+    @property
+    def where(self) -> str:
+        parts = (("line", self.lines), ("branch at", self.branches))
+        return "; ".join(f"{what} {ranges(lines)}" for what, lines in parts if lines)
+
+
+class CodeCoverage(msgspec.Struct, kw_only=True):
+    """How much of the protocol's code a sample of ``runs`` runs executed."""
+
+    runs: int
+    statements: int = 0
+    statements_reached: int = 0
+    branches: int = 0
+    branches_reached: int = 0
+    unreached: list[Unreached] = []
+
+    @property
+    def summary(self) -> str:
+        return (
+            f"a sample of {count(self.runs, 'run')} executed {self.statements_reached:,} of the protocol's "
+            f"{self.statements:,} statements and {self.branches_reached:,} of its {self.branches:,} branches"
+        )
 
 
 class Tried(msgspec.Struct, kw_only=True):
-    """The coverage that ``splitbrain hunt`` achieved.
+    """The coverage that ``splitbrain hunt`` achieved, with long and short runs together.
 
     ``workloads`` counts the runs with a verdict, per workload.
     ``shapes`` counts the faults that had an observed effect, per variant of fault, such as ``kill:leader``.
@@ -17,3 +116,16 @@ class Tried(msgspec.Struct, kw_only=True):
     shapes: dict[str, int]
     leader_changes: int = 0
     unreached: list[str] = []
+    short: ShortRuns | None = None
+    code: CodeCoverage | None = None
+
+
+def ranges(lines: list[int]) -> str:
+    """Format sorted line numbers, as in ``3-5, 9``."""
+    spans: list[list[int]] = []
+    for line in lines:
+        if spans and spans[-1][1] == line - 1:
+            spans[-1][1] = line
+        else:
+            spans.append([line, line])
+    return ", ".join(str(first) if first == last else f"{first}-{last}" for first, last in spans)

@@ -47,7 +47,7 @@ def hunt(
     seed: Annotated[
         int | None, typer.Option(min=0, help="Seed of the first run (default: random).", metavar="N")
     ] = None,
-    runs: Annotated[int | None, typer.Option(min=1, help="Maximum number of runs.", metavar="N")] = None,
+    runs: Annotated[int | None, typer.Option(min=1, help="Maximum number of long runs.", metavar="N")] = None,
     first: Annotated[bool, typer.Option("--first", help="Stop at the first failure.")] = False,
     binary: Annotated[
         str | None,
@@ -72,6 +72,14 @@ def hunt(
     dask: DaskOption = None,
     no_shrink: Annotated[bool, typer.Option("--no-shrink", help="Do not shrink failed runs.")] = False,
     store: StoreOption = Path(DEFAULT_STORE),
+    short_runs: Annotated[
+        int | None,
+        typer.Option(
+            min=0,
+            help="Maximum number of short simulated runs (default with --runs: 25 for each).",
+            metavar="N",
+        ),
+    ] = None,
 ) -> int:
     """Run random tests, minimize the first failure of each kind, write a report, and return the exit code."""
     from harness.campaigns.html_report import campaign_report  # noqa: PLC0415
@@ -105,8 +113,10 @@ def hunt(
         space = measured(space)
         if space.base.recovery_s is not None:
             say(f"once its leader or all members are gone it serves again after {space.base.recovery_s:g} s")
+    elif (protocol := described(space.base)) is not None and protocol.recovery_s is None:
+        space = measured(space)
     first_seed = secrets.randbelow(1 << 32) if seed is None else seed
-    bounds = Bounds(seconds=minutes * 60, runs=runs, first=first)
+    bounds = Bounds(seconds=minutes * 60, runs=runs, first=first, short_runs=short_runs)
     progress = HuntProgress(space, console(), bounds.seconds)
     where = open_store(store)
     known = of_systems(where, [space.base])

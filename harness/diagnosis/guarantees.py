@@ -48,6 +48,7 @@ _PROMISES = {
     "startup": "A node that is started comes to work, and does not crash on an exception.",
     "state-divergence": "Members that applied the same log have the same state.",
     "stats": "Enough operations succeed for the run to say something.",
+    "invariants": "The invariants that the protocol states about its nodes hold after every step.",
     "storm": "Nodes come to rest between requests.",
     "takeover": "Another member takes the lead once the leader is gone.",
     "tasks": "A task is done once, by who holds it, after those that it depends on; nobody's death keeps it.",

@@ -141,6 +141,7 @@ _MEANINGS: dict[str, str] = {
     "leftbehind": "a member did not catch up with the others",
     "olderincarnation": "a member was held for gone again, by news older than its return",
     "impossiblevalue": "a counter shows a value that no order of the updates gives",
+    "invariant-violated": "an invariant of the protocol did not hold",
     "storm": "nodes answered one another without pause",
     "wrongecho": "a reply differs from what was sent",
     "twoholders": "two clients held the same lock or task at one moment",

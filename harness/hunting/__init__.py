@@ -3,7 +3,9 @@
 | module | what |
 |---|---|
 | `space` | determines which workloads and faults a system supports |
-| `draw` | generates a random run specification from a seed |
+| `draw`, `short_draw` | generate the specification of a long run, and of a short one, from a seed |
+| `short_runs` | executes a batch of short runs in memory |
+| `code_coverage` | measures which lines and branches of the protocol the runs execute |
 | `hunter` | executes runs until a limit is reached |
 | `display` | the progress of a hunt on a terminal |
 """

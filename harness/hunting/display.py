@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import time
+from collections import Counter
 from collections.abc import Sequence
 from pathlib import PurePath
+from textwrap import shorten
 
 from rich.console import Console, Group, RenderableType
 from rich.live import Live
 from rich.text import Text
 
 from harness.campaigns.display import COLOURS, run_line, surprising
-from harness.campaigns.failure_rate import odds
-from harness.campaigns.journal_entry import Entry, figures, warnings
-from harness.campaigns.tried import Tried
+from harness.campaigns.failure_rate import said
+from harness.campaigns.journal_entry import BRIEF_MAX, Entry, figures, warnings
+from harness.campaigns.tried import SHORT, CodeCoverage, Reason, ShortRuns, Tried, ranges
+from harness.diagnosis.run_summary import MORE
 from harness.hunting.space import SearchSpace, tried
 from nemeses.words import count
 
@@ -21,39 +24,78 @@ NEWS_S = 30.0
 """seconds between two lines of progress where there is no terminal"""
 COUNTED_S = 0.5
 """on a terminal, the counts of what the runs have tested are renewed after this many seconds"""
+UNREACHED_MAX = 12
+"""how many files with unreached code the console lists"""
 
 
 def lines(entries: Sequence[Entry], reached: Tried) -> list[str]:
-    """Return summary lines: verdict counts, the workloads and faults covered, and those not covered yet."""
-    total = figures(entries)
+    """Return summary lines: verdict counts, each kind of failure and of unknown, and what was and was not covered."""
+    short = reached.short or ShortRuns()
+    long = [entry for entry in entries if entry.group != SHORT]
+    total = figures(long)
     workloads = sum(runs > 0 for runs in reached.workloads.values())
     shapes = sum(faults > 0 for faults in reached.shapes.values())
-    changes = f"{count(reached.leader_changes, 'change')} of the leader"
     counts = (
         f"{workloads} of {len(reached.workloads)} workloads",
-        f"{shapes} of {len(reached.shapes)} kinds of faults that bit",
-        *([changes] if reached.leader_changes else []),
-        f"{total.operations:,} operations",
+        f"{shapes} of {len(reached.shapes)} kinds of faults that took effect",
+        *([count(reached.leader_changes, "leader change")] if reached.leader_changes else []),
+        f"{total.operations + short.operations:,} operations",
     )
+    failed, checked = total.invalid + short.invalid, total.valid + short.valid
     summary = [
         total.verdicts,
-        *([often] if (often := odds(entries)) else []),
+        *([short.verdicts] if short.runs else []),
+        *_kinds(long, short),
+        *([often] if (often := said(failed, failed + checked)) else []),
         f"tried: {', '.join(counts)}",
-        *warnings(entries),
+        *warnings(long),
     ]
     if reached.unreached:
         summary += ["no run has tested:", *(f"  {line}" for line in reached.unreached)]
-    return summary
+    return summary + (_code(reached.code) if reached.code is not None else [])
+
+
+def _kinds(long: Sequence[Entry], short: ShortRuns) -> list[str]:
+    """Return one line for each kind of failure and for each checker that could not decide, with the number of
+    runs.
+    """
+    failures = Counter(short.failures) + Counter(entry.sign for entry in long if entry.verdict == "invalid")
+    both = ShortRuns()
+    for entry in long:
+        if entry.verdict == "unknown":
+            both.count_unknown(entry.undecided, Reason(1, entry.seed, entry.brief))
+    for checker, reason in short.unknowns.items():
+        both.count_unknown(checker, Reason(reason.runs, reason.seed, f"{checker}: {reason.why}"))
+    reasons = sorted(both.unknowns.values(), key=lambda reason: -reason.runs)
+    return [
+        *(f"  {runs:,} invalid: {sign}" for sign, runs in failures.most_common()),
+        *(f"  {r.runs:,} unknown, such as {shorten(r.why, BRIEF_MAX, placeholder=MORE)}" for r in reasons),
+    ]
+
+
+def _code(code: CodeCoverage) -> list[str]:
+    """Return the code coverage, with the unreached lines of the files that have most."""
+    files: dict[str, list[int]] = {}
+    for place in code.unreached:
+        files.setdefault(place.file, []).extend(place.lines)
+    worst = sorted((name for name in files if files[name]), key=lambda name: -len(files[name]))
+    rest = "; the report lists all lines and branches that were not reached" if code.unreached else ""
+    listed = (f"{name}: {ranges(sorted(files[name]))}" for name in worst[:UNREACHED_MAX])
+    return [code.summary + rest, *(f"  {shorten(line, BRIEF_MAX, placeholder=MORE)}" for line in listed)]
 
 
 class HuntProgress:
-    """The progress display of ``splitbrain hunt``. It prints failures immediately and totals periodically."""
+    """The progress display of ``splitbrain hunt``. It prints the first failure of each kind at once, and totals
+    periodically.
+    """
 
     def __init__(self, space: SearchSpace, console: Console, seconds: float) -> None:
         self._space = space
         self._console = console
         self._until = time.monotonic() + seconds
         self._entries: list[Entry] = []
+        self._short = ShortRuns()
+        self._printed: set[str] = set()
         self._under_way: list[str] = []
         self._summary: list[str] = []
         self._refreshed_at = time.monotonic()
@@ -79,15 +121,26 @@ class HuntProgress:
         del remaining
         self._under_way.remove(entry.folder)
         self._entries.append(entry)
-        if entry.verdict == "invalid" or entry.failed:
+        kind = entry.sign or entry.why
+        if (entry.verdict == "invalid" or entry.failed) and kind not in self._printed:
+            self._printed.add(kind)
             text = Text(run_line(entry), style=COLOURS[entry.verdict] if surprising(entry) else "")
             (self._live.console if self._live is not None else self._console).print(text)
+        self._refresh()
+
+    def counted(self, short: ShortRuns) -> None:
+        """Take the totals of the short runs so far."""
+        self._short = short
+        self._refresh()
+
+    def _refresh(self) -> None:
         every = COUNTED_S if self._live is not None else NEWS_S
         if time.monotonic() - self._refreshed_at > every:
             self._refreshed_at = time.monotonic()
-            self._summary = lines(self._entries, tried(self._space, self._entries))
+            self._summary = lines(self._entries, tried(self._space, self._entries, self._short))
             if self._live is None:
-                self._console.print(Text(f"{self._summary[0]}; {self._left()}"))
+                verdicts = self._summary[: 2 if self._short.runs else 1]
+                self._console.print(Text("; ".join([*verdicts, self._left()])))
 
     def end(self) -> None:
         if self._live is not None:

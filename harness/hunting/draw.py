@@ -6,7 +6,7 @@ from collections.abc import Container
 
 import msgspec
 
-from harness.hunting.space import SearchSpace
+from harness.hunting.space import SearchSpace, runnable
 from harness.planning.random_settings import varied
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import RunSpec
@@ -16,6 +16,8 @@ from nemeses.family import LIFE, MESSAGES, MOTION
 
 FAMILIES = ((1, 3), (2, 5), (3, 2), (9, 1))
 """pairs: the most families of faults that one run may mix, and the weight with which this number is drawn"""
+UNHEALED_PPM = 200_000
+"""the share of the runs in which only a quorum is healed"""
 ABSENCE = frozenset({LIFE, MOTION, MESSAGES})
 """the fault effects that make a node unavailable: crash, pause and partition"""
 
@@ -28,13 +30,17 @@ def drawn(space: SearchSpace, seed: int, stated: Container[str] = (), number: in
     """
     draws = Streams(seed).stream("hunt")
     first = [] if space.base.simulated else space.gravest[number : number + 1]
+    # Faults at single steps are for the short runs.
+    lasting = {name: shapes for name, shapes in space.faults.items() if name not in nemeses.SIMULATED}
     spec = msgspec.structs.replace(
         space.base,
         seed=seed,
         workload=draws.choice(space.workloads),
-        nemesis=first or _nemesis(draws, space.faults),
+        nemesis=first or _nemesis(draws, lasting),
     )
-    return varied(spec, stated)
+    spec = varied(spec, stated)
+    unhealed = msgspec.structs.replace(spec, heal="quorum")
+    return unhealed if not first and draws.chance(UNHEALED_PPM) and runnable(unhealed) else spec
 
 
 def _nemesis(draws: Stream, faults: dict[str, list[str]]) -> list[str]:

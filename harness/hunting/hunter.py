@@ -1,32 +1,56 @@
-"""Runs a hunt: a campaign that generates random runs until its time limit."""
+"""Runs a hunt: a campaign that generates random runs until its time limit.
+
+Long runs are the campaign's runs. In simulation, most of the time goes into batches of short runs between them.
+"""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Container, Sequence
+from collections import Counter, deque
+from collections.abc import Iterable, Sequence
+from functools import partial
+from typing import Literal
 
 import msgspec
 
 from harness.campaigns.campaign import Campaign, Planned
 from harness.campaigns.gate import Gate, Judgement
-from harness.campaigns.jobs import Place
-from harness.campaigns.known_failures import Failure, families, settings
-from harness.campaigns.runner import Conductor, Progress
-from harness.campaigns.tried import Tried
+from harness.campaigns.jobs import Batch, Failure, Job, Place
+from harness.campaigns.journal_entry import Entry
+from harness.campaigns.known_failures import Failure as KnownFailure
+from harness.campaigns.known_failures import families, settings
+from harness.campaigns.runner import Conductor
+from harness.campaigns.tried import SHORT, CodeCoverage, ShortRuns, Tried
+from harness.errors import HarnessError
+from harness.hunting import code_coverage, short_runs
+from harness.hunting.display import HuntProgress
 from harness.hunting.draw import drawn
+from harness.hunting.short_draw import short_run
 from harness.hunting.space import SearchSpace, tried
 from harness.planning.spec import RunSpec
 from harness.storage.store import Store
 
+BATCH = 50
+"""short runs in one job for a worker"""
+LONG_SHARE = 0.2
+"""the share of a simulated hunt's time that goes into long runs"""
+SHORT_PER_LONG = 25
+"""short runs for each long one, if only the long runs are limited in number"""
+MEASURED = 20
+"""code coverage is measured in one of this many batches"""
+KEPT = 3
+"""how many failed short runs of each kind are repeated with files; the others are only counted"""
+
 
 class Bounds(msgspec.Struct, frozen=True):
-    """The limits of a search: it stops after ``seconds``, after ``runs`` runs, or at the first failure if
-    ``first`` is set.
+    """The limits of a search: it stops after ``seconds``, after ``runs`` long and ``short_runs`` short runs, or at
+    the first failure if ``first`` is set.
     """
 
     seconds: float
     runs: int | None = None
     first: bool = False
+    short_runs: int | None = None
 
 
 class Hunter(Conductor):
@@ -39,26 +63,35 @@ class Hunter(Conductor):
         self,
         space: SearchSpace,
         seed: int,
-        stated: Container[str],
+        stated: Iterable[str],
         bounds: Bounds,
         store: Store,
-        progress: Progress,
-        known: Sequence[Failure] = (),
+        progress: HuntProgress,
+        known: Sequence[KnownFailure] = (),
     ) -> None:
         self._space = space
         self._seed = seed
-        self._stated = stated
+        self._stated = frozenset(stated)
         self._bounds = bounds
-        self._made = 1
+        self._display = progress
         self._until = time.monotonic() + bounds.seconds
-        self.interrupted = False
-        name = f"hunt-{space.base.name}"
-        campaign = Campaign(name=name, baseline=False)
-        super().__init__(campaign, [self._planned(0)], "hunt", store, progress, known)
-
-    def _planned(self, number: int) -> Planned:
-        spec = drawn(self._space, self._seed + number, self._stated, number)
-        return Planned(number, number + 1, "", "valid", spec)
+        self._numbered = self._long = 1
+        self._long_done, self._long_s = 0, 0.0
+        self._short_max = bounds.short_runs if space.base.simulated else 0
+        if self._short_max is None and bounds.runs is not None:
+            self._short_max = SHORT_PER_LONG * bounds.runs
+        self._short_begun = 0
+        self.short = ShortRuns()
+        self._repeats: deque[int] = deque()
+        """seeds of the failed short runs that wait to be repeated with files"""
+        self._kept: Counter[str] = Counter()
+        self._arcs: code_coverage.Arcs = {}
+        self._measured = 0
+        self._code: CodeCoverage | None = None
+        self._failed = self.interrupted = False
+        campaign = Campaign(name=f"hunt-{space.base.name}", baseline=False)
+        first = Planned(0, 1, "", "valid", drawn(space, seed, self._stated))
+        super().__init__(campaign, [first], "hunt", store, progress, known)
 
     def run(self, jobs: int | Place) -> Judgement:
         """Execute runs until a limit is reached or the user presses Ctrl-C, and judge the completed ones."""
@@ -69,20 +102,77 @@ class Hunter(Conductor):
             return self._write("finished")
 
     def simulated(self) -> int:
-        """Return the maximum number of simulated runs: 2**30 if unlimited, 0 if the hunt uses a real cluster."""
-        runs = self._bounds.runs or 1 << 30
-        return runs if self._space.base.simulated else 0
+        """Return the maximum number of simulated jobs: 2**30 if unlimited, 0 if the hunt uses a real cluster."""
+        jobs = self._bounds.runs + (self._short_max or 0) // BATCH if self._bounds.runs else 1 << 30
+        return jobs if self._space.base.simulated else 0
 
-    def more(self) -> Planned | None:
-        """Generate the next random run, or return None if the hunt has reached a limit."""
-        failed = self._bounds.first and any(run.verdict == "invalid" for run in self._runs())
-        if failed or time.monotonic() > self._until or self._made == self._bounds.runs:
+    def more(self) -> Planned | Batch | None:
+        """Generate the next run or batch, or return None if the hunt has reached a limit."""
+        if self._repeats:
+            return self._planned(SHORT, short_run(self._space, self._repeats.popleft(), self._stated))
+        if (self._bounds.first and self._failed) or time.monotonic() > self._until:
             return None
-        run = self._planned(self._made)
-        self._made += 1
-        # Keep only the first and the latest run: ``campaign.json`` records just the range of seeds.
-        self.planned = [self.planned[0], run]
-        return run
+        left = BATCH if self._short_max is None else min(BATCH, self._short_max - self._short_begun)
+        if self._long_is_due(short_left=left > 0):
+            run = self._planned("", drawn(self._space, self._seed + self._long, self._stated, self._long))
+            self._long += 1
+            # Keep only the first and the latest run: ``campaign.json`` records just the range of seeds.
+            self.planned = [self.planned[0], run]
+            return run
+        if left <= 0:
+            return None
+        begun, self._short_begun = self._short_begun, self._short_begun + left
+        seeds = range(self._seed + begun, self._seed + begun + left)
+        measure = begun // BATCH % MEASURED == 0
+        work = partial(
+            short_runs.batch, self._space, self._stated, seeds, first=self._bounds.first, measure=measure
+        )
+        return Batch(f"{SHORT} runs from seed {seeds[0]}", work, self._space.base)
+
+    def _long_is_due(self, *, short_left: bool) -> bool:
+        if self._bounds.runs is not None:
+            # A stated number of long runs comes first, so that short ones never take their time.
+            return self._long < self._bounds.runs
+        if not short_left:
+            return self._short_max == 0
+        spent_s = self._long * self._long_s / self._long_done if self._long_done else float("inf")
+        return spent_s * (1 - LONG_SHARE) < self.short.cpu_s * LONG_SHARE
+
+    def _planned(self, group: str, spec: RunSpec) -> Planned:
+        self._numbered += 1
+        return Planned(self._numbered - 1, self._numbered, group, "valid", spec)
+
+    def _finished(self, job: Job | Batch, result: object) -> None:
+        if isinstance(job, Batch):
+            if isinstance(result, Failure):
+                raise HarnessError(f"{job.name}: {result.message}")
+            assert isinstance(result, short_runs.Made)
+            self._add(result)
+            return
+        super()._finished(job, result)
+        if isinstance(result, Entry) and result.number >= 0 and result.group != SHORT:
+            self._long_done += 1
+            self._long_s += result.elapsed_s
+            self._failed |= result.verdict == "invalid"
+
+    def _add(self, made: short_runs.Made) -> None:
+        self.short.add(made.totals)
+        self._measured += made.measured
+        for name, arcs in made.arcs.items():
+            self._arcs.setdefault(name, set()).update(arcs)
+        for seed, sign in made.failed:
+            self._failed = True
+            self._kept[sign] += 1
+            if self._kept[sign] <= (1 if self._bounds.first else KEPT):
+                self._repeats.append(seed)
+        self._display.counted(self.short)
+
+    def _write(self, state: Literal["running", "finished"]) -> Judgement:
+        if state == "finished" and self._arcs:
+            self._code = code_coverage.analysed(
+                code_coverage.sources(self._space.base), self._arcs, self._measured
+            )
+        return super()._write(state)
 
     def _remaining(self) -> int:
         """Return the number of planned runs left, which is always 0 because runs are generated on demand."""
@@ -90,11 +180,13 @@ class Hunter(Conductor):
 
     def gate(self) -> Gate:
         """Return the pass criteria: no run may be invalid, and at most half may be unknown."""
-        return Gate(unknown=len(self._runs()) // 2)
+        return Gate(unknown=(self._long_done + self.short.runs) // 2)
 
     def tried(self) -> Tried:
         """Count how often each workload and fault has been tested so far."""
-        return tried(self._space, self._runs())
+        found = tried(self._space, self._runs(), self.short)
+        found.code = self._code
+        return found
 
     def asks(self, failure: RunSpec) -> bool:
         """Return whether the search space includes the workload, faults and checker options of the failed run

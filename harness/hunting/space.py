@@ -11,7 +11,7 @@ import msgspec
 from checkers.result import UNREADABLE
 from harness.campaigns.journal_entry import Entry, why
 from harness.campaigns.recovery_calibration import measured_s, recovery_s
-from harness.campaigns.tried import Tried
+from harness.campaigns.tried import SHORT, ShortRuns, Tried, add_counts
 from harness.errors import HarnessError, UsageError, one_line
 from harness.planning.plan import checked, looked_up
 from harness.planning.random_settings import NODES_MAX
@@ -62,7 +62,7 @@ def search_space(base: RunSpec) -> SearchSpace:
     served = [
         name
         for name in workloads.names()
-        if unpromised.isdisjoint(workloads.get(name).checkers) and _can(base, workload=name, nemesis=[])
+        if unpromised.isdisjoint(workloads.get(name).checkers) and runnable(base, workload=name, nemesis=[])
     ]
     if not served:
         checked(base)
@@ -83,7 +83,7 @@ def _faults(one: RunSpec) -> dict[str, list[str]]:
             continue  # the system does not claim to tolerate disk faults
         shapes = {f"{name}:{shape.name}": shape for shape in family.shapes if shape.weight}
         fair = [shape for shape, about in shapes.items() if not about.borne or shape in bears]
-        possible = [shape for shape in fair if _can(one, nemesis=[shape])]
+        possible = [shape for shape in fair if runnable(one, nemesis=[shape])]
         if possible:
             faults[name] = possible
     return faults
@@ -149,7 +149,8 @@ def measured(space: SearchSpace) -> SearchSpace:
     return msgspec.structs.replace(space, base=msgspec.structs.replace(space.base, recovery_s=found_s))
 
 
-def _can(spec: RunSpec, **fields: object) -> bool:
+def runnable(spec: RunSpec, **fields: object) -> bool:
+    """Return whether ``spec`` with these fields is a valid specification."""
     try:
         checked(msgspec.structs.replace(spec, **fields))
     except UsageError:
@@ -157,12 +158,16 @@ def _can(spec: RunSpec, **fields: object) -> bool:
     return True
 
 
-def tried(space: SearchSpace, entries: Iterable[Entry]) -> Tried:
-    """Count how many runs in ``entries`` tested each workload and fault, and list those that remain untested."""
+def tried(space: SearchSpace, entries: Iterable[Entry], short: ShortRuns | None = None) -> Tried:
+    """Count how many runs tested each workload and fault, and list those that remain untested."""
     judged = dict.fromkeys(space.workloads, 0)
     bit = {shape: 0 for shapes in space.faults.values() for shape in shapes}
     changes: list[int] = []
-    for entry in entries:
+    if short is not None and short.runs:
+        add_counts(judged, short.workloads)
+        add_counts(bit, {shape: faults for shape, faults in short.shapes.items() if shape in bit})
+        changes += [short.leader_changes] if short.leader_changes else []
+    for entry in (entry for entry in entries if entry.group != SHORT):
         judged[entry.workload] = judged.get(entry.workload, 0) + (entry.verdict != "unknown")
         changes += [] if entry.leader_changes is None else [entry.leader_changes]
         for shape, counts in entry.shapes.items():
@@ -178,4 +183,5 @@ def tried(space: SearchSpace, entries: Iterable[Entry]) -> Tried:
             unreached.append(f"{family}: {', '.join(missed)}")
     if changes and not any(changes):
         unreached.append("another member as the leader")
-    return Tried(workloads=judged, shapes=bit, leader_changes=sum(changes), unreached=unreached)
+    short = short if short is not None and short.runs else None
+    return Tried(workloads=judged, shapes=bit, leader_changes=sum(changes), unreached=unreached, short=short)

@@ -8,6 +8,9 @@
 | `latency` | links without faults | `harness/sim/network.py`, `harness/live/links/stdio_network.py` |
 | `disk` | simulated disks | `harness/sim/node.py` |
 | `wake` | simulated nodes: what they handle first after a pause | `harness/sim/node.py` |
+| `batch_us` | simulated nodes: how long they collect messages and requests for one batch | `harness/sim/node.py` |
+| `malformed` | simulated clients: how many malformed requests they send at the end | `harness/sim/malformed.py` |
+| `short` | simulated runs: whether they end as soon as the system is well again | `harness/running/early_end.py` |
 | `retries` | clients: whether they repeat a request at another node | `harness/running/phases.py` |
 | `burst` | clients: how many requests they send at once | `harness/running/requests.py` |
 | `agree_s` | final reads of foreign systems | `harness/running/requests.py` |
@@ -35,6 +38,8 @@ from harness.planning.subject import Subject
 from workloads.port import Workload
 
 MAPPINGS = ("workload", "config", "checker", "latency", "disk")
+SIMULATED = ("short", "malformed")
+"""options that would be ignored on a real cluster"""
 
 WAYS = ("inside", "gateway")
 """Where link faults between containers are injected: inside their network namespaces, or at a gateway."""
@@ -57,7 +62,10 @@ def _is_name(value: Any) -> bool:
 
 SCALARS: dict[str, tuple[str, Callable[[Any], bool]]] = {
     "retries": ("true or false", lambda value: isinstance(value, bool)),
+    "short": ("true or false", lambda value: isinstance(value, bool)),
     "burst": (f"1 to {BURST_MAX} requests", lambda value: type(value) is int and 1 <= value <= BURST_MAX),
+    "batch_us": ("0 to 1000000 microseconds", lambda value: type(value) is int and 0 <= value <= 1_000_000),
+    "malformed": (f"0 to {BURST_MAX} requests", lambda value: type(value) is int and 0 <= value <= BURST_MAX),
     "wake": (" or ".join(WAKES), lambda value: value in WAKES),
     "agree_s": (
         f"0 to {AGREE_S_MAX} seconds",
@@ -89,6 +97,9 @@ def check_options(spec: RunSpec, workload: Workload) -> None:
             msgspec.json.encode(value)
         except (TypeError, ValueError) as e:
             raise UsageError(f"options.{name}: expected names and values that JSON has, got {value!r}") from e
+    for name in SIMULATED if not spec.simulated else ():
+        if spec.options.get(name):
+            raise UsageError(f"options.{name}: is for env: sim, not {spec.env}")
     _check_checkers(spec, workload)
     given = spec.options.get("workload", {})
     try:

@@ -201,7 +201,7 @@ def _check_nemesis(planned: Plan) -> None:
                 "expected one, as system: ./client.py"
             )
         # Only built-in fault families are checked here; plug-ins do their own checking.
-        if family in nemeses.FAMILIES and family not in able:
+        if nemeses.built_in(family) and family not in able:
             why = planned.environment.lacking(planned).get(family, "")
             raise UsageError(
                 f"nemesis: {family!r} cannot be done in environment {planned.spec.env!r}; "
@@ -323,7 +323,7 @@ def check_schedule(planned: Plan, schedule: Schedule) -> None:
                 check_target(tuple(str(fault.parameters[OTHERS]).split()), spec.node_names())
         except ValueError as e:
             raise UsageError(f"faults[{number}]: {e}") from e
-        if fault.family in nemeses.FAMILIES and fault.family not in able:
+        if nemeses.built_in(fault.family) and fault.family not in able:
             why = planned.environment.lacking(planned).get(fault.family, "")
             raise UsageError(
                 f"faults[{number}]: {fault.family!r} cannot be done in environment {spec.env!r}; "

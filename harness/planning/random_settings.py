@@ -16,8 +16,9 @@ from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import adapter, described
 from nemeses import registry as nemeses
+from nemeses.clock import RATE_PPM_MAX
 from nemeses.draws import weighted
-from nodes.description import System, minority
+from nodes.description import System, minority, no_tuning
 
 NODES = ((3, 10), (5, 5), (4, 5), (6, 1), (7, 2), (8, 1), (9, 1))
 """pairs: a number of members, and the weight with which it is drawn. Small clusters are cheap to simulate, and each
@@ -58,17 +59,23 @@ LARGE = 6
 BURSTS = ((1, 3), (8, 1), (20, 1))
 """pairs: how many requests clients send at once, and the weight with which this number is drawn"""
 
+TUNINGS_MAX = 20
+"""how often settings are drawn in search of some that tolerate clock drift"""
+
 
 def varied(spec: RunSpec, stated: Container[str] = ()) -> RunSpec:
     """Return ``spec`` with settings randomized from its seed, except the fields and options named in ``stated``."""
     draws = Streams(spec.seed).stream("vary")
     system, foreign = described(spec), adapter(spec)
     options, latest_us = _machines(draws, simulated=spec.simulated)
+    if system is not None and system.tuned is no_tuning:
+        # Its timeouts are fixed, so it gets the default network and disks, which are fast.
+        options, latest_us = {name: options[name] for name in ("wake", "batch_us") if name in options}, 0
     recovery_s, served, answer_s = spec.recovery_s, math.inf, 0.0
     if system is not None:
         disk = options.get("disk", {"max_us": SYNC_LIVE_US})
         sync_us = disk["max_us"] + disk.get("slow_us", 0)
-        config = _config(spec, system, system.tuned(draws, -(-latest_us // 1000), -(-sync_us // 1000)))
+        config = tuned_config(spec, system, draws, latest_us, sync_us)
         spec = msgspec.structs.replace(spec, options={**spec.options, "config": config})
         options |= {"retries": draws.below(3) > 0, "burst": weighted(draws, BURSTS)}
         if system.serves is not None:
@@ -90,6 +97,22 @@ def varied(spec: RunSpec, stated: Container[str] = ()) -> RunSpec:
         **{name: value for name, value in drawn.items() if name not in stated},
         options={**{name: value for name, value in options.items() if name not in stated}, **spec.options},
     )
+
+
+def tuned_config(
+    spec: RunSpec, system: System, draws: Stream, trip_us: int, sync_us: int, *, small: bool = False
+) -> dict[str, Any]:
+    """Choose node settings that suit the greatest link latency and sync time, and tolerate the run's clock drift.
+
+    ``small`` adds the description's smallest limits. The user's settings take precedence.
+    """
+    drifts = any(name in ("clock", "clock:drift") for name in spec.nemesis)
+    for _ in range(TUNINGS_MAX):
+        drawn = system.tuned(draws, -(-trip_us // 1000), -(-sync_us // 1000))
+        config = _config(spec, system, drawn | system.small(draws, drawn) if small else drawn)
+        if not drifts or system.drift_ppm is None or system.drift_ppm(config) >= RATE_PPM_MAX:
+            break
+    return config
 
 
 def _config(spec: RunSpec, system: System, drawn: dict[str, Any]) -> dict[str, Any]:
@@ -145,6 +168,7 @@ def _machines(draws: Stream, *, simulated: bool) -> tuple[dict[str, Any], int]:
         if mean_us <= STALL_TRIP_US_MAX and draws.below(2):
             options["disk"] |= {"slow_ppm": STALLS_PPM, "slow_us": 2 * mean_us + high_us}
         options["wake"] = draws.choice(("in-order", "timers-first"))
+        options["batch_us"] = draws.choice((0, 100))
     return options, mean_us if constant else 2 * mean_us
 
 

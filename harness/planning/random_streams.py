@@ -23,7 +23,7 @@ T = TypeVar("T")
 
 MASK = (1 << 64) - 1
 GAMMA = 0x9E3779B97F4A7C15
-FEW, MANY = 16, 128
+FEW, MANY = 4, 128
 """how many draws are made one by one at first, and the size of a batch after that"""
 
 

@@ -103,6 +103,11 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
         """Whether the run uses the deterministic simulator rather than a real cluster."""
         return self.env == "sim"
 
+    @property
+    def short_ns(self) -> int:
+        """For a short run (option ``short``), the recovery time, to which the harness scales its waits; else 0."""
+        return int((self.recovery_s or INTERVAL_S) * SECOND) if self.options.get("short") else 0
+
     def clients(self) -> int:
         """Return the number of client threads."""
         text = str(self.concurrency)

@@ -74,8 +74,10 @@ class Subject(msgspec.Struct, kw_only=True):
     @property
     def bears(self) -> frozenset[str]:
         """The optional faults, such as ``disk:lost``, that this system claims to tolerate."""
-        described_by = self.adapter or self.system
-        return described_by.bears if described_by is not None else frozenset()
+        if self.system is None:
+            return self.adapter.bears if self.adapter is not None else frozenset()
+        implied = {"request:retry": self.system.sessions, "request:hand-over": self.system.hand_over}
+        return self.system.bears | {name for name, has in implied.items() if has}
 
     def may_fail(self, n: int) -> int:
         """Return how many of ``n`` members may fail while the others serve; by default a minority."""

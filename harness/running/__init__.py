@@ -4,6 +4,7 @@
 |---|---|
 | `run` | one run, from its plan to its report |
 | `phases` | the phases in order: startup, main phase, healing, final reads |
+| `early_end` | ends a short run as soon as the system is well again |
 | `requests` | the client requests of each phase |
 | `interpreter` | hands a generator's operations to clients, and records them |
 | `caller` | one client's calls to nodes: timeouts, retries, errors |

@@ -13,6 +13,8 @@ from nodes.description import Translate
 from workloads.port import CallError, CallTimeoutError
 
 MS = 1_000_000
+PAUSE_NS = 10 * MS
+"""the pause before the first retry; it doubles three times"""
 
 DEFINITE = frozenset({1, 10, 11, 12, 14, 20, 21, 22, 30})
 """Maelstrom error codes which guarantee that the request had no effect."""
@@ -110,7 +112,9 @@ class Caller:
         answers: int = 1,
         sign: Callable[[str, int, dict[str, Any]], dict[str, Any]] | None = None,
         translate: Translate | None = None,
+        pause_ns: int = PAUSE_NS,
     ) -> None:
+        self._pause_ns = pause_ns
         self._runtime = runtime
         self._nodes = nodes
         self._client = client_name(process)
@@ -131,6 +135,7 @@ class Caller:
                 sessions=sessions,
                 answers=answers,
                 sign=sign,
+                pause_ns=pause_ns,
             )
         self._msg_id = 0
         self.answered_by: str | None = None
@@ -156,7 +161,7 @@ class Caller:
         deadline = runtime.now() + self._timeout_ns
         at = self._nodes.index(node)
         unknown = False
-        pause = 10 * MS
+        pause = self._pause_ns
         while True:
             refusal: CallError | None = None
             patience = min(self._attempt_ns, deadline - runtime.now())
@@ -182,7 +187,7 @@ class Caller:
                     raise refusal
                 raise CallTimeoutError("no answer in time")
             await runtime.sleep_until(runtime.now() + pause)
-            pause = min(2 * pause, 80 * MS)
+            pause = min(2 * pause, 8 * self._pause_ns)
             at = (at + 1) % len(self._nodes)
 
     def _accept_reply(self, node: str, answer: dict[str, Any]) -> dict[str, Any]:

@@ -6,7 +6,7 @@ thread gets a new process id: the old id plus ``concurrency``.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Container
 
 from checkers.history import Op
 from harness.planning.random_streams import Stream
@@ -18,6 +18,8 @@ from workloads.port import CallError, CallTimeoutError, Client, Workload
 
 POLL_NS = 1_000_000
 """how long to wait before a pending generator is asked again, if no operation completes"""
+PROMPT_DRAWS = 8
+"""how many operations ``prompt`` draws from the generator in search of a read, or of one that is not"""
 
 
 class Interpreter:
@@ -32,7 +34,9 @@ class Interpreter:
         threads: int,
         caller: Callable[[int], Caller],
         stream: Stream,
+        poll_ns: int = POLL_NS,
     ) -> None:
+        self._poll_ns = poll_ns
         self._workload = workload
         self._runtime = runtime
         self._recorder = recorder
@@ -45,6 +49,9 @@ class Interpreter:
         self._stream = stream
         self._asked = self._asked_before = 0
         self._done = runtime.mailbox()
+        self._generator: Gen | None = None
+        """the state of the generator while ``run`` waits"""
+        self._busy: set[int] = set()
 
     async def run(self, generator: Gen) -> Gen:
         """Run a generator until it is exhausted and every operation has completed. Returns the generator in its last
@@ -52,7 +59,7 @@ class Interpreter:
         """
         runtime = self._runtime
         self._asked_before = self._asked
-        busy: set[int] = set()
+        busy = self._busy
         while True:
             now = runtime.now()
             context = self._context(now, busy)
@@ -65,19 +72,48 @@ class Interpreter:
                 op, after = asked
                 if op is PENDING:
                     # No operation is ready. Poll again if a thread is free; otherwise wait for a completion.
-                    generator, deadline = after, now + POLL_NS if context.free else None
+                    generator, deadline = after, now + self._poll_ns if context.free else None
                 elif op.time > now:
                     deadline = op.time
                 else:
                     generator = after.update(context, self._begin(op, now, busy))
                     continue
+            self._generator = generator
             completed = await runtime.receive(self._done, deadline)
+            generator, self._generator = self._generator, None
             if completed is not None:
                 thread, completion = completed
                 busy.discard(thread)
                 if completion.type == "info":
                     self._processes[thread] = completion.process + len(self._threads)
                 generator = generator.update(self._context(runtime.now(), busy), completion)
+
+    def prompt(self, node: str, read: bool) -> bool:
+        """Make a free client of ``node`` begin the generator's next read, or its next other operation, ahead of its
+        time. Return whether it did.
+        """
+        generator, now = self._generator, self._runtime.now()
+        context = self._context(now, self._busy)
+        context.free = tuple(thread for thread in context.free if thread in self.threads_of((node,)))
+        for _ in range(PROMPT_DRAWS if generator is not None and context.free else 0):
+            assert generator is not None
+            op, after = generator.op(context) or (PENDING, generator)
+            if op is PENDING or op.type != "invoke":
+                break
+            if (op.f in self._workload.reads) == read or not self._workload.reads:
+                self._generator = after.update(context, self._begin(op, now, self._busy))
+                self.wake()
+                return True
+        return False
+
+    def wake(self) -> None:
+        """Make ``run`` ask the generator again."""
+        if self._generator is not None:
+            self._done.put(None)
+
+    def threads_of(self, nodes: Container[str]) -> list[int]:
+        """Return the clients whose usual node is one of ``nodes``."""
+        return [thread for thread in self._threads if self._nodes[thread % len(self._nodes)] in nodes]
 
     def _context(self, now: int, busy: set[int]) -> Context:
         free = tuple([t for t in self._threads if t not in busy]) if busy else self._threads

@@ -8,7 +8,7 @@ again after every change.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Protocol
 
@@ -56,10 +56,18 @@ class ClusterControl(Wire, Protocol):
 class Roster:
     """A tracker and controller of one cluster's membership.
 
-    ``membership`` describes the system's membership requests; it is None if membership is fixed.
+    ``membership`` describes the system's membership requests; it is None if membership is fixed. If the members do
+    not know where the spares are, ``addresses`` has each node's address for the request that adds it.
     """
 
-    def __init__(self, cluster: ClusterControl, spec: RunSpec, membership: Membership | None) -> None:
+    def __init__(
+        self,
+        cluster: ClusterControl,
+        spec: RunSpec,
+        membership: Membership | None,
+        addresses: Mapping[str, str] | None = None,
+    ) -> None:
+        self._addresses = addresses or {}
         self.members = spec.member_names()
         """The membership that the cluster last reported."""
         self.asleep: set[str] = set()
@@ -79,7 +87,9 @@ class Roster:
             self._outside.update(self.asleep)
         self._cluster = cluster
         self._membership = membership
-        self._attempt_ns = int(max(ATTEMPT_S, spec.recovery_s or 0.0) * SECOND)
+        self._attempt_ns = spec.short_ns or int(max(ATTEMPT_S, spec.recovery_s or 0.0) * SECOND)
+        self._pause_ns = spec.short_ns // ATTEMPTS or PAUSE_NS
+        self._short = bool(spec.short_ns)
         self._msg_id = FIRST_ID
 
     def may_start(self, node: str) -> bool:
@@ -156,7 +166,7 @@ class Roster:
         cluster, log, refusals = self._cluster, [], 0  # type: ClusterControl, list[str], int
         if self._membership is None:
             return ["the members of this system cannot change"]
-        deadline_ns = max(deadline_ns, cluster.now() + ATTEMPTS * self._attempt_ns)
+        deadline_ns = max(0 if self._short else deadline_ns, cluster.now() + ATTEMPTS * self._attempt_ns)
         while True:
             states = await self.refresh()
             to_add = [n for n in wanted if n not in self.members]
@@ -172,7 +182,7 @@ class Roster:
                 refusals = refusals + 1 if answer.startswith("error") else 0
                 if log[-1:] != [f"{what}: {answer}"]:
                     log.append(f"{what}: {answer}")
-            await cluster.sleep_until(cluster.now() + PAUSE_NS)
+            await cluster.sleep_until(cluster.now() + self._pause_ns)
 
     async def _change(
         self, to_add: Sequence[str], to_remove: Sequence[str], states: dict[str, str], deadline_ns: int
@@ -181,7 +191,9 @@ class Roster:
         membership = self._membership
         assert membership is not None
         if to_add and to_remove and membership.replace:
-            body = {"type": membership.replace, "member": to_remove[0], "by": to_add[0]}
+            body = {"type": membership.replace, "member": to_remove[0], "by": to_add[0]} | self._where(
+                to_add[0]
+            )
             return f"replace {to_remove[0]} by {to_add[0]}", await self._ask(body, deadline_ns)
         if to_add:
             return f"add {to_add[0]}", await self._add(
@@ -189,11 +201,16 @@ class Roster:
             )
         return f"remove {to_remove[0]}", await self._remove(membership, to_remove[0], deadline_ns)
 
+    def _where(self, name: str) -> dict[str, str]:
+        return {"address": self._addresses[name]} if self._addresses else {}
+
     async def _add(self, membership: Membership, name: str, state: str | None, deadline_ns: int) -> str:
         answer = "ok"
         # Skip the add request if an earlier attempt already added the node as a learner; it only needs promotion.
         if membership.add and not (membership.promote and state is not None):
-            answer = await self._ask({"type": membership.add, "member": name}, deadline_ns)
+            answer = await self._ask(
+                {"type": membership.add, "member": name} | self._where(name), deadline_ns
+            )
         if answer != "ok":
             return answer
         if membership.joins and name in self._outside:
@@ -249,7 +266,7 @@ class Roster:
                         return answer
             if cluster.now() >= deadline_ns:
                 return answer.replace("error", "refused", 1)
-            await cluster.sleep_until(cluster.now() + PAUSE_NS)
+            await cluster.sleep_until(cluster.now() + self._pause_ns)
 
     async def _once(self, member: str, body: dict[str, Any]) -> dict[str, Any] | None:
         """Send one request to ``member``. Return ``{}`` on success, the error reply on failure, or None if

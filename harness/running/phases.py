@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
+from typing import cast
 
 from checkers.faults import away
 from checkers.faults import faults as recorded_faults
@@ -16,8 +17,9 @@ from harness.planning.environment import Cluster
 from harness.planning.plan import Plan
 from harness.planning.spec import SECOND
 from harness.running import requests
-from harness.running.caller import Caller
-from harness.running.interpreter import Interpreter
+from harness.running.caller import PAUSE_NS, Caller
+from harness.running.early_end import EarlyEnd, Simulated, UntilWell
+from harness.running.interpreter import POLL_NS, Interpreter
 from harness.running.nemesis_driver import NemesisDriver, Triggers
 from harness.running.online_checking import Until, Watch
 from harness.running.self_checks.audit import Attempts, Outcomes, trust, unhealed
@@ -33,6 +35,8 @@ recovery time if that is shorter.
 PATIENCE = quorums.RECOVERIES
 TRIPS = 4
 """one-way message delays that a recovery takes beside its timeouts: a pre-vote and a vote, or a request's commit"""
+SHORT_PAUSES = 8
+"""in a short run, clients that must wait pause for the recovery time divided by this"""
 PROGRESS_NS = SECOND // 5
 
 OnProgress = Callable[[int, int], None]
@@ -61,7 +65,10 @@ async def take(
         spec.clients(),
         lambda process: caller(process=process),
         planned.streams.stream("generator"),
+        spec.short_ns // SHORT_PAUSES or POLL_NS,
     )
+    if hasattr(cluster, "on_prompt"):  # only the simulator can time requests to a step
+        cluster.on_prompt(interpreter.prompt)
     assert planned.families is not None
     driver = NemesisDriver(
         planned.schedule, planned.families, cluster, cluster, ledger, planned.streams, triggers, guard
@@ -78,8 +85,16 @@ async def take(
     ledger.nemesis(cluster.now(), "phase", {"name": "main"})
     faults, ended = cluster.mailbox(), cluster.mailbox()
 
+    early = EarlyEnd(workload.reads) if spec.short_ns and not spec.operations else None
+
     async def play() -> None:
+        end_ns = cluster.now() + int(spec.time_limit * SECOND)
         await driver.run(cluster.now())
+        if early is not None:
+            await cluster.sleep_until(end_ns)
+            nodes = [node for node in cluster.members if node not in away(recorded_faults(ledger.faults))]
+            allowance_ns = int(allowance_s(planned) * SECOND)
+            await early.wait(cast("Simulated", cluster), interpreter, nodes, spec.short_ns, allowance_ns)
         faults.put(True)
 
     async def progress(callback: OnProgress) -> None:
@@ -90,12 +105,16 @@ async def take(
     cluster.spawn(play())
     if on_progress is not None and not spec.simulated:
         cluster.spawn(progress(on_progress))
-    main = time_limit(int(spec.time_limit * SECOND), requests.main(planned, cluster))
+    main = requests.main(planned, cluster)
+    if early is not None:
+        main = UntilWell(early, main)
+    elif not spec.short_ns:  # the recorded operations of a short run go on after its time limit
+        main = time_limit(int(spec.time_limit * SECOND), main)
     await interpreter.run(Until(guard.over, main))
     await cluster.receive(faults, None)
     gone = away(recorded_faults(ledger.faults))
     await cluster.tend()
-    await cluster.sleep_until(cluster.now() + int(quiet_s(planned) * SECOND))
+    await cluster.sleep_until(cluster.now() + int((settle_s if early else quiet_s)(planned) * SECOND))
     if planned.system is None and not spec.operations:
         await requests.settle(planned, cluster, interpreter, gone)
     ledger.nemesis(cluster.now(), "phase", {"name": "final"})
@@ -120,6 +139,7 @@ def caller_of(planned: Plan, cluster: Cluster) -> Callable[..., Caller]:
         answers=system.answers(len(cluster.nodes)),
         sign=partial(system.sign, config) if system.sign else None,
         translate=system.translate,
+        pause_ns=planned.spec.short_ns // SHORT_PAUSES or PAUSE_NS,
     )
 
 

@@ -11,22 +11,24 @@ class Recorder:
     """A writer that gives each op its index and appends it to the history.
 
     If ``unbuffered``, every line is flushed. Real-time runs use this so that a killed harness leaves a valid
-    prefix.
+    prefix. Without a ``path`` the history stays in memory.
     """
 
-    def __init__(self, path: Path, *, unbuffered: bool) -> None:
+    def __init__(self, path: Path | None, *, unbuffered: bool) -> None:
         self.path = path
         self.ops: list[Op] = []
         self._unbuffered = unbuffered
-        self._file = path.open("wb")
+        self._file = path.open("wb") if path is not None else None
 
     def record(self, op: Op) -> Op:
         op.index = len(self.ops)
         self.ops.append(op)
-        self._file.write(encode(op))
-        if self._unbuffered:
-            self._file.flush()
+        if self._file is not None:
+            self._file.write(encode(op))
+            if self._unbuffered:
+                self._file.flush()
         return op
 
     def close(self) -> None:
-        self._file.close()
+        if self._file is not None:
+            self._file.close()

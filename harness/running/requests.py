@@ -177,18 +177,20 @@ def final(subject: Subject, runtime: Runtime, away: Collection[str] = ()) -> Gen
     gen: Gen = _avoiding(away, subject, subject.workload.final(subject.workload_options))
     # Built-in systems have already had their recovery time in the quiet period.
     recovery_s = (subject.spec.recovery_s or 0.0) if subject.system is None else 0.0
-    return IdleTimeout(int(max(PATIENCE_S, PATIENCE * recovery_s) * SECOND), runtime.now(), gen)
+    patience_ns = PATIENCE * subject.spec.short_ns or int(max(PATIENCE_S, PATIENCE * recovery_s) * SECOND)
+    return IdleTimeout(patience_ns, runtime.now(), gen)
 
 
 def _avoiding(away: Collection[str], subject: Subject, gen: Gen) -> Gen:
     """Restrict ``gen`` to the clients of the nodes that remain. Clients change nodes only if none of these has one,
-    because a session's guarantees may hold at one node only.
+    because a session's guarantees may hold at one node only. In a short run, one client per node is enough.
     """
     nodes = subject.served
     remaining = [node for node in nodes if node not in away]
-    if not away or not remaining:
+    clients = min(subject.spec.clients(), len(nodes)) if subject.spec.short_ns else subject.spec.clients()
+    if not remaining or (not away and clients == subject.spec.clients()):
         return gen
-    threads = frozenset(t for t in range(subject.spec.clients()) if nodes[t % len(nodes)] not in away)
+    threads = frozenset(t for t in range(clients) if nodes[t % len(nodes)] not in away)
     if threads:
         return on_threads(threads.__contains__, gen)
     return map_ops(lambda op: msgspec.structs.replace(op, node=remaining[0]), gen)

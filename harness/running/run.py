@@ -10,6 +10,7 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 from functools import partial
+from io import BytesIO
 from pathlib import Path
 from typing import Any
 
@@ -94,22 +95,24 @@ def execute(
 
 
 class Recording:
-    """A run in progress: executes it, records it in its folder, and runs the checkers on the result."""
+    """A run in progress: executes it, records it in its folder, and runs the checkers on the result.
 
-    def __init__(self, planned: Plan, folder: Path) -> None:
+    A simulated run needs no folder. It then leaves no files, and is checked all the same.
+    """
+
+    def __init__(self, planned: Plan, folder: Path | None) -> None:
         """Save the specification and fault schedule up front, so that even an interrupted run can be replayed."""
         spec = planned.spec
-        folder.mkdir(parents=True, exist_ok=True)
-        write_atomic(
-            folder / RUN_FILE,
-            msgspec.yaml.encode({**msgspec.to_builtins(spec), "made_by": {**made_by(), **named_files(spec)}}),
-        )
-        planned.schedule.dump(folder / "schedule.yaml")
+        if folder is not None:
+            folder.mkdir(parents=True, exist_ok=True)
+            described = {**msgspec.to_builtins(spec), "made_by": {**made_by(), **named_files(spec)}}
+            write_atomic(folder / RUN_FILE, msgspec.yaml.encode(described))
+            planned.schedule.dump(folder / "schedule.yaml")
         self._planned = planned
         self._folder = folder
-        self._trace = folder / "trace.jsonl"
+        self._trace = TraceFile(b"" if folder is None else folder / "trace.jsonl")
         self._options = options_of(planned)
-        self._recorder = Recorder(folder / "history.jsonl", unbuffered=not spec.simulated)
+        self._recorder = Recorder(folder and folder / "history.jsonl", unbuffered=not spec.simulated)
         # Disable online checking if a disk will be wiped: writes lost with the disk are not violations, and
         # identifying them takes the complete history (checkers/lost_disks.py).
         watched = spec.stop_on_violation and not any(
@@ -134,16 +137,20 @@ class Recording:
         ledger, triggers = Ledger(self._guard), Triggers(planned.roles)
         observers = [self._tally.observe, self._elections.observe, self._monitors.observe]
         main = partial(phases.take, planned, ledger, self._guard, triggers, on_progress)
+        folder = self._folder
+        trace = BytesIO() if folder is None else (folder / "trace.jsonl").open("wb")
         try:
-            with self._trace.open("wb") as trace:
-                self._world = planned.environment.drive(
-                    planned, self._folder, trace, observers, triggers.observe, main
-                )
+            self._world = planned.environment.drive(
+                planned, folder or Path(), trace, observers, triggers.observe, main
+            )
         except (OwnCodeError, OwnFileError) as e:
             if not any(op.type == "ok" for op in recorder.ops):
                 raise OwnCodeError(str(e)) from e
             self._cut_short = f"ended at {seconds(recorder.ops[-1].time)}, and was judged up to there: {e}"
         finally:
+            if isinstance(trace, BytesIO):
+                self._trace = TraceFile(trace.getvalue())
+            trace.close()
             self._guard.close()
             recorder.close()
         trust(ledger.discrepancy(recorder.ops, recorder.path))
@@ -152,19 +159,29 @@ class Recording:
     def results(self) -> list[Result]:
         """Run the checkers. Raises HarnessError if one of them did not cover the whole history or trace."""
         planned, ops = self._planned, self._recorder.ops
-        testimony = Testimony(TraceFile(self._trace))
+        testimony = Testimony(self._trace)
         record = excused(Record(ops, testimony, planned.spec.member_names(), self._options))
-        names = (*planned.checkers, *watchers(planned.system), "bite")
+        stated = planned.spec.simulated and planned.system is not None and planned.system.invariants
+        names = (*planned.checkers, *watchers(planned.system), *(["invariants"] if stated else []), "bite")
         results = judge(names, record, self._monitors.all)
         if planned.adapter is not None:
-            results = leader_changes.annotate(results, ops, TraceFile(self._trace))
+            results = leader_changes.annotate(results, ops, self._trace)
         trust(unseen(self._tally, self._trace, results, self._monitors.counted()))
         trust(uncovered(results, record.history))
         trust(self._guard.discrepancy(results))
-        results += own_histories(planned.spec, self._folder)
+        if self._folder is not None:
+            results += own_histories(planned.spec, self._folder)
         if self._cut_short:
             results = [Result("unknown", "run", why=self._cut_short), *results]
         return storm_results(results, record) if self._tally.kinds.get(Storm.name) else results
+
+    @property
+    def history(self) -> Sequence[Op]:
+        return self._recorder.ops
+
+    @property
+    def leader_changes(self) -> int:
+        return self._elections.changes()
 
     def summary(self, results: Sequence[Result]) -> dict[str, Any]:
         """Return the run's statistics for campaigns and reports."""

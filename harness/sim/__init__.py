@@ -11,6 +11,9 @@
 | `storage` | a node's write-ahead log: one fsync at a time |
 | `processor` | CPU throttling |
 | `skew` | a node's clocks, which may jump or run at a wrong rate |
+| `traps`, `prompts` | faults at single steps; requests at critical moments |
+| `malformed` | malformed requests at the end of a run |
+| `invariants` | evaluates the invariants of a description after every step |
 | `pace` | detection of message storms |
 | `frame_balance` | the check that every frame sent was delivered, lost or refused |
 | `environment` | the environment `sim` |

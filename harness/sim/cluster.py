@@ -8,32 +8,41 @@ from typing import Any, BinaryIO
 
 from msgspec.structs import astuple
 
+from checkers.liveness.positions import SCALES
 from harness.errors import HarnessError, UsageError
 from harness.planning.random_streams import Streams
-from harness.planning.spec import RunSpec
+from harness.planning.spec import SECOND, RunSpec
 from harness.planning.subject import MEMBERSHIP
 from harness.running.caller import expel, farewell
 from harness.running.membership_changes import Roster
 from harness.runtime import Believe, Mailbox
 from harness.sim.frame_balance import balance, leaked
+from harness.sim.invariants import Invariants
 from harness.sim.network import ActiveFaults, Latency, SimLink
 from harness.sim.node import Program, SimNode
 from harness.sim.pace import Pace, limit
+from harness.sim.prompts import Asked, Prompts
 from harness.sim.storage import DiskLatency
 from harness.sim.tasks import EXPIRED, SimMailbox, Task, Tasks, Wake, wait
+from harness.sim.traps import Armed, Traps
 from harness.sim.world import Observer, World
 from harness.user_input import decode
 from nemeses.family import one_by_one
 from nemeses.links import Links
 from nemeses.port import ANY, EACH_MAX, Damage, DiskTrouble, Lie, Link, LinkCount, LinkRule, NodeState
+from nemeses.registry import SIMULATED
+from nemeses.step import Strike, Trap
 from nodes import kernel
 from nodes.kernel import Core
 from nodes.systems import System
 from workloads.port import CallTimeoutError
 
 CAPABILITIES = frozenset(
-    {"partition", "link", "kill", "power-loss", "pause", "clock", "disk", "resource", "byzantine"}
+    {"partition", "link", "kill", "power-loss", "pause", "clock", "disk", "resource", "byzantine", *SIMULATED}
 )
+DRAIN_NS = 2 * SECOND
+"""how long a node that shuts down waits for its hand-over and its writes, at least"""
+DRAIN_POLLS = 200
 
 
 OPTIONS: dict[str, type[Latency | DiskLatency]] = {"latency": Latency, "disk": DiskLatency}
@@ -90,11 +99,11 @@ class SimCluster:
         self.capabilities = CAPABILITIES | ({MEMBERSHIP} if system.membership is not None else frozenset())
         self.size, self._system = spec.nodes, system
         self.may_lie = system.may_lie(spec.nodes)
-        self._roster = Roster(self, spec, system.membership)
-        self.world = World(streams, trace, [self._note_leader, *observers])
+        self.world = World(streams, trace, [self._observe, *observers])
         self.tasks = Tasks(self.world)
         self._roles = system.roles
         self._leader: str | None = None
+        self.positions: dict[tuple[str, str], int] = {}
         self._waiting: dict[tuple[str, int], Callable[[dict[str, Any], str], None]] = {}
         """(client, msg_id) -> a function to call with each answer and the name of the node that gave it"""
         self._in_force = ActiveFaults()
@@ -107,6 +116,13 @@ class SimCluster:
         config = spec.options.get("config", {})
         self._nodes: dict[str, SimNode] = {}
         pace = Pace(limit(spec), self.world.trace)
+        self._traps = Traps(self.world, self._start)
+        self._prompts = Prompts(self.world, system, self.nodes, self._request)
+        self.examples: dict[str, dict[str, Any]] = {}
+        """type of request -> the first one that a client sent"""
+        self._armed: list[Armed] = []
+        self._drain_ns = max(DRAIN_NS, int((spec.recovery_s or 0.0) * SECOND))
+        self.invariants = Invariants(self.world, system.invariants, self._nodes)
 
         def link(src: str, dst: str) -> SimLink:
             # To save memory in large clusters, all links from one node share a random number stream.
@@ -119,17 +135,28 @@ class SimCluster:
         def build(name: str) -> Core:
             return system.core(name, self.nodes[: spec.nodes], self.nodes[spec.nodes :], spec.bug, config)
 
+        # As on real machines, a node knows its own address and those of the first members, and learns the rest.
+        introduced = bool(spec.spares) and isinstance(build(self.nodes[0]), kernel.IntroducingCore)
+        addresses = {name: f"{name}:7000" for name in self.nodes} if introduced else {}
+        self._roster = Roster(self, spec, system.membership, addresses)
+        stepped = self.invariants.check if system.invariants else None
         for name in self.nodes:
+            book = {n: addresses[n] for n in (*spec.member_names(), name)} if introduced else {}
             self._nodes[name] = SimNode(
                 self.world,
                 name,
-                Program(partial(build, name), system.records, system.log(spec.bug), system.lies),
+                Program(
+                    partial(build, name), system.records, system.log(spec.bug), system.lies, book, stepped
+                ),
                 OutgoingLinks(partial(link, name)),
                 self._in_force,
                 pace,
                 disk,
                 self._reply,
                 timers_first=spec.options.get("wake") == "timers-first",
+                batch_ns=spec.options.get("batch_us", 0) * 1_000,
+                traps=self._traps,
+                measured=not spec.short_ns,
             )
 
     def drive(self, main: Coroutine[Any, Any, None]) -> None:
@@ -190,6 +217,7 @@ class SimCluster:
         believe: Believe,
     ) -> dict[str, Any]:
         world = self.world
+        self.examples.setdefault(str(body.get("type")), body)
         for node in nodes:
             world.at(world.time + self._client_delay(), self._request, node, (client, msg_id, body))
 
@@ -205,13 +233,16 @@ class SimCluster:
         reply = await wait(arm)
         del self._waiting[client, msg_id]
         if reply is EXPIRED:
+            self._prompts.timed_out((client, msg_id, body))
             raise CallTimeoutError(f"no answer to believe within {timeout_ns / 1e9:g} s")
+        if self._prompts.armed and reply.get("type") != "error":
+            self._prompts.answered(nodes[0])
         return reply  # type: ignore[no-any-return]
 
     def _client_delay(self) -> int:
         return 100_000 + (self._client_stream.bits() * 400_000 >> 64)
 
-    def _request(self, node: str, request: tuple[str, int, dict[str, Any]]) -> None:
+    def _request(self, node: str, request: Asked) -> None:
         self.world.delivered += 1
         if (refusal := self._roster.refusal(node)) is not None:
             self._reply(node, request[0], request[1], refusal)
@@ -243,10 +274,16 @@ class SimCluster:
     def leader(self) -> str | None:
         return self._leader
 
-    def _note_leader(self, index: int, time: int, node: str, kind: str, data: dict[str, Any]) -> None:
+    def _observe(self, index: int, time: int, node: str, kind: str, data: dict[str, Any]) -> None:
         del index, time
-        if kind == "role" and self._roles.leads(data):
+        if kind in SCALES:
+            at = next((data[field] for field in SCALES[kind][0] if type(data.get(field)) is int), 0)
+            self.positions[kind, node] = at
+        elif kind == "started":
+            self.positions = {place: at for place, at in self.positions.items() if place[1] != node}
+        elif kind == "role" and self._roles.leads(data):
             self._leader = node
+            self._prompts.elected(node)
         elif node == self._leader and kind in ("role", "killed", "power_lost", "panic"):
             self._leader = None
 
@@ -305,6 +342,9 @@ class SimCluster:
             self._nodes[node].lose_power()
 
     async def start(self, node: str) -> None:
+        self._start(node)
+
+    def _start(self, node: str) -> None:
         if not self._nodes[node].up and self._roster.may_start(node):
             self._nodes[node].start()
 
@@ -353,6 +393,32 @@ class SimCluster:
             self._nodes[node].lie(kernel.Lie(*astuple(lie)))
         except ValueError as e:
             raise UsageError(str(e)) from e
+
+    def on_prompt(self, prompt: Callable[[str, bool], bool]) -> None:
+        self._prompts.prompt = prompt
+
+    def arm(self, trap: Trap) -> int:
+        self._armed.append(armed := Armed(trap))
+        self._keeper(trap).arm(armed)
+        return len(self._armed) - 1
+
+    def disarm(self, handle: int) -> list[Strike]:
+        armed = self._armed[handle]
+        self._keeper(armed.trap).disarm(armed)
+        return armed.strikes
+
+    def _keeper(self, trap: Trap) -> Traps | Prompts:
+        return self._traps if trap.shape in self._traps.lists else self._prompts
+
+    async def shut_down(self, node: str) -> None:
+        member = self._nodes[node]
+        member.retire()
+        for _ in range(DRAIN_POLLS):
+            if not member.up or member.drained:
+                break
+            await self.sleep_until(self.now() + self._drain_ns // DRAIN_POLLS)
+        if member.up:
+            member.exit()
 
     async def at_once(self, acts: Sequence[Callable[[], Awaitable[None]]]) -> None:
         await one_by_one(acts)

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import errno
 import os
+from collections.abc import Callable
 
 from harness.planning.random_streams import Stream
 from nemeses.disk import LOST
@@ -102,6 +103,8 @@ class SimFiles:
         self._durable_names: dict[str, SimFile] = {}
         self.deferred = False
         self._syncing: list[SimFile] = []
+        self.before: Callable[[str], None] = lambda _: None
+        """called with the name of each operation that changes the disk, before it is done"""
 
     def read(self, name: str) -> bytes:
         return bytes(self._file(name).data)
@@ -109,6 +112,8 @@ class SimFiles:
     def append(self, name: str, data: bytes) -> None:
         if self.refuses:
             self._append_refused(name, data)
+        else:
+            self.before("append")
         file = self._names.get(name)
         if file is None:
             file = self._names[name] = SimFile()
@@ -212,6 +217,7 @@ class SimFiles:
 
     def _check_allowed(self, operation: str) -> None:
         """Raise OSError if the disk refuses the operation."""
+        self.before(operation)
         if self.refuses and operation in REFUSALS[self.refuses][1]:
             self.refused += 1
             number = REFUSALS[self.refuses][0]

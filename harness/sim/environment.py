@@ -10,6 +10,7 @@ from harness.errors import UsageError
 from harness.planning.environment import Cluster, Environment, Observer
 from harness.planning.subject import Subject
 from harness.sim.cluster import CAPABILITIES, SimCluster, check_options
+from harness.sim.malformed import send_malformed
 
 
 def check(subject: Subject) -> None:
@@ -36,7 +37,14 @@ def drive(
     del folder
     assert subject.system is not None
     cluster = SimCluster(subject.spec, subject.system, subject.streams, trace, [*observers, early])
-    cluster.drive(main(cluster))
+
+    async def whole() -> None:
+        await main(cluster)
+        cluster.invariants.conclude()
+        if count := subject.spec.options.get("malformed"):
+            await send_malformed(subject, cluster, count)
+
+    cluster.drive(whole())
     cluster.audit()
     world = cluster.world
     return {"delivered": world.delivered, "steps": world.steps, "hash": world.hash, "virtual_ns": world.time}

@@ -203,6 +203,16 @@ class SimLink:
             self._last = time
             world.at(time, self._arrive, message)
 
+    def misdeliver(self, message: Any, time: int | None, *, copy: bool) -> None:
+        """Deliver a frame, or a ``copy`` of it, at ``time`` instead of in its turn. With None the frame is lost."""
+        self.altered += 1
+        self.sender.altered += 1
+        self.doubled += copy
+        if time is None:
+            self.lost += 1
+        else:
+            self._world.at(time, self._arrive, message)
+
     def _send_by_rules(self, message: Any, delay: int) -> None:
         """Send a frame, applying the link's fault rules: loss, corruption, delay and duplication."""
         draw = self._rule_stream

@@ -1,14 +1,16 @@
 """A simulated node, which can be killed, paused or resource-limited.
 
-It feeds events to the protocol's state machine (the *core*) and executes the resulting effects, such as sends, in
-order.
+It does what a real host does (nodes/host.py): it feeds events to the protocol's state machine (the *core*), singly or
+in batches, and executes the resulting effects, such as sends, in order.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Mapping
-from typing import Any, NamedTuple
+from collections.abc import Callable, Iterable, Mapping
+from functools import partial
+from itertools import groupby
+from typing import Any, NamedTuple, cast
 
 import msgspec
 
@@ -19,9 +21,11 @@ from harness.sim.processor import Processor
 from harness.sim.skew import SimClock
 from harness.sim.storage import DiskLatency, MakeWal, Storage
 from harness.sim.timers import Timers
+from harness.sim.traps import Crash, Traps, tag
 from harness.sim.world import World
 from nemeses.disk import LOST
 from nemeses.port import Damage, DiskTrouble, NodeState
+from nemeses.step import REPLY
 from nodes import kernel, panics, usage
 from nodes.kernel import CancelTimer, Core, Lie, Persist, Receive, Reply, Request, Send, SetTimer, Stored
 from nodes.liar import Liar, Way, shelled
@@ -29,6 +33,7 @@ from nodes.request_limits import rejection
 
 _encode = msgspec.msgpack.Encoder().encode
 _encode_reply = msgspec.json.Encoder().encode
+_FROM_NETWORK = (Receive, Request)
 
 SIGKILL = -9
 """exit status of a node that was killed or lost power, as ``subprocess`` reports it"""
@@ -45,6 +50,12 @@ class Program(NamedTuple):
     wal: MakeWal
     lies: Mapping[str, Way] = {}
     """Protocol-specific Byzantine behaviours, by name."""
+    addresses: Mapping[str, str] = {}
+    """The address book that the node starts with. If it has one, it reaches only the nodes in it and those whose
+    address its core has learned.
+    """
+    stepped: Callable[[str], None] | None = None
+    """called with the name of the node after each step of its core"""
 
 
 class SimNode:
@@ -52,7 +63,8 @@ class SimNode:
 
     ``links`` are its outgoing links. ``reply(node, client, msg_id, body)`` sends an answer to a client. With
     ``timers_first`` a node that was paused handles its due timers before the messages that arrived, like event loops
-    that read their sockets last.
+    that read their sockets last. Messages and requests that arrive within ``batch_ns`` of the first form one batch.
+    ``measured`` enables the ``usage`` trace events.
     """
 
     def __init__(
@@ -67,6 +79,9 @@ class SimNode:
         reply: Callable[[str, str, int, dict[str, Any]], None],
         *,
         timers_first: bool = False,
+        batch_ns: int = 0,
+        traps: Traps | None = None,
+        measured: bool = True,
     ) -> None:
         self.name = name
         self.links = links
@@ -93,8 +108,11 @@ class SimNode:
         self._budget = pace.budget()
         self._reply = reply
         self._timers_first = timers_first
+        self._batch_ns = batch_ns
+        self._measured = measured
+        self._traps = traps or Traps(world, lambda _: None)
         self._timers = Timers(world, self.clock, world.streams.stream("timer", name), self._timer_due)
-        self._storage = Storage(world, name, latency, self._stored, self._failed)
+        self._storage = Storage(world, name, latency, self._stored, self._failed, self._traps)
         self._processor = Processor(world, lambda: self.up, self._go_on)
         self._headroom: int | None = None
         self._memory_left = 0
@@ -105,15 +123,17 @@ class SimNode:
         self._lies = 0
         """how many lies the node's earlier incarnations told"""
         self._core: Core | None = None
-        self._held: deque[tuple[int, Send | Reply]] = deque()
-        """messages and answers that are sent only once a write is durable, each with the number (token) of that write
-        """
+        self._held: list[Send | Reply] = []
+        """messages and replies that are sent only once a write is durable"""
         self._durable_token = 0
+        self._unsynced: set[int] = set()
+        """tokens of the writes without a sync that wait for an earlier write"""
         self._written: deque[tuple[int, int]] = deque()
         """Writes that are not yet durable, as (token, trace length at the time of the write). The length goes
         into the ``synced`` trace event.
         """
         self._backlog: list[kernel.Event] = []
+        """events that wait for the end of a pause, for the processor, or for their batch"""
         self._perform: dict[type, Callable[[Any], None]] = {
             Send: self._send,
             Reply: self._answer,
@@ -129,6 +149,11 @@ class SimNode:
     def up(self) -> bool:
         return self._core is not None
 
+    @property
+    def honest_core(self) -> Core | None:
+        """The node's core; None if the node is down or has been made Byzantine."""
+        return self._core if self._liar is None and not self._lies else None
+
     def start(self) -> None:
         """Start or restart the node: recover its log and pass it to a new state machine. A corrupt log crashes
         the node.
@@ -139,7 +164,7 @@ class SimNode:
         self._memory_left = self._headroom or 0
         try:
             recovered = self._storage.open(self._program.wal, self._program.records)
-        except Exception as e:  # noqa: BLE001  a node dies of any exception
+        except (Exception, Crash) as e:  # noqa: BLE001  a node dies of any exception
             self._failed(e)
             return
         try:
@@ -149,12 +174,27 @@ class SimNode:
             return
         self._durable_token = self.sent_bytes = 0
         self._born = self._usage_due = self._world.time
-        self._handle(kernel.Start(recovered, self._world.streams.stream("choices", self.name)))
+        choices = self._world.streams.stream("choices", self.name)
+        self._handle(kernel.Start(recovered, choices, self._program.addresses))
         if self._lie.way:
             self.lie(self._lie)
 
     def kill(self) -> None:
         self._die(SIGKILL, "killed", {})
+
+    def retire(self) -> None:
+        """Begin a graceful shutdown: let the core hand over its duties."""
+        if isinstance(self._core, kernel.RetiringCore) and not self.paused:
+            self._step(self._core.retire)
+
+    @property
+    def drained(self) -> bool:
+        """Whether a node that shuts down may exit: it has handed over its duties, and its writes are durable."""
+        busy = isinstance(self._core, kernel.RetiringCore) and not self._core.retired
+        return not (busy or self._backlog or self._written)
+
+    def exit(self) -> None:
+        self._die(0, "killed", {"why": "shut down"})
 
     def lose_power(self) -> None:
         lost = self._storage.lose_power()
@@ -174,14 +214,25 @@ class SimNode:
         self._world.trace(self.name, "resumed", {})
         self._go_on()
 
-    def _go_on(self) -> None:
+    def _go_on(self, *_: None) -> None:
+        """Process the backlog. Consecutive messages and requests form a batch."""
         if self.paused or self._processor.stopped_at is not None:
             return
         backlog, self._backlog = self._backlog, []
         if self._timers_first:
             backlog.sort(key=lambda event: type(event) is not kernel.Timer)
-        for event in backlog:
-            self._accept(event)
+        incarnation = self.incarnation
+        for from_network, group in groupby(backlog, lambda event: type(event) in _FROM_NETWORK):
+            events = list(group)
+            if from_network and len(events) > 1 and hasattr(self._core, "handle_all"):
+                if all(map(self._within_budget, events)):
+                    self._step(partial(cast("kernel.BatchingCore", self._core).handle_all, events))
+                continue
+            for event in events:
+                # As in a real event loop, an earlier event may cancel or reset a timer that has expired.
+                cancelled = type(event) is kernel.Timer and not self._timers.expired(event.name)
+                if self._core is not None and incarnation == self.incarnation and not cancelled:
+                    self._handle(event)
 
     def set_clock(self, offset_ns: int, rate_ppm: int) -> None:
         self.clock.set(self._world.time, offset_ns, rate_ppm)
@@ -264,6 +315,7 @@ class SimNode:
         self._storage.close()
         self._held.clear()
         self._written.clear()
+        self._unsynced.clear()
         self._backlog = []
         self._world.trace(self.name, kind, data)
 
@@ -291,80 +343,116 @@ class SimNode:
         elif self._processor.stopped_at is not None:
             self.waited += 1
             self._backlog.append(event)
-        elif type(event) is Stored:
-            try:
-                self._release(event.token)
-            except Exception as e:  # noqa: BLE001  a held message may be unencodable
-                self._failed(e)
-            else:
-                self._handle(event)
+        elif self._batch_ns and type(event) in _FROM_NETWORK:
+            if not self._backlog:
+                self._world.at(self._world.time + self._batch_ns, self._go_on)
+            self._backlog.append(event)
         else:
             self._handle(event)
 
-    def _handle(self, event: kernel.Event) -> None:
+    def _within_budget(self, event: kernel.Event) -> bool:
         budget = self._budget
         budget.left -= 1
-        if budget.left < 0 and not self._pace.allows(self.name, budget, event, self._world.time):
-            return
-        assert self._core is not None
+        return budget.left >= 0 or self._pace.allows(self.name, budget, event, self._world.time)
+
+    def _handle(self, event: kernel.Event) -> None:
+        if type(event) is Stored:
+            event = Stored(self._release(event.token))
+        if self._core is not None and self._within_budget(event):
+            self._step(self._core.handle, event)
+
+    def _step(self, call: Callable[..., list[Any]], *event: kernel.Event) -> None:
+        """Call the core with the present time, and perform its effects."""
         try:
-            effects = self._core.handle(event, self.clock.read(self._world.time))
+            effects = call(*event, self.clock.read(self._world.time))
         except Exception as e:  # noqa: BLE001  a node dies of any exception of its core
             self._die(PANIC, panics.KIND, panics.raised(e))
             return
-        perform = self._perform
-        try:
-            for effect in effects:
-                perform[type(effect)](effect)
-        except Exception as e:  # noqa: BLE001
-            self._failed(e)
-        if self._world.time >= self._usage_due and self._core is not None:
+        self._perform_all(effects)
+        if self._program.stepped is not None:
+            self._program.stepped(self.name)
+        if self._measured and self._world.time >= self._usage_due and self._core is not None:
             sample = usage.usage(self._core, self._storage.log_bytes, self.sent_bytes)
             self._world.trace(self.name, usage.KIND, sample)
             self._usage_due = self._world.time + usage.pause_ns(sample, self._world.time - self._born)
 
-    def _failed(self, error: Exception) -> None:
-        """Crash the node after an error in its log or in performing an effect, as nodes/host.py does."""
+    def _failed(self, error: Exception | Crash) -> None:
+        """End the node at a trap, or after an error in its log or in performing an effect, as nodes/host.py does."""
         if isinstance(error, HarnessError):
             raise error
-        if isinstance(error, MemoryError):
+        if isinstance(error, Crash):
+            (self.lose_power if error.power_loss else self.kill)()
+        elif isinstance(error, MemoryError):
             self._die(SIGKILL, "killed", {"why": "out of memory"})
         else:
             self._die(PANIC, panics.KIND, panics.of_host(error))
 
     # --- effects ------------------------------------------------------------------------------------------
 
+    def _perform_all(self, effects: Iterable[Any]) -> None:
+        perform, rest = self._perform, iter(effects)
+        try:
+            for effect in rest:
+                perform[type(effect)](effect)
+        except (Exception, Crash) as e:  # noqa: BLE001
+            # A real host writes a step's trace events first, so the log has no change that the trace lacks.
+            for effect in rest if isinstance(e, OSError | MemoryError | Crash) else ():
+                if type(effect) is kernel.Trace:
+                    self._trace(effect)
+            self._failed(e)
+
     def _send(self, effect: Send) -> None:
         after = effect.after
         if after is not None and after > self._durable_token:
-            self._held.append((after, effect))
+            self._held.append(effect)
+            return
+        book, traps, message = self._program.addresses, self._traps, effect.message
+        if book and effect.to not in book and not self._learned(effect.to):
             return
         try:
             link = self.links[effect.to]
         except KeyError:
             return  # no node has that name: a client may have asked to add an unknown member
-        self.sent_bytes += len(_encode(effect.message))
+        self.sent_bytes += len(_encode(message))
         self.sent += 1
-        link.send(effect.message)
+        if not (traps.on_message and traps.intercept(link, message)):
+            link.send(message)
+        if traps.after_send:
+            traps.sent(self.name, tag(message), effect.to)
+
+    def _learned(self, peer: str) -> bool:
+        """Return whether the core knows the address of a peer that is not in the node's address book."""
+        core = self._liar.core if self._liar is not None else self._core
+        return bool(cast("kernel.IntroducingCore", core).address(peer))
 
     def _answer(self, effect: Reply) -> None:
         after = effect.after
         if after is not None and after > self._durable_token:
-            self._held.append((after, effect))
-        else:
-            _encode_reply(effect.body)  # fails where a real node would
-            self._reply(self.name, effect.client, effect.msg_id, effect.body)
+            self._held.append(effect)
+            return
+        _encode_reply(effect.body)  # fails where a real node would
+        self._reply(self.name, effect.client, effect.msg_id, effect.body)
+        if self._traps.after_send:
+            self._traps.sent(self.name, REPLY, effect.client)
 
-    def _release(self, token: int) -> None:
-        self._durable_token = token
-        written, events = self._written, 0
+    def _release(self, token: int) -> int:
+        """Send what waited for the writes up to ``token``, and for any without a sync that follow them directly.
+
+        Returns the token of the last of these writes.
+        """
+        written, events = self._written, None
         while written and written[0][0] <= token:
             events = written.popleft()[1]
-        self._world.trace(self.name, "synced", {"events": events})
-        held = self._held
-        while held and held[0][0] <= token:
-            effect = held.popleft()[1]
-            self._perform[type(effect)](effect)
+        if events is not None:
+            self._world.trace(self.name, "synced", {"events": events})
+        token = max(token, self._durable_token)
+        while token + 1 in self._unsynced:
+            token += 1
+        self._durable_token = token
+        self._unsynced = {later for later in self._unsynced if later > token}
+        held, self._held = self._held, []
+        self._perform_all(held)
+        return token
 
     def _trace(self, effect: kernel.Trace) -> None:
         data = effect.data
@@ -378,8 +466,17 @@ class SimNode:
             self._memory_left -= size
             if self._memory_left < 0:
                 raise MemoryError
-        self._written.append((effect.token, self._world.traced))
-        self._storage.sync(effect.token)
+        if effect.sync:
+            self._written.append((effect.token, self._world.traced))
+            self._storage.sync(effect.token)
+            return
+        self._unsynced.add(effect.token)
+        if self._durable_token == effect.token - 1:
+            self._world.at(self._world.time, self._stored_without_sync, self.incarnation, effect.token)
+
+    def _stored_without_sync(self, incarnation: int, token: int) -> None:
+        if incarnation == self.incarnation and token > self._durable_token:
+            self._accept(Stored(token))
 
     def _stored(self, token: int) -> None:
         self._accept(Stored(token))

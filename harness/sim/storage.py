@@ -8,8 +8,10 @@ from typing import Any
 import msgspec
 
 from harness.sim.disk import SimFiles
+from harness.sim.traps import Crash, Traps
 from harness.sim.world import World
 from nemeses.port import DiskTrouble
+from nemeses.step import ANY, RECOVERY, SNAPSHOT
 from nodes.kernel import Compaction
 from nodes.wal import Wal
 
@@ -36,8 +38,8 @@ class DiskLatency(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 class Storage:
     """The storage of a node.
 
-    It calls ``stored(token)`` when a write is durable, and ``failed(error)`` when the disk refuses a sync. Only one
-    fsync runs at a time, and the next one covers all that was written in the meantime.
+    It calls ``stored(token)`` when a write is durable, and ``failed(error)`` when a sync fails or meets a trap.
+    Only one fsync runs at a time, and the next one covers all that was written in the meantime.
     """
 
     def __init__(
@@ -46,9 +48,16 @@ class Storage:
         name: str,
         latency: DiskLatency,
         stored: Callable[[int], None],
-        failed: Callable[[OSError], None],
+        failed: Callable[[OSError | Crash], None],
+        traps: Traps,
     ) -> None:
         self.files = SimFiles()
+        self.files.before = self._operating
+        self._name = name
+        self._traps = traps
+        self._during = ANY
+        """what the log is busy with: recovery, a snapshot (until the sync after its last write), or neither"""
+        self._snapshot_written = False
         self.trouble = DiskTrouble()
         self._world = world
         self._sync_stream = world.streams.stream("disk", name)
@@ -83,8 +92,10 @@ class Storage:
         """Open the write-ahead log and return its records. Raises WalCorruptError or OSError."""
         self._syncs = self._sync_ns = self._token = 0
         self.files.deferred = False
+        self._during = RECOVERY
         self._wal = make_wal(self.files, records, WAL)
         recovered = tuple(self._wal.recover())
+        self._during = ANY
         self.files.deferred = True
         return recovered
 
@@ -106,6 +117,8 @@ class Storage:
     def write(self, records: Sequence[Any], compaction: Compaction) -> int:
         """Write records. Return how many bytes the log grew. Raises OSError."""
         size = self._wal.size
+        if compaction:
+            self._during, self._snapshot_written = SNAPSHOT, compaction in ("ends", "whole")
         self._wal.write(records, compaction)
         return self._wal.size - size
 
@@ -114,6 +127,10 @@ class Storage:
         self._token = token
         if not self._syncing:
             self._begin_sync()
+
+    def _operating(self, operation: str) -> None:
+        if self._traps.on_write:
+            self._traps.writing(self._name, self._during, operation)
 
     def _begin_sync(self) -> None:
         self._wal.sync()
@@ -124,7 +141,10 @@ class Storage:
         if draw.chance(latency.slow_ppm):
             delay += latency.slow_us
         delay += self.trouble.delay_us
-        self._world.at(self._world.time + delay * 1_000, self._synced, self._openings, self._token)
+        done = self._world.time + delay * 1_000
+        if self._traps.on_sync:
+            done = max(done, self._traps.stalled_until(self._name))
+        self._world.at(done, self._synced, self._openings, self._token)
 
     def _synced(self, opening: int, token: int) -> None:
         if opening != self._openings:
@@ -137,7 +157,9 @@ class Storage:
             self._wal.mark_synced()
             if self._token > token:
                 self._begin_sync()
-        except OSError as e:
+            elif self._snapshot_written:
+                self._during = ANY
+        except (OSError, Crash) as e:
             self._failed(e)
             return
         self._stored(token)

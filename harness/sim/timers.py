@@ -17,11 +17,13 @@ class SimTimer:
     only after its fixed part has elapsed; most timers are reset before then and never need a random number.
     """
 
-    __slots__ = ("armed", "drawn", "earliest", "generation", "name", "planned", "spread")
+    __slots__ = ("armed", "drawn", "earliest", "expired", "generation", "name", "planned", "spread")
 
     def __init__(self, name: str) -> None:
         self.name = name
         self.armed = False
+        self.expired = False
+        """whether it has fired, and was neither set nor cancelled since"""
         self.earliest = 0
         self.spread = 0
         self.drawn = False
@@ -51,14 +53,18 @@ class Timers:
         timer.earliest = earliest = self._world.time + low
         timer.spread = spread
         timer.armed = True
-        timer.drawn = False
+        timer.drawn = timer.expired = False
         if not timer.planned or timer.planned > earliest:
             self._plan(timer, earliest)
 
     def cancel(self, effect: CancelTimer) -> None:
         timer = self._timers.get(effect.name)
         if timer is not None:
-            timer.armed = False
+            timer.armed = timer.expired = False
+
+    def expired(self, name: str) -> bool:
+        """Return whether a timer that fired while the node was not running is still due."""
+        return name in self._timers and self._timers[name].expired
 
     def clear(self) -> None:
         """Cancel all timers, when the node dies."""
@@ -87,5 +93,5 @@ class Timers:
                 timer.earliest += extra
                 self._plan(timer, timer.earliest)
                 return
-        timer.armed = False
+        timer.armed, timer.expired = False, True
         self._fire(timer.name)

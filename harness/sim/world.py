@@ -42,6 +42,8 @@ class World:
         self.hash = 0
         self.delivered = 0
         """messages handed to a node or a client"""
+        self.only = ""
+        """if set, the only kind of event that the trace takes"""
         self._sequence = 0
         self._heap: list[tuple[int, int, Callable[[Any, Any], None], Any, Any]] = []
         self._trace = trace
@@ -77,6 +79,8 @@ class World:
 
     def trace(self, node: str, kind: str, data: dict[str, Any]) -> None:
         """Write an event to the trace and tell the observers."""
+        if self.only and kind != self.only:
+            return
         index = self._traced
         if self._trace is not None:  # first, so that an event that cannot be encoded is not counted
             event = TraceEvent(index, self.time, node, kind, data, self.steps, self.hash)

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from io import BytesIO
 from pathlib import Path
-from typing import Any
+from typing import Any, BinaryIO
 
 import msgspec
 
@@ -18,13 +19,19 @@ _decode = msgspec.json.Decoder(TraceEvent).decode
 
 
 class TraceFile:
-    """A reader of ``trace.jsonl`` that decodes it anew each time it is iterated. It ignores a cut-off last line."""
+    """A reader of ``trace.jsonl`` that decodes it anew each time it is iterated. It ignores a cut-off last line.
 
-    def __init__(self, path: Path) -> None:
-        self._path = path
+    ``source`` is the file's path or its content.
+    """
+
+    def __init__(self, source: Path | bytes) -> None:
+        self._source = source
+
+    def open(self) -> BinaryIO:
+        return BytesIO(self._source) if isinstance(self._source, bytes) else self._source.open("rb")
 
     def __iter__(self) -> Iterator[TraceEvent]:
-        with self._path.open("rb") as file:
+        with self.open() as file:
             for line in file:
                 if line.endswith(b"\n"):
                     yield _decode(line)

@@ -53,6 +53,11 @@ def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
     return {**settings, "wait_ms": patient_ms, "snapshot_heights": settings["batch_max"] // 4}
 
 
+def small(draws: Draws, _config: Mapping[str, Any]) -> dict[str, Any]:
+    """Choose limits that a dozen requests reach."""
+    return {"batch_max": draws.choice((1, 2, 16)), "snapshot_heights": draws.choice((1, 1, 2, 3))}
+
+
 def serves(config: Mapping[str, Any], broadcast_ms: int) -> float:
     """Estimate the throughput in requests per second, assuming that deciding a full batch takes four broadcasts."""
     batch = int(config.get("batch_max", BftConfig().batch_max))

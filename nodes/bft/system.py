@@ -66,6 +66,8 @@ SYSTEM = System(
     ),
     bugs=BUGS,
     tuned=config.tuned,
+    small=config.small,
+    timeouts_grow=True,
     serves=config.serves,
     recovery_s=config.recovery_s,
     # There is no leader, since the proposer rotates every round.

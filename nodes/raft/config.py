@@ -84,8 +84,26 @@ def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
         "log_entries_max": draws.choice((20, 100, 100_000)),
         "snapshot_piece_bytes": draws.choice((100 * broadcast_ms, 1_000_000)),
         "reads": ("round", "lease")[draws.choice((0, 1))],
-        "drift_ppm": 900_000,  # the largest clock drift that the harness injects
+        "drift_ppm": draws.choice((0, 10_000, 900_000)),
     }
+
+
+def small(draws: Draws, config: Mapping[str, Any]) -> dict[str, Any]:
+    """Choose limits that a dozen requests reach, and few heartbeats."""
+    return {
+        "heartbeat_ms": max(1, config["election_ms_min"] // 3),
+        "append_entries_max": draws.choice((1, 2, 64)),
+        "log_entries_max": draws.choice((2, 2, 3, 5, 100_000)),
+        "snapshot_piece_bytes": draws.choice((40, 100, 1_000_000)),
+        "inflight_bytes_max": draws.choice((100, 8_000_000, 8_000_000)),
+        "waiting_bytes_max": draws.choice((150, 64_000_000, 64_000_000, 64_000_000)),
+    }
+
+
+def drift_ppm(config: Mapping[str, Any]) -> int:
+    """Return the greatest clock drift under which reads stay linearizable."""
+    raft = msgspec.convert(config, RaftConfig)
+    return raft.drift_ppm if raft.reads == "lease" else 1_000_000
 
 
 def lease_s(config: Mapping[str, Any]) -> float:

@@ -9,7 +9,7 @@ from nodes.raft.bugs import BUGS
 from nodes.raft.config import RaftConfig
 from nodes.raft.core import CANDIDATE, FOLLOWER, LEADER, Raft
 from nodes.raft.messages import RaftMessage, RaftRecord
-from nodes.raft.service import MEMBERS
+from nodes.raft.service import MEMBERS, TRANSFER
 
 build_raft = builder("raft", Raft, RaftConfig, BUGS)
 
@@ -34,6 +34,9 @@ SYSTEM = System(
     unpromised=("membership",),
     bugs=BUGS,
     tuned=config.tuned,
+    small=config.small,
+    drift_ppm=config.drift_ppm,
+    hand_over=TRANSFER,
     recovery_s=config.recovery_s,
     lease_s=config.lease_s,
     membership=Membership(),

@@ -200,6 +200,8 @@ def test_registry() -> None:
         "resource",
         "byzantine",
         "membership",
+        "step",
+        "request",
     ]
     with pytest.raises(UnknownNameError):
         get("")

@@ -11,7 +11,6 @@ checkers/runs/well_formed.py and harness/sim/frame_balance.py.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Mapping, Sequence
-from pathlib import Path
 from typing import Any
 
 from checkers.faults import CLOCK, LIFE, Fault, away, faults
@@ -24,6 +23,7 @@ from harness.errors import HarnessError
 from harness.running.caller import Wire, client_name
 from harness.running.self_checks.ledger import Sink
 from harness.runtime import Believe
+from harness.storage.trace_file import TraceFile
 from nemeses.port import ANY, Link, LinkCount, NodeState
 from workloads.port import CallTimeoutError
 
@@ -254,15 +254,17 @@ def vacuous(result: Result) -> Result:
     return Result("unknown", result.checker, why="nothing was checked", coverage=result.coverage)
 
 
-def unseen(tally: Tally, trace: Path, results: Sequence[Result], counted: Mapping[str, Sequence[str]]) -> str:
+def unseen(
+    tally: Tally, trace: TraceFile, results: Sequence[Result], counted: Mapping[str, Sequence[str]]
+) -> str:
     """Return an error message if an observer or trace checker missed events of the trace file, else "".
 
     ``counted`` maps each trace checker to the event kinds that it should have seen.
     """
-    with trace.open("rb") as file:
+    with trace.open() as file:
         lines = sum(1 for _ in file)
     if lines != tally.events:
-        return f"{trace.name} has {lines} events, and observers saw {tally.events}"
+        return f"trace.jsonl has {lines} events, and observers saw {tally.events}"
     for result in results:
         if not counted.get(result.checker):
             continue

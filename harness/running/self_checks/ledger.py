@@ -48,10 +48,12 @@ class Ledger:
         self.faults.append(op)
         return op
 
-    def discrepancy(self, ops: Sequence[Op], path: Path) -> str:
+    def discrepancy(self, ops: Sequence[Op], path: Path | None) -> str:
         """Return an error message if ``ops`` or the history file at ``path`` do not match the checksums, else ""."""
-        with path.open("rb") as file:
-            in_file = _differs(self._sums, array("L", map(crc32, file)), f"{path.name}, line {{}}")
+        in_file = ""
+        if path is not None:
+            with path.open("rb") as file:
+                in_file = _differs(self._sums, array("L", map(crc32, file)), f"{path.name}, line {{}}")
         return in_file or _differs(
             self._sums, array("L", (crc32(encode(op)) for op in ops)), "the ops in memory, number {}"
         )

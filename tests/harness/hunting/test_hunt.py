@@ -12,7 +12,7 @@ from harness.hunting.draw import drawn
 from harness.hunting.space import search_space
 from harness.planning.plan import checked
 from harness.planning.spec import RunSpec
-from nemeses.registry import FAMILIES
+from nemeses.registry import FAMILIES, SIMULATED
 from tests.command_line import Call, refused
 from tests.harness.campaigns.fakes import install
 
@@ -22,10 +22,10 @@ def newest(name: str) -> Path:
 
 
 def test_the_sound_build_passes_and_the_account_says_what_was_tried(call: Call) -> None:
-    called = call("hunt", "--runs", "12", "--seed", "1", "--jobs", "1")
+    called = call("hunt", "--runs", "4", "--short-runs", "10", "--seed", "1", "--jobs", "1")
     assert called.code == 0, called
     state = json.loads((newest("hunt-raft") / "campaign.json").read_bytes())
-    assert [run["seed"] for run in state["runs"]] == list(range(1, 13))
+    assert [run["seed"] for run in state["runs"]] == [1, 2, 3, 4]
     tried = state["tried"]
     assert sum(tried["workloads"].values()) >= 6
     assert tried["leader_changes"] > 0
@@ -39,7 +39,7 @@ def test_the_sound_build_passes_and_the_account_says_what_was_tried(call: Call) 
 
 
 def test_a_defect_is_found_made_small_and_has_its_test(call: Call) -> None:
-    called = call("hunt", "--bug", "no-sessions", "--runs", "30", "--seed", "1", "--first", "--jobs", "1")
+    called = call("hunt", "--bug", "no-sessions", "--minutes", "1", "--seed", "1", "--first", "--jobs", "1")
     assert called.code == 1, called
     [test] = newest("hunt-raft-no-sessions").glob("runs/*/shrunk/test_*.py")
     assert "no-sessions" in test.read_text()
@@ -53,7 +53,7 @@ def test_what_is_hunted_follows_from_what_the_system_says_of_itself() -> None:
     assert "membership" in gossip.workloads
     assert set(bft.faults) - set(raft.faults) == {"byzantine"}
     assert set(gossip.faults) - set(bft.faults) == {"membership"}
-    assert set(bft.faults) | set(gossip.faults) == set(FAMILIES)
+    assert set(bft.faults) | set(gossip.faults) == {*FAMILIES, *SIMULATED}
     for fault in ("kill:leave", "partition:expelled", "clock:far"):
         family = fault.partition(":")[0]
         assert [fault in space.faults[family] for space in (raft, gossip, bft)] == [False, True, False]
@@ -71,7 +71,7 @@ def test_a_seed_draws_one_run_and_what_was_stated_stays() -> None:
     assert {run.workload for run in runs} == set(space.workloads)
     assert {run.options["retries"] for run in runs} == {True, False}
     assert max(run.options["latency"]["mean_us"] for run in runs) == 500_000
-    assert {name for run in runs for name in run.nemesis} > set(space.faults)
+    assert {name for run in runs for name in run.nemesis} > set(space.faults) - set(SIMULATED)
 
 
 def test_drawn_settings_give_way_where_they_contradict_stated_ones() -> None:

@@ -16,6 +16,7 @@ from harness.planning.random_streams import Streams
 from harness.planning.spec import EnvName, RunSpec
 from harness.running.run import Outcome, execute
 from harness.sim.cluster import SimCluster
+from nemeses.registry import SIMULATED
 from nodes.systems import RAFT
 
 
@@ -77,7 +78,8 @@ def disarm(monkeypatch: pytest.MonkeyPatch, cluster: type, family: str) -> None:
 
 
 def test_every_family_of_the_simulation_is_tried() -> None:
-    assert set(PRIMITIVES) == SimCluster(RunSpec(), RAFT, Streams(1)).capabilities
+    """The traps of ``SIMULATED`` are their own evidence (tests/harness/sim/test_traps.py)."""
+    assert {*PRIMITIVES, *SIMULATED} == SimCluster(RunSpec(), RAFT, Streams(1)).capabilities
 
 
 @pytest.mark.parametrize("family", PRIMITIVES)

@@ -1,0 +1,261 @@
+"""Generates a short run from a seed: a small cluster with tiny limits, a dozen or two requests, and a few faults.
+
+All times are multiples of the system's recovery time. The faults are part of the specification, as data.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterator
+from functools import cache
+from typing import Any, get_args
+
+from msgspec.structs import replace
+
+from harness.hunting.space import SearchSpace
+from harness.planning.random_settings import tuned_config
+from harness.planning.random_streams import Stream, Streams
+from harness.planning.spec import RunSpec
+from harness.planning.subject import MEMBERSHIP
+from harness.planning.system_registry import described
+from nemeses import registry as nemeses
+from nemeses import request, step
+from nemeses.draws import weighted
+from nemeses.family import MESSAGES, TIMELY_MESSAGES, Shape, Slot
+from nemeses.fault import Fault
+from nemeses.permanent import permanent_faults
+from nodes.description import System, no_tuning
+from workloads import registry as workloads
+
+NODES_MIN, NODES_MAX = 3, 10
+TRIPS_US = (2_000, 10_000, 20_000)
+SYNCS_US = ((200, 1_500), (2_000, 10_000), (5_000, 30_000))
+"""mean link latencies and ranges of sync times. They put most recovery times between 0.1 and 3 s"""
+SLOWER = (4, 8)
+"""how many times slower than the timeouts assume the network may be, if the protocol's timeouts grow"""
+LENGTHS = ((2, 4), (3, 4), (5, 1))
+"""pairs: the length of the main phase in recovery times, and its weight"""
+OPERATIONS = ((8, 3), (14, 4), (30, 1))
+LASTING = ((0, 1), (1, 5), (2, 5), (3, 3), (5, 1))
+"""pairs: the number of faults that last a while, such as partitions and crashes, and its weight"""
+TRAPS = ((0, 2), (1, 2), (3, 3), (6, 2))
+"""the same for faults at single steps. Many wait for a step that never comes"""
+FAMILIES = {
+    "byzantine": 8,
+    "partition": 5,
+    "kill": 3,
+    "power-loss": 3,
+    "link": 3,
+    "membership": 3,
+    "resource": 1,
+}
+"""weights of the families of lasting faults; any other has 2"""
+PERMANENT_PPM = 400_000
+KEY_OPTIONS = ("keys", "key_count")
+"""workload options that count keys"""
+
+
+def short_run(space: SearchSpace, seed: int, stated: Container[str] = ()) -> RunSpec:
+    """Generate the short run of ``seed``. The user's options and the fields in ``stated`` keep their values."""
+    draws, base = Streams(seed).stream("short"), space.base
+    system = described(base)
+    assert system is not None
+    nodes = base.nodes if "nodes" in stated else _size(draws, system)
+    spec = replace(base, seed=seed, nodes=nodes, workload=_workload(draws, space))
+    options, recovery_s, answer_s = _settings(draws, spec, system)
+    recovery_ms = max(1, round(recovery_s * 1000))
+    limit_ms = recovery_ms * weighted(draws, LENGTHS)
+    faults = _Schedule(draws, space, system, options["config"], nodes, recovery_ms, limit_ms).drawn()
+    return replace(
+        spec,
+        faults=faults,
+        spares=draws.between(1, 2) if any(fault.family == MEMBERSHIP for fault in faults) else None,
+        recovery_s=recovery_ms / 1000,
+        time_limit=limit_ms / 1000,
+        quiet=0.0,
+        rate=round(weighted(draws, OPERATIONS) * 1000 / limit_ms, 3),
+        concurrency=draws.choice(("1n", "2n")),
+        op_timeout=round(max(answer_s, draws.choice((0.5, 1.0)) * recovery_s), 3),
+        options=options,
+    )
+
+
+def _size(draws: Stream, system: System) -> int:
+    """Choose a cluster size: usually the smallest that tolerates a fault."""
+    fewest = next((n for n in range(NODES_MIN, NODES_MAX) if system.may_fail(n)), NODES_MIN)
+    # A cluster whose members can change passes through smaller sizes, too.
+    smaller = ((1, 1), (2, 1)) if system.membership is not None else ()
+    sizes: list[tuple[int, int]] = [(fewest, 16), (fewest + 1, 1), (fewest + 2, 2), *smaller]
+    return weighted(draws, sizes)
+
+
+def _workload(draws: Stream, space: SearchSpace) -> str:
+    """Choose a workload that changes something; the first, most basic one more often."""
+    names = [name for name in space.workloads if _writes(name)] or space.workloads
+    return draws.choice(names) if draws.below(3) else names[0]
+
+
+@cache
+def _writes(name: str) -> bool:
+    workload = workloads.get(name)
+    return not workload.reads.issuperset(workload.requests)
+
+
+def _settings(draws: Stream, spec: RunSpec, system: System) -> tuple[dict[str, Any], float, float]:
+    """Choose the run's options. Return them with the recovery time and the least time that a client must wait."""
+    options: dict[str, Any] = {
+        "short": True,
+        "retries": draws.below(2) > 0,
+        "burst": weighted(draws, ((1, 3), (2, 1), (4, 2))),
+        "wake": draws.choice(("in-order", "timers-first")),
+    }
+    trip_us, sync_us, slower = 1_000, 1_500, 1
+    # Timeouts that cannot be tuned get the simulator's default network and disks, which are fast.
+    if system.tuned is not no_tuning:
+        mean_us, (low_us, sync_us) = draws.choice(TRIPS_US), draws.choice(SYNCS_US)
+        trip_us = 2 * mean_us
+        slower = draws.choice(SLOWER) if system.timeouts_grow and not draws.below(6) else 1
+        options["latency"] = {"mean_us": mean_us * slower, "min_us": mean_us * slower // draws.choice((1, 4))}
+        options["disk"] = {"min_us": low_us, "max_us": sync_us, "slow_ppm": 0}
+    if not draws.below(3):
+        options["batch_us"] = trip_us // 8
+    if not draws.below(16):
+        options["malformed"] = 12
+    config = tuned_config(spec, system, draws, trip_us, sync_us, small=True)
+    keys = {o.name: 1 for o in workloads.get(spec.workload).options if o.name in KEY_OPTIONS}
+    options |= {**spec.options, "config": config, "workload": keys | spec.options.get("workload", {})}
+    usual_s = system.recovery_s(config) if system.recovery_s is not None else 0.0
+    answer_s = 8 * (trip_us * slower + sync_us) / 1e6
+    return options, max(usual_s, spec.recovery_s or 0.0) * slower or 1.0, answer_s
+
+
+@cache
+def _message_types(messages: Any) -> tuple[str, ...]:
+    """Return the tags of a protocol's messages."""
+    configs = (getattr(kind, "__struct_config__", None) for kind in get_args(messages) or (messages,))
+    return tuple(str(config.tag) for config in configs if config is not None and config.tag is not None)
+
+
+class _Schedule:
+    """A builder of one short run's faults."""
+
+    def __init__(
+        self,
+        draws: Stream,
+        space: SearchSpace,
+        system: System,
+        config: dict[str, Any],
+        nodes: int,
+        recovery_ms: int,
+        limit_ms: int,
+    ) -> None:
+        self._draws = draws
+        self._system = system
+        self._config = config
+        self._nodes = tuple(f"n{i}" for i in range(nodes))
+        self._recovery_ms = recovery_ms
+        self._limit_ms = limit_ms
+        self._shapes = _shapes(tuple(name for names in space.faults.values() for name in names), nodes)
+        self._liars = tuple(sorted(draws.shuffle(self._nodes)[: system.may_lie(nodes)]))
+
+    def drawn(self) -> list[Fault]:
+        faults = [*self._lasting(), *self._traps(), *self._requests()]
+        faults += self._permanent(lying=any(nemeses.get(fault.family).liars for fault in faults))
+        return sorted(faults, key=lambda fault: fault.start_ms)
+
+    def _span(self) -> int:
+        """Draw a duration between a 32nd of the recovery time and twice that time, the longer ones more often."""
+        longest = 2 * self._recovery_ms >> weighted(self._draws, ((0, 3), (1, 4), (2, 2), (3, 1), (5, 1)))
+        return max(1, self._draws.between(longest // 2, longest))
+
+    def _lasting(self) -> Iterator[Fault]:
+        """Draw faults that last a while. Each begins with, during or just after the one before."""
+        draws = self._draws
+        names = [
+            name
+            for name in self._shapes
+            if name not in nemeses.SIMULATED and (self._liars or not nemeses.get(name).liars)
+        ]
+        weights = [(name, FAMILIES.get(name, 2)) for name in names]
+        start = draws.below(self._limit_ms // 2)
+        free: dict[str, int] = {}
+        """family -> when its last fault ends"""
+        for _ in range(weighted(draws, LASTING) if names else 0):
+            family = nemeses.get(weighted(draws, weights))
+            shape = weighted(draws, self._shapes[family.name])
+            # Faults of links add up. Those of other families would undo one another if they overlapped.
+            begin = (
+                start
+                if {MESSAGES, TIMELY_MESSAGES} & {*family.takes}
+                else max(start, free.get(family.name, 0))
+            )
+            length = min(self._span(), self._limit_ms - begin)
+            if length < 1:
+                continue
+            nodes = self._liars if family.liars else self._nodes
+            bout = shape.bout(family.name, shape, Slot(begin, length, nodes, draws, self._recovery_ms))
+            yield from (self._tolerated(fault) for fault in bout if fault.start_ms < self._limit_ms)
+            free[family.name] = 1 + max((fault.end_ms for fault in bout), default=begin)
+            soon = begin + length + draws.below(1 + self._recovery_ms // 8)
+            start = draws.choice((begin, draws.between(begin, begin + length), soon))
+            if start >= self._limit_ms:
+                start = draws.below(self._limit_ms)
+
+    def _tolerated(self, fault: Fault) -> Fault:
+        """Limit clock drift to what the protocol tolerates with this run's settings."""
+        rate = fault.parameters.get("rate_ppm")
+        if fault.family != "clock" or not isinstance(rate, int) or self._system.drift_ppm is None:
+            return fault
+        most = self._system.drift_ppm(self._config)
+        return replace(fault, parameters={**fault.parameters, "rate_ppm": max(-most, min(most, rate))})
+
+    def _permanent(self, *, lying: bool) -> list[Fault]:
+        """In a share of the runs, draw faults that never heal, on no more nodes than may fail."""
+        draws, system, nodes = self._draws, self._system, self._nodes
+        most = min(system.may_fail(len(nodes)) - (len(self._liars) if lying else 0), len(nodes) - 2)
+        if most < 1 or not system.full_mesh(self._config) or not draws.chance(PERMANENT_PPM):
+            return []
+        led = system.roles.leader is not None
+        return permanent_faults(
+            draws, nodes, draws.between(1, most), self._limit_ms, led, half_connected=system.half_connected
+        )
+
+    def _traps(self) -> Iterator[Fault]:
+        """Draw faults at single steps. Every type of message is as likely as any other, however rarely it is sent."""
+        draws, shapes = self._draws, self._shapes.get(step.FAMILY.name)
+        kinds = (*_message_types(self._system.messages), step.ANY, step.ANY)
+        for _ in range(weighted(draws, TRAPS) if shapes else 0):
+            assert shapes is not None
+            shape = weighted(draws, shapes)
+            start = draws.below(self._limit_ms) if shape.name == step.SHUTDOWN or draws.below(2) else 0
+            length = self._limit_ms - start
+            length = min(length, self._span()) if shape.name == step.SHUTDOWN else length
+            [fault] = shape.bout(step.FAMILY.name, shape, Slot(start, length, self._nodes, draws))
+            replies = (step.REPLY, step.REPLY) if shape.name == step.CRASH_ON_SEND else ()
+            scaled: dict[str, int | str] = {
+                "message": draws.choice((*kinds, *replies)),
+                "delay_ms": self._span() >> draws.below(3),
+                "down_ms": self._span() >> draws.below(4),
+            }
+            yield replace(
+                fault, parameters={name: scaled.get(name, v) for name, v in fault.parameters.items()}
+            )
+
+    def _requests(self) -> Iterator[Fault]:
+        draws = self._draws
+        for shape, _ in self._shapes.get(request.FAMILY.name, ()):
+            once = shape.name == request.HAND_OVER
+            if draws.chance(150_000 if once else 500_000):
+                start = draws.below(self._limit_ms) if once else 0
+                length = min(self._limit_ms - start, self._recovery_ms) if once else self._limit_ms
+                yield from shape.bout(request.FAMILY.name, shape, Slot(start, length, self._nodes, draws))
+
+
+@cache
+def _shapes(names: tuple[str, ...], nodes: int) -> dict[str, list[tuple[Shape, int]]]:
+    """Group the fault variants that fit a cluster of this size by family, with their weights."""
+    found: dict[str, list[tuple[Shape, int]]] = {}
+    for name in names:
+        family, shape = nemeses.parse(name)
+        if shape is not None and shape.nodes_min <= nodes:
+            found.setdefault(family.name, []).append((shape, shape.likelihood(nodes)))
+    return found

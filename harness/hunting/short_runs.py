@@ -1,0 +1,115 @@
+"""Executes a batch of short runs in memory, and returns their totals and the seeds of those that failed.
+
+A short run is an ordinary run of the simulator that writes no files. The hunt repeats a failed one with files.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from contextlib import nullcontext, suppress
+
+import msgspec
+
+from checkers.result import Result
+from harness.campaigns.limits import Limits, SpentError, within
+from harness.campaigns.tried import Reason, ShortRuns, add_counts
+from harness.diagnosis.severity import signs
+from harness.hunting import code_coverage
+from harness.hunting.draw import drawn
+from harness.hunting.short_draw import short_run
+from harness.hunting.space import SearchSpace
+from harness.planning.plan import make_plan
+from harness.planning.spec import RunSpec
+from harness.running.run import Recording, bite_counts
+from nemeses import request
+
+LIMITS = Limits(real_s=60)
+BROKEN = ""
+"""in place of an anomaly: the harness raised an error"""
+
+
+class Made(msgspec.Struct):
+    """The result of a batch. ``failed`` has pairs of a seed and its worst anomaly, as ``checker:type``."""
+
+    totals: ShortRuns
+    failed: list[tuple[int, str]] = []
+    arcs: code_coverage.Arcs = {}
+    measured: int = 0
+    """the number of runs that ``arcs`` comes from"""
+
+
+def batch(
+    space: SearchSpace, stated: frozenset[str], seeds: range, *, first: bool = False, measure: bool = False
+) -> Made:
+    """Execute the short runs of ``seeds``, or with ``first`` those up to the first failure.
+
+    With ``measure``, code coverage is measured. One long run is then added to the sample, for the code that only a
+    burst or a large state reaches.
+    """
+    made, began = Made(ShortRuns()), time.process_time()
+    files = code_coverage.sources(space.base) if measure else {}
+    with code_coverage.measuring(files, made.arcs) if files else nullcontext():
+        for seed in seeds:
+            try:
+                sign = _counted(short_run(space, seed, stated), made.totals)
+            except Exception:  # noqa: BLE001  the error shows again, and is reported, when the run is repeated
+                sign = BROKEN
+            if sign is not None:
+                made.failed.append((seed, sign))
+                if first:
+                    break
+        made.totals.cpu_s = time.process_time() - began
+        if files and not made.failed:
+            with suppress(Exception, SpentError), within(LIMITS):  # only its coverage counts
+                Recording(make_plan(drawn(space, seeds[0], stated)), None).make(None)
+    made.measured = made.totals.runs + (not made.failed) if files else 0
+    return made
+
+
+def _counted(spec: RunSpec, totals: ShortRuns) -> str | None:
+    """Execute a short run and add it to ``totals``. Return its worst anomaly if it is invalid."""
+    planned = make_plan(spec)
+    recording = Recording(planned, None)
+    try:
+        with within(LIMITS):
+            recording.make(None)
+            results = recording.results()
+    except SpentError as e:
+        totals.count_unknown("limits", Reason(1, spec.seed, str(e)))
+        return None
+    history, reads = recording.history, planned.workload.reads
+    struck = {
+        shape: counts["bit"] for shape, counts in bite_counts(results, "shapes").items() if counts["bit"]
+    }
+    disturbed = any(not shape.startswith(f"{request.FAMILY.name}:") for shape in struck)
+    wrote = any(op.type == "ok" and op.f not in reads for op in history)
+    add_counts(totals.shapes, struck)
+    totals.operations += sum(op.type == "invoke" for op in history)
+    totals.leader_changes += recording.leader_changes
+    totals.telling += disturbed and wrote
+    sign = next(iter(signs(results)), None)
+    doubt = _doubt([r for r in results if r.checker in planned.checkers], disturbed=disturbed, wrote=wrote)
+    if sign is not None:
+        add_counts(totals.failures, {sign: 1})
+    elif doubt is not None:
+        totals.count_unknown(doubt[0], Reason(1, spec.seed, doubt[1]))
+        return None
+    else:
+        totals.valid += 1
+    add_counts(totals.workloads, {spec.workload: 1})
+    return sign
+
+
+def _doubt(results: Sequence[Result], *, disturbed: bool, wrote: bool) -> tuple[str, str] | None:
+    """Return the checker and the reason that keep a run without anomalies from being valid.
+
+    ``results`` are those of the workload's checkers. Whether every fault and every kind of request had an effect
+    ("bite", "stats") is not asked of a run this short: the hunt answers that for all its runs together.
+    """
+    if not wrote:
+        return "stats", "no write was acknowledged"
+    if not disturbed:
+        return "bite", "no fault took effect"
+    unknown = (r for r in results if r.verdict == "unknown" and r.checker != "stats")
+    return next(((r.checker, r.why) for r in unknown), None)

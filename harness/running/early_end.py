@@ -1,0 +1,90 @@
+"""The end of a short run's main phase (option ``short``): clients go on after the last heal until the system is well.
+
+That takes the place of the quiet period. A correct system serves a write, and its nodes catch up, within about one
+recovery time. Any other keeps getting requests until the liveness checkers have enough failures for a verdict.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from typing import Protocol
+
+import msgspec
+
+from checkers.history import Op
+from checkers.runs.stats import answers
+from harness.planning.environment import Cluster
+from harness.running.interpreter import Interpreter
+from workloads.generators import Context, Emission, Gen
+
+POLLS = 4
+"""how often in a recovery time the end is considered, and a write is sent"""
+OVERDUE = 3
+"""for how many recovery times requests go on after the allowance has passed"""
+
+
+class Simulated(Cluster, Protocol):
+    positions: Mapping[tuple[str, str], int]
+    """(kind of trace event, node) -> how far the running node has got, such as its commit index"""
+
+
+class EarlyEnd:
+    """Decides when the main phase ends. ``reads`` names the workload's read-only operations."""
+
+    def __init__(self, reads: frozenset[str]) -> None:
+        self.over = False
+        self.threads: Collection[int] | None = None
+        """after the last heal, the clients of the nodes that remain"""
+        self._reads = reads
+        self._served = False
+
+    def completed(self, op: Op) -> None:
+        if self.threads is not None and op.f not in self._reads and answers(op):
+            self._served = True
+
+    async def wait(
+        self,
+        cluster: Simulated,
+        interpreter: Interpreter,
+        nodes: list[str],
+        recovery_ns: int,
+        allowance_ns: int,
+    ) -> None:
+        """Send writes to ``nodes`` until one was served and all have caught up with it, or it is too late for
+        that.
+        """
+        self.threads = interpreter.threads_of(nodes)
+        goal: dict[str, int] | None = None
+        for poll in range(POLLS * (OVERDUE + allowance_ns // recovery_ns + 1) if nodes else 0):
+            reached = [(kind, at) for (kind, node), at in cluster.positions.items() if node in nodes]
+            if goal is None and self._served:
+                goal = dict(sorted(reached))
+            if goal is not None and all(
+                cluster.positions.get((kind, node), 0) >= at for kind, at in goal.items() for node in nodes
+            ):
+                break
+            if goal is None or poll >= POLLS:
+                interpreter.prompt(nodes[poll % len(nodes)], read=False)
+            await cluster.sleep_until(cluster.now() + recovery_ns // POLLS)
+        self.over = True
+        interpreter.wake()
+
+
+class UntilWell(msgspec.Struct, frozen=True):
+    """A generator that yields the operations of ``gen`` until ``end`` is over."""
+
+    end: EarlyEnd
+    gen: Gen
+
+    def op(self, ctx: Context) -> Emission:
+        if self.end.over:
+            return None
+        if (threads := self.end.threads) is not None:
+            free = tuple(thread for thread in ctx.free if thread in threads)
+            ctx = Context(ctx.time, ctx.threads, free, ctx.processes, ctx.stream, ctx.asked)
+        answer = self.gen.op(ctx)
+        return None if answer is None else (answer[0], UntilWell(self.end, answer[1]))
+
+    def update(self, ctx: Context, op: Op) -> Gen:
+        self.end.completed(op)
+        return UntilWell(self.end, self.gen.update(ctx, op))

@@ -1,0 +1,90 @@
+"""Sends the requests at critical moments (nemeses/request.py). It sees who leads, and what clients are told."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from harness.sim.traps import Armed
+from harness.sim.world import World
+from nemeses.request import HAND_OVER, NEW_LEADER, OLD_LEADER, RETRY
+from nemeses.step import Strike
+from nodes.description import System
+
+Asked = tuple[str, int, dict[str, Any]]
+"""a client's request: (client, msg_id, body)"""
+
+STRIKES_MAX = 6
+"""the most requests that one trap causes, so that they cannot keep causing one another"""
+OPERATOR = "c1000000200"
+"""the client that asks for leadership transfers; its requests are not in the history"""
+
+
+class Prompts:
+    """The armed traps of the family ``request``.
+
+    ``deliver(node, request)`` hands a request to a node. ``prompt(node, read)`` makes a client of that node begin
+    the workload's next read, or its next other operation, and returns whether one was free to do so.
+    """
+
+    def __init__(
+        self, world: World, system: System, nodes: tuple[str, ...], deliver: Callable[[str, Asked], None]
+    ) -> None:
+        self.prompt: Callable[[str, bool], bool] = lambda *_: False
+        self.armed: list[Armed] = []
+        self._world = world
+        self._system = system
+        self._nodes = nodes
+        self._deliver = deliver
+        self._leaders: list[str] = []
+        """the nodes that have led, in the order of their latest election"""
+        self._timed_out: list[Asked] = []
+
+    def arm(self, armed: Armed) -> None:
+        self.armed.append(armed)
+        if armed.trap.shape == HAND_OVER and self._system.hand_over and self._leaders:
+            asked = (OPERATOR, self._world.steps, {"type": self._system.hand_over})
+            self._world.at(self._world.time, self._deliver, self._leaders[-1], asked)
+            armed.strikes.append(Strike(self._world.time, self._leaders[-1], self._system.hand_over))
+
+    def disarm(self, armed: Armed) -> None:
+        self.armed.remove(armed)
+
+    def elected(self, node: str) -> None:
+        """Note that a node has become leader. It is still in that step, so requests follow as events of their own."""
+        self._leaders = [*(other for other in self._leaders if other != node), node]
+        for armed in self._waiting(NEW_LEADER):
+            for read in (True, False):
+                self._world.at(self._world.time, self._ask, armed, (node, read))
+        for armed in self._waiting(RETRY):
+            for asked in self._timed_out[-2:]:
+                self._world.at(self._world.time, self._repeat, armed, (node, asked))
+
+    def answered(self, node: str) -> None:
+        """Note that a client has received a successful reply from ``node``."""
+        for armed in self._waiting(OLD_LEADER):
+            if len(self._leaders) > 1 and node != self._leaders[-2]:
+                self._world.at(self._world.time, self._ask, armed, (self._leaders[-2], True))
+
+    def timed_out(self, asked: Asked) -> None:
+        """Note that a request got no reply. Its client must reckon with it taking effect at any later time."""
+        if not self._system.sessions:
+            return  # without sessions, a second copy could be executed too
+        self._timed_out = [*self._timed_out[-1:], asked]
+        for armed in self._waiting(RETRY):
+            draws, now = self._world.streams.stream("retry"), self._world.time
+            later = draws.between(now, max(now, armed.trap.until_ns - 1))
+            self._world.at(later, self._repeat, armed, (draws.choice(self._nodes), asked))
+
+    def _waiting(self, shape: str) -> list[Armed]:
+        return [a for a in self.armed if a.trap.shape == shape and len(a.strikes) < STRIKES_MAX]
+
+    def _ask(self, armed: Armed, what: tuple[str, bool]) -> None:
+        node, read = what
+        if self.prompt(node, read):
+            armed.strikes.append(Strike(self._world.time, node, "read" if read else "write"))
+
+    def _repeat(self, armed: Armed, what: tuple[str, Asked]) -> None:
+        node, asked = what
+        armed.strikes.append(Strike(self._world.time, node, f"request {asked[1]} of {asked[0]} again"))
+        self._deliver(node, asked)

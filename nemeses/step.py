@@ -1,0 +1,170 @@
+"""Faults at single steps: one message, one file operation or one sync. Only the simulator can inject them.
+
+Such a fault is a *trap*. It is armed on its target nodes from ``start_ms`` to ``stop_ms``, and strikes once, at the
+``nth`` matching step. Whatever it holds back is released by ``stop_ms``, and a node that it crashes is restarted by
+then. A trap whose step never came had no effect.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from typing import Any, Protocol, cast
+
+import msgspec
+
+from nemeses import crash
+from nemeses.draws import Draws, weighted
+from nemeses.family import (
+    PERHAPS_LIFE,
+    SPOKEN_TO,
+    TIMELY_MESSAGES,
+    Effect,
+    Family,
+    Parameter,
+    Shape,
+    Words,
+    linger,
+)
+from nemeses.fault import Fault
+from nemeses.port import FaultPort
+from nemeses.targets import resolve
+from nemeses.words import Phrase, listing, mapping, were
+
+MS = 1_000_000
+ANY, REPLY = "any", "reply"
+"""values of the parameter ``message`` besides the protocol's own types: any message; a reply to a client"""
+DROP, DELAY, DUPLICATE = "drop", "delay", "duplicate"
+CRASH_ON_SEND, CRASH_ON_WRITE, STALL, SHUTDOWN = "crash-on-send", "crash-on-write", "stall", "shutdown"
+SNAPSHOT, RECOVERY = "snapshot", "recovery"
+KILL, POWER_LOSS = "kill", "power-loss"
+MS_MAX = 86_400_000
+
+
+class Trap(msgspec.Struct, frozen=True):
+    """An armed fault: its shape and parameters, the nodes that it watches, and when it ends."""
+
+    shape: str
+    nodes: tuple[str, ...]
+    parameters: dict[str, Any]
+    until_ns: int
+
+
+class Strike(msgspec.Struct, frozen=True):
+    """A step at which a trap struck. ``step`` describes it, such as ``append to n1``."""
+
+    time_ns: int
+    node: str
+    step: str
+
+
+class StepPort(FaultPort, Protocol):
+    """The additional primitives of an environment that sees every step of its nodes."""
+
+    def arm(self, trap: Trap) -> int:
+        """Arm a trap, and return a handle for ``disarm``."""
+        ...
+
+    def disarm(self, handle: int) -> list[Strike]:
+        """Remove a trap, restart a node that it crashed, and return where it struck."""
+        ...
+
+    async def shut_down(self, node: str) -> None:
+        """Stop a node as SIGTERM does: it hands over its duties and finishes its writes first."""
+        ...
+
+
+@asynccontextmanager
+async def trapped(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator[Effect]:
+    """Keep the trap that ``fault`` describes armed, and record where it struck."""
+    steps = cast("StepPort", port)
+    # "all" includes the spares, which may join while the trap is armed.
+    nodes = port.nodes if fault.target == "all" else (await resolve(fault.target, port, stream)).nodes
+    since = port.now()
+    lasts_ms = fault.trigger.hold_ms if fault.trigger else fault.stop_ms - fault.start_ms
+    effect = Effect(list(nodes), {"shape": fault.shape, **fault.parameters})
+    handle = steps.arm(Trap(fault.shape, nodes, fault.parameters, since + lasts_ms * MS))
+    try:
+        yield effect
+        await linger(fault, port, since)
+    finally:
+        strikes = steps.disarm(handle)
+    effect.evidence = {"strikes": msgspec.to_builtins(strikes), "bit": bool(strikes)}
+    if not strikes:
+        effect.evidence["idle"] = "the step that it waited for never came"
+
+
+_SHUT_DOWN = crash.crashing(lambda port, node: cast("StepPort", port).shut_down(node))
+
+
+def applied(fault: Fault, port: FaultPort, stream: Draws) -> AbstractAsyncContextManager[Effect]:
+    return (_SHUT_DOWN if fault.shape == SHUTDOWN else trapped)(fault, port, stream)
+
+
+def observed(evidence: dict[str, Any]) -> str:
+    """Describe for the report where a trap struck."""
+    strikes = [mapping(strike) for strike in evidence.get("strikes") or ()]
+    told = [f"{s.get('node')} at {s.get('time_ns', 0) / 1e9:.3f} s: {s.get('step')}" for s in strikes]
+    return "; ".join(told) or crash.observed(evidence)
+
+
+def _phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
+    who = targets[0] if len(targets) == 1 else "a node"
+    kind = detail.get("message", ANY)
+    message = "one message" if kind == ANY else f"one {kind} message"
+    crashed = "lost power" if detail.get("how") == POWER_LOSS else "crashed"
+    during = {SNAPSHOT: "while writing a snapshot", RECOVERY: "during recovery"}.get(
+        str(detail.get("during"))
+    )
+    return {
+        DROP: Phrase(f"{message} of {who}", "was", "dropped"),
+        DELAY: Phrase(f"{message} of {who}", "was", "delayed"),
+        DUPLICATE: Phrase(f"{message} of {who}", "was", "duplicated"),
+        CRASH_ON_SEND: Phrase(who, "", f"{crashed} right after sending {message}"),
+        CRASH_ON_WRITE: Phrase(who, "", f"{crashed} {during or 'at a write'}"),
+        STALL: Phrase(f"one sync of {who}", "", "stalled"),
+    }.get(str(detail.get("shape")), Phrase(listing(targets) or "a node", were(targets), "shut down"))
+
+
+def _ms(stream: Draws) -> int:
+    return 1 << stream.below(11)
+
+
+_MESSAGE = Parameter("message", 0, 0, lambda _: ANY, names=True)
+_NTH = Parameter("nth", 1, 1_000_000, lambda s: 1 + s.below(1 << s.below(4)))
+_DELAY = Parameter("delay_ms", 0, MS_MAX, _ms)
+_DOWN = Parameter("down_ms", 0, MS_MAX, _ms)
+_HOW = Parameter("how", 0, 0, lambda s: s.choice((KILL, POWER_LOSS, POWER_LOSS)), (KILL, POWER_LOSS))
+_DURING = Parameter(
+    "during", 0, 0, lambda s: weighted(s, ((ANY, 2), (SNAPSHOT, 4), (RECOVERY, 1))), (ANY, SNAPSHOT, RECOVERY)
+)
+_NTH_WRITE = Parameter("nth", 1, 1_000_000, lambda s: 1 + s.below(4 << s.below(4)))
+_WHO = (("all", 3), ("one", 1))
+
+FAMILY = Family(
+    "step",
+    "one message, write or sync goes wrong (simulation only)",
+    (
+        Shape(DROP, "one message is lost", 3, _WHO, (_MESSAGE, _NTH), nodes_min=2),
+        Shape(
+            DELAY, "one message is overtaken by later ones", 3, _WHO, (_MESSAGE, _NTH, _DELAY), nodes_min=2
+        ),
+        Shape(DUPLICATE, "one message arrives again later", 3, _WHO, (_MESSAGE, _NTH, _DELAY), nodes_min=2),
+        Shape(
+            CRASH_ON_SEND, "a node crashes right after one message", 3, _WHO, (_MESSAGE, _NTH, _HOW, _DOWN)
+        ),
+        Shape(
+            CRASH_ON_WRITE,
+            "a node crashes at one file operation",
+            3,
+            _WHO,
+            (_DURING, _NTH_WRITE, _HOW, _DOWN),
+        ),
+        Shape(STALL, "one sync takes very long", 2, _WHO, (_NTH, _DELAY)),
+        Shape(SHUTDOWN, "a node shuts down gracefully", 1, (("leader", 3), ("one", 1))),
+    ),
+    applied,
+    takes=(PERHAPS_LIFE, TIMELY_MESSAGES),
+    needs=SPOKEN_TO,
+    words=Words(_phrase, observed, rank=65),
+)
