@@ -53,11 +53,16 @@ class _UpdateTracker:
         self._holders: dict[str, list[_Holder]] = {}
         self._removed: dict[str, bytes] = {}
         """id of an update that removed an element -> the element"""
+        self._earlier: list[tuple[list[_Holder], bytes | None]] = []
+        """updates whose ids were used again, as ``gone`` returns them"""
 
     def read(self, trace: Iterable[TraceEvent]) -> None:
         for event in trace:
             if event.kind in ("update", "learned"):
                 name = str(event.data.get("id"))
+                if event.kind == "update" and name in self._holders:
+                    # A crash before the sync frees an id. Losing the disk later does not excuse its first use.
+                    self._earlier.append((self._holders.pop(name), self._removed.pop(name, None)))
                 if event.data.get("f") == "remove":
                     self._removed[name] = _element(event.data.get("key"), event.data.get("value"))
                 self._holders.setdefault(name, []).append(_Holder(event.node, event.time))
@@ -96,11 +101,8 @@ class _UpdateTracker:
         Each is a pair: the nodes that once stored it (its origin first), and the element it removed, if it is a
         remove.
         """
-        return [
-            (holders, self._removed.get(name))
-            for name, holders in self._holders.items()
-            if all(h.until is not None for h in holders)
-        ]
+        latest = [(holders, self._removed.get(name)) for name, holders in self._holders.items()]
+        return [one for one in (*self._earlier, *latest) if all(h.until is not None for h in one[0])]
 
 
 def _element(key: object, value: object) -> bytes:

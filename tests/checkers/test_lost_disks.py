@@ -82,3 +82,26 @@ def test_a_record_without_lost_disks_stays_as_it_is() -> None:
     run.done(0, "add", 1)
     record = Record(run.ops)
     assert excused(record) is record
+
+
+@pytest.mark.parametrize(("first_acknowledged", "found"), [(False, []), (True, ["missing-update"])])
+def test_an_id_that_a_power_loss_freed_is_excused_in_its_second_use_only(
+    first_acknowledged: bool, found: list[str]
+) -> None:
+    run = History()
+    run.invoke(2, "add", "torn", node="n0", at_ms=4)
+    run.op(2, "ok" if first_acknowledged else "info", "add", "torn", node="n0", at_ms=6)
+    run.invoke(0, "add", "gone", at_ms=10)
+    run.ok(0, "add", "gone", at_ms=12)
+    run.nemesis("disk", LOSS, at_ms=20)
+    run.phase("final", at_ms=30)
+    run.done(1, "read", None, [])
+    events = trace(
+        ("n0", "update", {"id": "n0:1", "f": "add", "value": "torn"}, 5),
+        ("n0", "power_lost", {"lost_bytes": 50}, 7),
+        ("n0", "update", {"id": "n0:1", "f": "add", "value": "gone"}, 11),
+        ("n0", "disk_lost", {"lost_bytes": 100}, 20),
+    )
+    result = Crdt().check(excused(Record(run.ops, events)))
+    assert types(result) == found
+    assert all("gone" not in anomaly.explanation for anomaly in result.anomalies)
