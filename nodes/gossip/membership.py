@@ -111,10 +111,24 @@ class Membership:
         for claim in claims:
             if claim.member == self.members.me:
                 self._hear_of_itself(claim)
+            elif claim.state == "dead" and self._is_lone_verdict(claim):
+                self.hear([replace(claim, state="suspect")], now_ns)
             elif self.members.is_news(claim):
                 self._believe(claim, now_ns)
             elif claim.state == "suspect":
                 self._confirm(claim, now_ns)
+
+    def _is_lone_verdict(self, claim: Claim) -> bool:
+        """Return whether only the member that declared a death has accused the victim, as far as is known here.
+
+        It may have been cut off itself, so the victim gets the time of a suspicion to refute.
+        """
+        if self.members.of(claim.member)[1] in GONE:
+            return False
+        suspicion = self._suspicions.get(claim.member)
+        if suspicion is None or suspicion.claim.incarnation != claim.incarnation:
+            return True
+        return suspicion.accusers == [claim.by]
 
     def hear_all(self, claims: Iterable[Claim], now_ns: int) -> None:
         """Merge a peer's full membership view.

@@ -8,6 +8,7 @@ from harness.planning.random_streams import Streams
 from nodes import kernel
 from nodes.gossip.config import GossipConfig
 from nodes.gossip.core import Gossip
+from nodes.gossip.messages import Claim, News, State
 from nodes.kernel import Now, Persist, Receive, Reply, Request, Send, SetTimer, Start, Stored, Timer
 
 MS = 1_000_000
@@ -118,3 +119,9 @@ class Few:
         """Cut the group from the rest, in both directions."""
         rest = [node for node in self.members if node not in group]
         self.cut = {pair for a in group for b in rest for pair in ((a, b), (b, a))}
+
+
+def news(member: str, state: State, incarnation: int, by: str) -> News:
+    """Return the news of a claim. A death comes with a second accuser, so that it is believed at once."""
+    second = (Claim(member, "suspect", incarnation, "another"),) if state == "dead" else ()
+    return News((*second, Claim(member, state, incarnation, by)))

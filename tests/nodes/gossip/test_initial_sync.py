@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from nodes.gossip.messages import Claim, Compare, News
-from tests.nodes.gossip.one import Few, One
+from nodes.gossip.messages import Compare
+from tests.nodes.gossip.one import Few, One, news
 
 
 def rounds(few, count):
@@ -81,7 +81,7 @@ def test_data_that_a_live_peer_is_known_to_have_count_for_more_than_an_empty_maj
     one.receive("n2", Compare({"n2/1": 1}, answer=False))
     one.receive("n1", Compare({}, answer=False, young=True))
     assert one.ask(type="read")["code"] == 11
-    one.receive("n1", News((Claim("n2", "dead", 0, "n1"),)))
+    one.receive("n1", news("n2", "dead", 0, "n1"))
     one.timer("push_pull", 200)
     assert one.ask(type="read")["value"] == []
 

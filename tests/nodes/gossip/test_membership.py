@@ -7,7 +7,7 @@ import pytest
 
 from nodes.gossip.messages import Ack, Claim, Compare, News, Ping, PushPull
 from nodes.usage import data_bytes
-from tests.nodes.gossip.one import Few, One, messages, names, timers, traced
+from tests.nodes.gossip.one import Few, One, messages, names, news, timers, traced
 
 ORDER = ("alive", "suspect", "dead", "left")
 
@@ -16,11 +16,20 @@ ORDER = ("alive", "suspect", "dead", "left")
 @pytest.mark.parametrize("old", ORDER)
 def test_a_claim_wins_by_incarnation_then_by_state(old, new):
     one = One(n=5)
-    one.receive("n1", News((Claim("n2", old, 3, "n1"),)))
-    one.receive("n1", News((Claim("n2", new[1], new[0], "n1"),)))
+    one.receive("n1", news("n2", old, 3, "n1"))
+    one.receive("n1", news("n2", new[1], new[0], "n1"))
     wins = (new[0], ORDER.index(new[1])) > (3, ORDER.index(old))
     seen = one.ask(type="members")["members"]["n2"]
     assert seen == ({"state": new[1], "incarnation": new[0]} if wins else {"state": old, "incarnation": 3})
+
+
+@pytest.mark.parametrize(("accuser", "state"), [("n1", "suspect"), ("n3", "dead")])
+def test_a_death_is_believed_only_with_a_second_accuser(accuser, state):
+    one = One(n=5)
+    one.receive(accuser, News((Claim("n2", "suspect", 1, accuser),)))
+    for _ in range(2):
+        one.receive("n1", News((Claim("n2", "dead", 1, "n1"),)))
+    assert one.ask(type="members")["members"]["n2"]["state"] == state
 
 
 def test_a_suspect_that_does_not_refute_in_time_is_dead():
@@ -60,7 +69,7 @@ def test_a_refutation_that_did_not_arrive_is_told_again():
 
 def test_whoever_speaks_with_us_hears_what_we_hold_against_it():
     one = One(n=5)
-    one.receive("n1", News((Claim("n2", "dead", 1, "n1"),)))
+    one.receive("n1", news("n2", "dead", 1, "n1"))
     one.timer("gossip")
     (ack,) = messages(one.receive("n2", Ping(1, 0)), Ack)
     assert Claim("n2", "dead", 1, "n1") in ack.claims
@@ -225,7 +234,7 @@ def test_who_was_away_drops_what_was_removed_meanwhile_though_nobody_remembers_i
     few.timer("gossip")
     few.part("n2")
     for node in ("n0", "n1"):
-        few.members[node].receive(node, News((Claim("n2", gone, 1, node),)))
+        few.members[node].receive(node, news("n2", gone, 1, node))
     few.ask("n0", type="remove", element="a")
     few.ask("n0", type="add", element="c")
     for _ in range(4):
@@ -260,7 +269,7 @@ def test_a_crash_after_it_said_that_it_is_back_does_not_save_a_member_what_was_r
     few.timer("probe", 1000)
     few.part("n2")
     for node in ("n0", "n1"):
-        few.members[node].receive(node, News((Claim("n2", "dead", 1, node),)))
+        few.members[node].receive(node, news("n2", "dead", 1, node))
     few.ask("n0", type="remove", element="x")
     few.ask("n0", type="add", element="y")
     for _ in range(4):
