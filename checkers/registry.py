@@ -52,6 +52,7 @@ BUILT_IN: dict[str, str] = {
     "progress": "checkers.liveness.progress:Progress",
     "queue": "checkers.collections.queues:Queue",
     "rest": "checkers.liveness.rest:Rest",
+    "growth": "checkers.replicas.growth:Growth",
     "rw-register": "checkers.txn.rw_register:RwRegister",
     "raft-invariants": "checkers.replicas.raft_invariants:RaftInvariants",
     "sessions": "checkers.consistency.sessions:Sessions",

@@ -247,6 +247,15 @@ class System(msgspec.Struct, frozen=True):
     invariants: tuple[Invariant, ...] = ()
     """functions of the nodes' state, which the simulator checks after every step"""
 
+    snapshot_entries: Callable[[Mapping[str, Any]], int] | None = None
+    """``(config)``: after how many applied entries (``index`` of ``apply`` events) a snapshot is due, for the checker
+    ``growth``; None: there is no such promise
+    """
+    cache_bytes: Callable[[int], int] | None = None
+    """``(n)``: the most bytes (as msgpack) that one of n members keeps in memory and never stores, while there is no
+    fault; for ``growth`` too. None: there is no such promise
+    """
+
     def core(
         self,
         node_id: str,

@@ -195,7 +195,7 @@ class Host:
 
     def _measure(self) -> None:
         if not self._dead:
-            sample = usage.usage(self._core, self._wal.size, self.sent_bytes)
+            sample = usage.usage(self._core, self._wal.size, self.sent_bytes, self._wal.snapshots)
             self._trace(Trace(usage.KIND, sample))
             pause_ns = usage.pause_ns(sample, int((self._loop.time() - self._born) * 1e9))
             self._loop.call_later(pause_ns / 1e9, self._measure)

@@ -21,9 +21,14 @@ SETTLING_NS = 60 * PERIOD_NS
 RARER_MAX = 10
 
 
-def usage(core: object, log_bytes: int, sent_bytes: int) -> dict[str, int | None]:
-    """Build the payload of a ``usage`` trace event. ``sent_bytes`` counts traffic to peers since the node started."""
-    return {"data_bytes": data_bytes(core), "log_bytes": log_bytes, "sent_bytes": sent_bytes}
+def usage(core: object, log_bytes: int, sent_bytes: int, snapshots: int = 0) -> dict[str, int | None]:
+    """Build the payload of a ``usage`` trace event. ``sent_bytes`` and ``snapshots`` count from the node's start."""
+    return {
+        "data_bytes": data_bytes(core),
+        "log_bytes": log_bytes,
+        "sent_bytes": sent_bytes,
+        "snapshots": snapshots,
+    }
 
 
 def pause_ns(sample: dict[str, int | None], age_ns: int) -> int:

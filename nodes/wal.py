@@ -139,6 +139,8 @@ class Wal:
         """whether the log's first file has only a header, which points to later files"""
         self._before = 0
         """how many bytes a start would read from the summary and from the log's earlier files"""
+        self.snapshots = 0
+        """how many snapshots were completed since the log was opened"""
         self.end = 0
         """the length of the log's last file: the next frame is written here"""
         self.synced = (0, 0)
@@ -209,6 +211,7 @@ class Wal:
         Once durable, the snapshot replaces everything stored before ``begin``.
         """
         self.append((self._summary_end, *records))
+        self.snapshots += 1
         self._kept.append(self._number)
         self._whole = (self._number, self.end)
         self._before, self._summary = self._summary_end, ""

@@ -28,6 +28,11 @@ token. When that time is over, the task is free for the next worker.
 Tokens determine who holds a task. Timing checks use a margin. A lease is definitely held for 90% of its duration,
 counted from the request, unless a clock fault occurred. It has definitely expired after 110% of its duration, not
 counting time under faults or the ``settle_s`` after each heal. An operation of unknown outcome may have happened.
+
+Time under faults does count while writes are acknowledged in quick succession, which leaves no room for an election.
+A lease that has run out by this measure is ``withheld`` only if a later list shows that it still held its task,
+because a claim of unknown outcome may take effect at any time under a fault. This finds leases that are extended by
+every change of leader.
 """
 
 from __future__ import annotations
@@ -68,6 +73,12 @@ class _Claim(msgspec.Struct, eq=False):
     """whether its holder has asked to finish the task, or to give it back"""
     over: Op | None = None
     """the first op that shows that the claim no longer holds the task"""
+    served: int = 0
+    """the ``_ServiceClock`` time at which the claim or its latest renewal was acknowledged"""
+    renewals: int = 0
+    """how many of its renewals are in progress or have an unknown outcome"""
+    overdue: tuple[Op, Op, int] | None = None
+    """the first claim that got no task after this lease had run out: invocation, completion and its position"""
 
 
 class _Task(msgspec.Struct, eq=False):
@@ -138,10 +149,32 @@ class _FaultFreeClock:
         return since >= self._undisturbed_from and not any(self._faults.values())
 
 
+class _ServiceClock:
+    """A lower bound on the time for which a cluster has served: fault-free time, plus the gaps of at most ``gap`` ns
+    between acknowledged writes under faults.
+    """
+
+    def __init__(self, fault_free: _FaultFreeClock, gap: int) -> None:
+        self._fault_free, self._gap = fault_free, gap
+        self._under_faults = 0
+        self._last: tuple[int, int] | None = None
+        """when the last write was acknowledged, in real and in fault-free time"""
+
+    def acknowledged(self, invoke: Op, op: Op) -> None:
+        calm = self._fault_free.at(op.time)
+        if self._last is not None and op.time - min(self._last[0], invoke.time) <= self._gap:
+            self._under_faults += max(0, op.time - self._last[0] - max(0, calm - self._last[1]))
+        self._last = op.time, calm
+
+    def at(self, time: int) -> int:
+        return self._fault_free.at(time) + self._under_faults
+
+
 class Tasks(Running):
     """Checks that each task is done once, by the worker that holds it, and after the tasks on which it depends.
 
     Options: ``settle_s`` (2): the time that the cluster may need to elect a leader after a fault has ended.
+    ``patience_s`` (``settle_s``): no election takes less than a sixteenth of this.
 
     Every task and every successful claim is kept in memory.
     """
@@ -164,6 +197,10 @@ class Tasks(Running):
         super().__init__(options)
         self._settle = int(number(self.options, "settle_s", SETTLE_S) * SECOND)
         self._fault_free = _FaultFreeClock(self._settle)
+        patience = int(number(self.options, "patience_s", 0) * SECOND) or self._settle
+        self._service = _ServiceClock(self._fault_free, min(patience, self._settle) // 16)
+        self._served_at: dict[int | str, int] = {}
+        """process -> the ``_ServiceClock`` time at which its latest claim was invoked"""
         self._tasks: dict[Hashable, _Task] = {}
         self._open_tasks: dict[Hashable, _Task] = {}
         """tasks that were added and are not done"""
@@ -197,12 +234,15 @@ class Tasks(Running):
         elif op.f == "claim":
             holder = identity(_field(op, "holder"))
             self._holders.setdefault(holder, _Holder(set())).unknown += 1
+            self._served_at[op.process] = self._service.at(op.time)
         elif op.f in HOLDER_REQUESTS:
             task = self._task(op.key)
             claim = task.claims.get(_token(op))
             self._stale_token_proofs[op.process] = claim.over if claim is not None else None
             if claim is not None and op.f != "renew":
                 claim.returned = True
+            elif claim is not None:
+                claim.renewals += 1
             task.endings += _finishes_task(op)
 
     def ended(self, invoke: Op, begin: int, op: Op, end: int) -> None:
@@ -212,6 +252,8 @@ class Tasks(Running):
             if op.type == "ok":
                 self._list(invoke, begin, op)
             return
+        if op.type == "ok" and (invoke.f != "claim" or op.value is not None):
+            self._service.acknowledged(invoke, op)
         if invoke.f == "claim":
             self._claim(invoke, begin, op, end)
             return
@@ -230,6 +272,7 @@ class Tasks(Running):
     # --- claims -------------------------------------------------------------------------------------------
 
     def _claim(self, invoke: Op, begin: int, op: Op, end: int) -> None:
+        served = self._served_at.pop(invoke.process)
         holder = self._holders[identity(_field(invoke, "holder"))]
         lease = int(number(invoke.value, "lease_ms", 0) * MS)
         self._lease = max(self._lease, lease)
@@ -240,13 +283,15 @@ class Tasks(Running):
         if op.type == "ok" and op.value is None:
             if invoke.key is None:
                 self._check_empty_claim(invoke, op)
+                self._note_overdue(invoke, op, end, served)
         elif op.type == "ok":
             self._claimed += 1
             token = _token(op)
             holder.tokens.add(token)
             task = self._task(_field(op, "name"))
             task.changed_at = self._fault_free.at(op.time)
-            self._record_claim(task, _Claim(token, invoke, op, end, invoke.time, lease), begin)
+            claim = _Claim(token, invoke, op, end, invoke.time, lease, served=self._service.at(op.time))
+            self._record_claim(task, claim, begin)
 
     def _record_claim(self, task: _Task, claim: _Claim, begin: int) -> None:
         """Check a successful claim for anomalies and record it."""
@@ -328,11 +373,38 @@ class Tasks(Running):
                 seen = (last.invoke, last.done) if last is not None else ()
                 self._report("withheld", task, text, *seen, invoke, op)
 
+    def _note_overdue(self, invoke: Op, op: Op, end: int, served: int) -> None:
+        """Mark the leases that had run out, by the time for which the cluster served, when a claim got no task."""
+        since = served - self._lease * 11 // 10 - self._settle
+        for task in self._open_tasks.values():
+            claim = task.last
+            if claim is None or claim.served >= since or claim.renewals or claim.overdue is not None:
+                continue
+            if self._fault_free.clocks_undisturbed(claim.invoke.time):
+                claim.overdue = invoke, op, end
+
+    def _still_held(self, task: _Task, claim: _Claim, invoke: Op, begin: int, op: Op) -> None:
+        """Report ``withheld`` if a list shows that a lease still held its task after it was overdue."""
+        if claim.overdue is None or claim.overdue[2] > begin:
+            return
+        asked, told, _ = claim.overdue
+        text = (
+            f"{who(asked)} was told at {seconds(told.time)} that no task is ready, and {who(op)} saw at "
+            f"{seconds(op.time)} that {who(claim.done)} still held this one, though its lease of "
+            f"{seconds(claim.lease)} from {seconds(claim.begin)} on had run out while the cluster served. The system "
+            "extends leases, perhaps at each change of leader"
+        )
+        self._report("withheld", task, text, claim.invoke, claim.done, asked, told, invoke, op)
+
     # --- what holders do ----------------------------------------------------------------------------------
 
     def _check_holder_request(self, task: _Task, invoke: Op, op: Op, end: int) -> None:
         gone, token = self._stale_token_proofs.pop(invoke.process, None), _token(invoke)
         claim = task.claims.get(token)
+        if claim is not None and invoke.f == "renew" and op.type != "info":
+            claim.renewals -= 1
+            if op.type == "ok":
+                claim.served = self._service.at(op.time)
         if op.type == "fail":
             self._late += gone is not None
             replied = op.error is None or refused(op.error)
@@ -417,6 +489,8 @@ class Tasks(Running):
                 held = there.get("state") == CLAIMED and there.get("token", last.token) == last.token
             if not held:
                 last.over = op
+            elif there is not None and there.get("token") == last.token:
+                self._still_held(task, last, invoke, begin, op)
 
     # --- results------------------------------------------------------------------------------------------
 

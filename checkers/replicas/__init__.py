@@ -11,5 +11,6 @@
 | spreading | how soon an update reaches all members |
 | crdt, crdt_merges, resurrections | replicas show the merge of all acknowledged updates |
 | tombstones | members eventually garbage-collect their tombstones |
+| growth | snapshots keep a node's log and memory bounded |
 | membership | members know which of their peers are alive |
 """

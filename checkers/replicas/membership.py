@@ -11,6 +11,7 @@ starts and stops. The first two anomalies apply at the end of the run, after ``s
 | older-incarnation | a member's view of a peer went back to a lower incarnation number |
 | false-positive | healthy members were declared dead more than ``false_positives_max`` times |
 | also false-positive | a member that was paused for less than ``standstill_s`` declared a healthy peer dead |
+| also false-positive | one node was cut off, and another took a third for dead, though these two were connected |
 
 ``back-from-the-dead`` is reported only while the member's process is down, so a member that was merely partitioned
 may return. A restarted member may briefly hold stale views, but must remember which peers had left and rejoined.
@@ -26,7 +27,7 @@ from typing import Any
 
 import msgspec
 
-from checkers.faults import LIFE, MESSAGES, MOTION, PERHAPS_LIFE, TIMELY_MESSAGES, Fault
+from checkers.faults import HONESTY, LIFE, MESSAGES, MOTION, PERHAPS_LIFE, TIMELY_MESSAGES, Fault
 from checkers.history import Op
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result
@@ -111,8 +112,8 @@ class Membership(Stepwise):
 
     Options: ``nodes``: all members. ``settle_s`` (10): how soon all members must learn of a change.
     ``false_positives_max``: how often healthy members may be declared dead (default: unlimited). ``standstill_s``
-    (0): a member that is paused for less than this must not declare healthy peers dead. ``byzantine``: members whose
-    events are ignored.
+    (0): a member that is paused for less than this must not declare healthy peers dead. ``relays``: members
+    through which others are connected. ``byzantine``: members whose events are ignored.
     """
 
     name = "membership"
@@ -131,6 +132,9 @@ class Membership(Stepwise):
         self._standstill = int(number(self.options, "standstill_s", 0.0) * SECOND)
         self._allowed = self.options.get("false_positives_max")
         self._liars = frozenset(names(self.options, "byzantine"))
+        self._relays = frozenset(names(self.options, "relays"))
+        self._deaths: list[_Claim] = []
+        """each time that a member began to take a running member for dead, by its own verdict or another's"""
         self._nemesis = Disturbances()
         self._lives: dict[str, list[_Process]] = {}
         self._views: dict[str, dict[str, _View]] = {}  # observer -> member -> view
@@ -197,6 +201,9 @@ class Membership(Stepwise):
             if suspicion is not None:
                 claim.since = suspicion.since
             self._claims[member, state, incarnation] = claim if running and suspicion is not None else None
+        first = self._claims.get((member, DEAD, incarnation)) if state == DEAD and running else None
+        if first is not None and (before is None or before.state not in GONE):
+            self._deaths.append(_Claim(member, DEAD, first.since, event.time, event.index, event.node))
 
     def _remembers(self, observer: str, member: str, before: _View | None, view: _View) -> None:
         """Check that the observer's view of ``member`` does not regress to an older incarnation."""
@@ -299,6 +306,10 @@ class Membership(Stepwise):
             for claim in self._claims.values()
             if claim is not None and self._is_hasty(claim)
         ]
+        bystanders = [death for death in self._deaths if self._is_between_bystanders(death)]
+        coverage["deaths_between_connected"] = len(bystanders)
+        if len(bystanders) > (self._allowed or 0):
+            found.append(self._bystanders(bystanders))
         if self._allowed is not None and len(wrong[DEAD]) > self._allowed:
             found.append(self._false_positives(wrong[DEAD]))
         return self._verdict(coverage, why, found)
@@ -343,6 +354,34 @@ class Membership(Stepwise):
                 return False
             others |= {*fault.targets} - {claim.by}
         return slow and claim.member not in others and len(others) <= 1
+
+    def _is_between_bystanders(self, death: _Claim) -> bool:
+        """Return whether the only faults around a false death were partitions that cut off one and the same third
+        member, which is no relay. What that member concluded on its own must not make others give up a healthy peer.
+        """
+        if death.member in self._liars:
+            return False
+        cut_off: set[str] = set()
+        for fault in self._nemesis.faults():
+            is_over = fault.stop is not None and fault.stop.time + self._settle < death.since
+            if fault.since > death.time or (is_over and HONESTY not in fault.takes):
+                continue
+            side = set(fault.targets)
+            if len(side) != 1 or not fault.severed(fault.targets[0]):
+                return False
+            if death.member in fault.severed(death.by):
+                return False
+            cut_off |= side
+        return len(cut_off) == 1 and cut_off.isdisjoint({death.by, death.member, *self._relays})
+
+    def _bystanders(self, deaths: list[_Claim]) -> Anomaly:
+        details = [f"{d.member} by {d.by} at {seconds(d.time)}" for d in deaths]
+        text = (
+            f"{plural(len(deaths), 'time')} a running node was taken for dead by a node that was connected to it "
+            f"all the time, when only a third node had been cut off: {listing(details, 5)}"
+        )
+        data = {"times": len(deaths), "member": deaths[0].member, "by": deaths[0].by}
+        return Anomaly("false-positive", [], [d.event for d in deaths[:8]], text, data)
 
     def _hasty(self, claim: _Claim) -> Anomaly:
         text = (

@@ -39,6 +39,7 @@ _PROMISES = {
     "queue": "A queue delivers only what was enqueued, and no more often than allowed.",
     "raft-invariants": "Raft's safety: one leader per term, logs agree, committed entries are durable, "
     "and each request is executed once.",
+    "growth": "Snapshots keep the log and the memory of a node bounded.",
     "rest": "Members come to rest when nobody asks for anything.",
     "rw-register": "Transactions keep their isolation level.",
     "sessions": "A client sees its own writes, and never an older value than it has already seen.",

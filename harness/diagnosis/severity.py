@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 from checkers.result import Anomaly, Result
 
-_LATE = frozenset({"progress", "elections", "startup", "spreading", "catch-up", "rest"})
+_LATE = frozenset({"progress", "elections", "startup", "spreading", "catch-up", "rest", "growth"})
 """checkers whose anomalies say that something happened too late, or not at all"""
 
 _EXPLAINING = frozenset({"crdt", "membership"})

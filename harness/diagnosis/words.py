@@ -124,6 +124,8 @@ _MEANINGS: dict[str, str] = {
     "unproved": "an honest member believed a proposal that rests on votes which nobody gave",
     "framed": "an honest member accused another one without a proof",
     "forged": "a member believed something in the name of another that this one never said",
+    "unboundedlog": "a node took no snapshot, so its log grew without bound",
+    "unboundedmemory": "a node kept in memory what its snapshots no longer hold",
     "exception": "a node crashed on an exception in its protocol",
     "toomanyrounds": "members went on voting without a decision, though nothing disturbed them",
     "currenttermchange": "a leader changed the members before it had committed an entry of its own term",

@@ -50,6 +50,7 @@ def options_of(planned: Plan) -> dict[str, Any]:
         "settle_s": settle_s(planned) or max(min(SETTLE_S, spec.quiet), patience_s),
         "patience_s": patience_s,
         "standstill_s": _standstill_s(planned),
+        "relays": system.cuts(spec.node_names(), planned.config) if system is not None else (),
         "one_clock": planned.environment.one_clock(spec),
         **role_options(planned.roles),
         "asks_all": system is not None and system.answers(spec.nodes) > 1,
@@ -65,6 +66,8 @@ def options_of(planned: Plan) -> dict[str, Any]:
         # the run is reported regardless.
         **({"panics_max": SUPERVISED} if planned.adapter and planned.adapter.restart_s is not None else {}),
         **({"lease_s": system.lease_s(planned.config)} if system is not None and system.lease_s else {}),
+        **({"snapshot_entries": due(planned.config)} if system and (due := system.snapshot_entries) else {}),
+        **({"cache_bytes": system.cache_bytes(spec.nodes)} if system and system.cache_bytes else {}),
         **planned.workload.judging,
         **spec.options.get("checker", {}),
     }

@@ -372,7 +372,9 @@ class SimNode:
         if self._program.stepped is not None:
             self._program.stepped(self.name)
         if self._measured and self._world.time >= self._usage_due and self._core is not None:
-            sample = usage.usage(self._core, self._storage.log_bytes, self.sent_bytes)
+            sample = usage.usage(
+                self._core, self._storage.log_bytes, self.sent_bytes, self._storage.snapshots
+            )
             self._world.trace(self.name, usage.KIND, sample)
             self._usage_due = self._world.time + usage.pause_ns(sample, self._world.time - self._born)
 

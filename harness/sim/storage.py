@@ -88,6 +88,10 @@ class Storage:
     def log_bytes(self) -> int:
         return self._wal.size
 
+    @property
+    def snapshots(self) -> int:
+        return self._wal.snapshots
+
     def open(self, make_wal: MakeWal, records: Any) -> tuple[Any, ...]:
         """Open the write-ahead log and return its records. Raises WalCorruptError or OSError."""
         self._syncs = self._sync_ns = self._token = 0

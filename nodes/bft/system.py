@@ -12,6 +12,7 @@ from nodes.bft.config import BftConfig
 from nodes.bft.lies import LIES
 from nodes.bft.member import Member
 from nodes.bft.messages import BftMessage, BftRecord, command_bytes
+from nodes.bft.testimony import HEIGHTS
 from nodes.description import Roles, System, builder
 from nodes.kv import FIELDS
 
@@ -63,11 +64,14 @@ SYSTEM = System(
         "startup",
         "catch-up",
         "rest",
+        "growth",
     ),
     bugs=BUGS,
     tuned=config.tuned,
     small=config.small,
     timeouts_grow=True,
+    cache_bytes=lambda n: 4000 * HEIGHTS * n,  # the testimony, at several rounds for each height
+    snapshot_entries=lambda given: int(given.get("snapshot_heights", BftConfig().snapshot_heights)),
     serves=config.serves,
     recovery_s=config.recovery_s,
     # There is no leader, since the proposer rotates every round.

@@ -50,8 +50,9 @@ SYSTEM = System(
     ),
     tuned=config.tuned,
     recovery_s=config.recovery_s,
+    cache_bytes=lambda n: 1_000_000 + 1000 * n,
     standstill_s=config.standstill_s,
-    monitors=("membership", "spreading", "startup", "catch-up", "rest", "tombstones"),
+    monitors=("membership", "spreading", "startup", "catch-up", "rest", "growth", "tombstones"),
     roles=Roles(leader=None, epoch="incarnation", names=()),
     gauges={
         name: ("status", name)

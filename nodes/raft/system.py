@@ -29,6 +29,7 @@ SYSTEM = System(
         "startup",
         "catch-up",
         "rest",
+        "growth",
     ),
     # The "membership" checker expects failure detection, but Raft only reports the configured members.
     unpromised=("membership",),
@@ -38,6 +39,8 @@ SYSTEM = System(
     drift_ppm=config.drift_ppm,
     hand_over=TRANSFER,
     recovery_s=config.recovery_s,
+    cache_bytes=lambda _: 1_000_000,
+    snapshot_entries=lambda given: int(given.get("log_entries_max", RaftConfig().log_entries_max)),
     lease_s=config.lease_s,
     membership=Membership(),
     gauges={**GAUGES, "voters": ("members", "voters"), "learners": ("members", "learners")},

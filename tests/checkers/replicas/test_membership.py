@@ -168,3 +168,25 @@ def test_what_is_out_of_date_is_believed_after_a_restart_only() -> None:
     latest = told("n0", "n2", "alive", 4, 6000)
     assert found(newer, older, latest) == ["older-incarnation"]
     assert found(newer, ("n0", "started", {}, 4000), older, latest) == []
+
+
+@pytest.mark.parametrize(
+    ("cut_off", "by", "more", "options", "expected"),
+    [
+        ("n0", "n1", None, {}, ["false-positive"]),
+        ("n0", "n0", None, {}, []),
+        ("n2", "n1", None, {}, []),
+        ("n0", "n1", "link", {}, []),
+        ("n0", "n1", None, {"relays": ["n0"]}, []),
+        ("n0", "n1", None, {"false_positives_max": 1}, []),
+    ],
+)
+def test_connected_members_do_not_give_up_one_another_on_the_word_of_one_that_was_cut_off(
+    cut_off: str, by: str, more: str | None, options: dict[str, Any], expected: list[str]
+) -> None:
+    history = ops(("partition", [cut_off], 1000, 9000), *([(more, ["n0"], 2000, 3000)] if more else []))
+    history[0].value["detail"] = {"groups": [[cut_off], sorted({"n0", "n1", "n2"} - {cut_off})]}
+    claims = [told("n0", "n2", "suspect", 1, 2000), told("n0", "n2", "dead", 1, 6000)]
+    claims += [told(by, "n2", "dead", 1, 9100, "n0")]
+    claims += [told(node, "n2", "alive", 2, 9500) for node in ("n0", "n1")]
+    assert found(*claims, history=history, **options) == expected

@@ -1,0 +1,158 @@
+"""Do a node's log and memory stay bounded while it works? ("growth")
+
+The checker reads the ``usage`` and ``apply`` trace events (docs/formats.md). A state may grow as it likes: both rules
+compare a node with its own snapshots.
+
+| anomaly | what was seen |
+|---|---|
+| unbounded-log | a node applied several times ``snapshot_entries`` entries and took no snapshot |
+| unbounded-memory | from snapshot to snapshot a node's memory kept growing, beyond its log and ``cache_bytes`` |
+
+The first rule does not apply while a fault acts on the node's disk or resources, which may delay a snapshot at will.
+The second does not apply under any fault, because nodes keep data for peers that lag.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Mapping
+from itertools import groupby, pairwise
+from operator import attrgetter
+from typing import Any, NamedTuple
+
+from checkers.history import Op
+from checkers.record import TraceEvent
+from checkers.result import NOT_CHECKED, Anomaly, Result
+from checkers.stepwise import KEPT_MAX, SECOND, Disturbances, Stepwise, names, number, span
+from checkers.words import seconds
+
+INTERVALS, ENTRIES_SLACK = 4, 32
+"""a snapshot is overdue after this many intervals and entries more"""
+LOG_FACTOR = 4
+"""...provided that the log has grown by this factor, since a protocol may wait until a snapshot pays off"""
+COPIES = 8
+"""how many times its largest log a node may hold in memory: the state, snapshots of it, and entries"""
+RISES = 5
+"""memory above its allowance must rise this many times in a row, with a snapshot between any two samples"""
+SLOWING = frozenset({"disk", "resource"})
+
+
+class _Sample(NamedTuple):
+    """A ``usage`` event, with the index that the node had applied by then."""
+
+    time: int
+    event: int
+    applied: int
+    snapshots: int
+    log: int
+    memory: int
+
+
+class Growth(Stepwise):
+    """Finds nodes whose log or memory grows without bound.
+
+    Options: ``snapshot_entries``: the applied entries after which a snapshot is due; if absent, no log is checked.
+    ``cache_bytes``: the most that a node keeps in memory and never stores; if absent, no memory is checked.
+    ``patience_s`` (1 at least): how long an overdue snapshot may take. ``byzantine``: nodes that are not checked.
+    """
+
+    name = "growth"
+    anomalies = ("unbounded-log", "unbounded-memory")
+
+    def __init__(self, options: Mapping[str, Any] | None = None) -> None:
+        super().__init__(options)
+        self._interval = int(number(self.options, "snapshot_entries", 0))
+        self._patience = max(SECOND, int(number(self.options, "patience_s", 0) * SECOND))
+        self._caches = number(self.options, "cache_bytes", math.inf)
+        self._liars = frozenset(names(self.options, "byzantine"))
+        self._nemesis = Disturbances()
+        self._applied: dict[str, Any] = {}
+        self._lives: dict[str, list[list[_Sample]]] = {}
+        """node -> the samples of each of its processes"""
+        self._is_empty = True
+
+    def observe(self, op: Op) -> None:
+        self._is_empty = False
+        self._nemesis.observe(op)
+
+    def observe_trace(self, event: TraceEvent) -> None:
+        kind = event.kind
+        if kind == "apply":
+            self._applied[event.node] = event.data.get("index")
+        elif kind == "usage" and event.node not in self._liars:
+            self._sample(event)
+        elif kind in ("started", "killed", "power_lost", "panic"):
+            self._applied.pop(event.node, None)
+            self._lives.setdefault(event.node, []).append([])
+
+    def _sample(self, event: TraceEvent) -> None:
+        data, applied = event.data, self._applied.get(event.node)
+        if type(data.get("snapshots")) is int:  # earlier releases did not count them
+            sizes = (data["snapshots"], data.get("log_bytes") or 0, data.get("data_bytes") or 0)
+            sample = _Sample(event.time, event.index, applied if type(applied) is int else 0, *sizes)
+            self._lives.setdefault(event.node, [[]])[-1].append(sample)
+
+    def violated(self) -> bool:
+        """Return False: this checker judges only at the end, because faults may be recorded with a delay."""
+        return False
+
+    def result(self) -> Result:
+        if self._is_empty and not self._lives:
+            return Result("unknown", self.name, why="there is neither a history nor a trace")
+        found: list[Anomaly] = []
+        snapshots = 0
+        for node, lives in sorted(self._lives.items()):
+            snapshots += sum(life[-1].snapshots - life[0].snapshots for life in lives if life)
+            for rule in (self._logs, self._leaks):
+                found += [anomaly for life in lives for anomaly in rule(node, life)][:1]
+        if found or snapshots:
+            return self._verdict({"snapshots": snapshots}, "", found[:KEPT_MAX])
+        why = "not checked: the usage samples show no snapshot, and none that was overdue"
+        return Result("valid", self.name, why=why, reason=NOT_CHECKED)
+
+    def _logs(self, node: str, life: list[_Sample]) -> Iterator[Anomaly]:
+        """Yield an anomaly for each stretch in which a snapshot stayed overdue."""
+        most = INTERVALS * self._interval + ENTRIES_SLACK
+        for _, group in groupby(life if self._interval else (), attrgetter("snapshots")):
+            stretch = list(group)
+            first, last = stretch[0], stretch[-1]
+            due = next(
+                (s for s in stretch if s.applied - first.applied > most and s.log > LOG_FACTOR * first.log),
+                last,
+            )
+            if last.time - max(due.time, self._slowed_until(node, last.time)) < self._patience:
+                continue
+            entries = last.applied - first.applied
+            text = (
+                f"{node} applied {entries:,} entries from {seconds(first.time)} to {seconds(last.time)} and took no "
+                f"snapshot, though one is due every {self._interval:,}. Its log grew from {first.log:,} to "
+                f"{last.log:,} bytes, and its memory from {first.memory:,} to {last.memory:,}"
+            )
+            data = {"node": node, "applied": entries, "bytes": last.log - first.log}
+            yield Anomaly("unbounded-log", [], [first.event, last.event], text, data)
+
+    def _slowed_until(self, node: str, end: int) -> int:
+        """Return when the last fault ended that slowed the node before ``end``; 0 if there was none."""
+        faults = (f for f in self._nemesis.faults() if f.family in SLOWING and node in f.targets)
+        return max((span(fault, end)[1] for fault in faults if fault.since <= end), default=0)
+
+    def _leaks(self, node: str, life: list[_Sample]) -> Iterator[Anomaly]:
+        """Yield an anomaly if memory outgrew what the log and the caches account for, and still rose at the end."""
+        allowed = COPIES * max((sample.log for sample in life), default=0) + self._caches
+        lows = [min(group, key=attrgetter("memory")) for _, group in groupby(life, attrgetter("snapshots"))]
+        last = lows[-RISES - 2 : -1]  # the final stretch may be idle, and need not rise
+        if (
+            len(last) > RISES
+            and last[0].memory > allowed
+            and all(a.memory < b.memory for a, b in pairwise(last))
+        ):
+            first, end = last[0], last[-1]
+            if any(start <= end.time and first.time <= stop for start, stop in self._nemesis.spans(end.time)):
+                return
+            text = (
+                f"the memory of {node} grew from {first.memory:,} to {end.memory:,} bytes between "
+                f"{seconds(first.time)} and {seconds(end.time)}, over {end.snapshots - first.snapshots:,} snapshots, "
+                f"while its log with the snapshot had only {end.log:,} bytes"
+            )
+            data = {"node": node, "bytes": end.memory - first.memory}
+            yield Anomaly("unbounded-memory", [], [first.event, end.event], text, data)
