@@ -15,7 +15,9 @@ from typing import Any, NamedTuple, TypeVar
 import msgspec
 
 from fleet.notes import SYSTEM as NOTES
+from fleet.requests import TYPES
 from fleet.system import SYSTEM as BOARD
+from nodes import kv
 from nodes.bft.config import BftConfig
 from nodes.bft.member import Member as Validator
 from nodes.description import System
@@ -208,10 +210,20 @@ FIELDS = {
     "key": "k", "value": 1, "from": 1, "to": "k", "amount": 1, "element": 1, "delta": 1, "message": 1, "msg": 1,
     "echo": 1, "txn": [["append", "k", 1], ["r", "k", None]], "offsets": {"k": 0}, "keys": ["k"], "crdt": "or-set",
     "create_if_not_exists": True, "member": "n1", "by": "n2", "address": "h:1", "name": "t", "holder": "h",
-    "lease_ms": 1, "token": 1, "revision": 0, "wait_ms": 1, "after": ["t"], "result": 1, "limit": 1, "if_revision": 0,
-    "offset_ns": 0, "rate_ppm": 0, "topology": {},
+    "lease_ms": 1, "token": 1, "revision": 0, "wait_ms": 1, "after": [], "result": 1, "limit": 1, "if_revision": 0,
+    "offset_ns": 0, "rate_ppm": 0, "prefix": "", "what": "", "again": True, "state": "ready",
 }  # fmt: skip
 """the fields of all requests, each with a plausible value"""
+USUAL = {
+    **kv.FIELDS,
+    "read": ("key", "crdt"),
+    "add": ("element", "key"),
+    "splitbrain_clock": ("offset_ns", "rate_ppm"),
+    **dict.fromkeys(
+        ("add_member", "remove_member", "replace_member", "force_leave"), ("member", "by", "address")
+    ),
+}
+"""type of a request -> the fields that it usually has"""
 VALUES = (
     *(None, True, 0, -1, 0.5, 1e308, (1 << 63) - 1, 1 << 63, (1 << 64) - 1, 1 << 64, -(1 << 63)),
     *(
@@ -258,17 +270,21 @@ class Member:
 
 
 def request_line(given: Input, system: System, msg_id: int) -> bytes:
-    """Take either any bytes, or a request of the system with some of its fields, of which some are odd."""
-    count = given.number() % 8
-    if count == 7:
+    """Take either any bytes, or a request of the system in which some fields are missing, added or odd."""
+    changes = given.number() % 4
+    if changes == 3:
         return given.piece() + b"\n"
-    body = {
-        "type": given.choice((*sorted(system.requests), "splitbrain_clock", "splitbrain_lie")),
-        "msg_id": msg_id,
-    }
-    for _ in range(count):
-        name = given.choice(tuple(FIELDS))
-        body[name] = given.choice(VALUES) if given.number() % 2 else FIELDS[name]
+    kind = given.choice((*sorted(system.requests), "splitbrain_clock"))
+    of_board = system.name in (BOARD.name, NOTES.name) and kind in TYPES
+    usual = TYPES[kind].__struct_fields__ if of_board else USUAL.get(kind, ())
+    body = {"type": kind, "msg_id": msg_id, **{name: FIELDS[name] for name in usual}}
+    if of_board and kind in ("list", "tasks"):
+        body["after"] = "t"
+    for _ in range(changes):
+        name = given.choice((*usual * 20, *FIELDS))
+        body[name] = given.choice((*VALUES, FIELDS[name], msgspec.UNSET))
+        if body[name] is msgspec.UNSET:
+            del body[name]
     return msgspec.json.encode({"src": given.choice(CLIENTS), "dest": "n0", "body": body}) + b"\n"
 
 
@@ -403,7 +419,7 @@ TARGETS = {
     "requests": Target(
         requests,
         tuple(
-            bytes([n, 7]) + piece(LINE) + bytes([2, kind, 0, 0, 1, 0, 0])
+            bytes([n, 0, kind, 0, 1, kind, kind, 3 * kind, 1]) + (b"" if kind % 4 else b"\3" + piece(LINE))
             for n, system in enumerate(SYSTEMS)
             for kind in range(len(system.requests))
         ),
