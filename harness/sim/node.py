@@ -392,8 +392,9 @@ class SimNode:
     # --- effects ------------------------------------------------------------------------------------------
 
     def _perform_all(self, effects: Iterable[Any]) -> None:
-        perform, rest = self._perform, iter(effects)
+        perform = self._perform
         try:
+            rest = iter(effects)  # a core may have returned None
             for effect in rest:
                 perform[type(effect)](effect)
         except (Exception, Crash) as e:  # noqa: BLE001
