@@ -1,9 +1,10 @@
-"""Shared by all tests: in continuous integration only tests marked ``external`` may be skipped."""
+"""Shared by all tests: plugins, scheduling, Hypothesis, and the count of tests marked ``external``."""
 
 from __future__ import annotations
 
+import gc
 import os
-from collections.abc import Iterator
+from collections import Counter
 from typing import Any
 
 import pytest
@@ -13,37 +14,49 @@ from tests.command_line import call
 
 __all__ = ["call"]
 
+pytest_plugins = ["tests.needs.plugin"]
+
 # a busy machine is no defect, so Hypothesis sets no deadline
 settings.register_profile("house", deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("house")
 
-STRICT = os.environ.get("SPLITBRAIN_NO_SKIPS") == "1"
+
+SLOW_FIRST = ("tests/docs/", "tests/harness/live/", "tests/harness/", "tests/fleet/", "tests/nodes/", "")
+"""Directories with long tests start first, so that no worker is left alone with one at the end."""
 
 
-@pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_makereport(item: pytest.Item) -> Iterator[None]:
-    """Turn a skip without that mark into a failure if ``SPLITBRAIN_NO_SKIPS=1``: something is not installed."""
-    outcome: Any = yield
-    report: pytest.TestReport = outcome.get_result()
-    external = item.get_closest_marker("external") is not None
-    if external:
-        report.user_properties.append(("external", item.nodeid))
-    if STRICT and report.skipped and not external and not hasattr(report, "wasxfail"):
-        reason = report.longrepr[2] if isinstance(report.longrepr, tuple) else report.longrepr
-        report.outcome = "failed"
-        report.longrepr = f"{item.nodeid}: nothing may be skipped here: {reason}"
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_auto_num_workers() -> int:
+    """Use more workers than cores, because tests of real clusters mostly wait."""
+    cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+    return cores + 2
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection():
+    """Keep the garbage collector away from the collected tests, which it would otherwise scan again and again."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    items.sort(key=lambda item: [item.nodeid.startswith(directory) for directory in SLOW_FIRST].index(True))
 
 
 def pytest_terminal_summary(terminalreporter: Any) -> None:
-    """List the tests that need other people's programs or files, with their results."""
-    rows = sorted(
-        f"{status}: {report.nodeid}"
+    """Count the tests that need third-party programs or files, by file and result."""
+    counts = Counter(
+        (status, report.nodeid.partition("::")[0])
         for status in ("passed", "failed", "skipped")
         for report in terminalreporter.stats.get(status, [])
-        if any(name == "external" for name, _ in getattr(report, "user_properties", []))
-        and (report.when == "call" or status == "skipped")
+        if "external" in getattr(report, "keywords", ())
     )
-    if rows:
-        terminalreporter.write_line(f"external tests: {len(rows)}")
-        for row in rows:
-            terminalreporter.write_line(f"  {row}")
+    if counts:
+        terminalreporter.write_line(f"external tests: {counts.total()}")
+        for (status, path), count in sorted(counts.items()):
+            terminalreporter.write_line(f"  {count} {status}: {path}")

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 import re
-import shutil
 import signal
 import socket
 import subprocess
@@ -246,10 +245,9 @@ def test_bad_usage_is_one_line(arguments: list[str], expected: str) -> None:
     assert expected in done.stderr
 
 
+@pytest.mark.needs("strace")
 def test_the_disk_is_synced_between_the_write_and_the_answer(tmp_path: Path) -> None:
     """Under strace: write of the log, fdatasync begun and finished, answer; and rename, fsync of the directory."""
-    if shutil.which("strace") is None:
-        pytest.skip("strace is not installed")
     calls = tmp_path / "calls"
     what = "trace=write,pwrite64,fdatasync,fsync,rename,renameat,renameat2"
     node = Node(

@@ -26,6 +26,7 @@ from harness.live.faults import sleep_fix
 from nodes.clock import moment
 
 PLACES = ("/usr/lib", "/usr/lib64", "/usr/local/lib", "/opt/homebrew/lib")
+VARIABLE = "SPLITBRAIN_LIBFAKETIME"
 MISSING = "libfaketime is not installed"
 HEAD_BYTES = 1 << 16
 STEP_S = 0.02
@@ -44,7 +45,9 @@ are read one after the other"""
 
 
 def library() -> str | None:
-    """Find libfaketime; None if it is in none of the usual places."""
+    """Find libfaketime: where ``VARIABLE`` says if that is set, else in the usual places. None if it is not there."""
+    if named := os.environ.get(VARIABLE):
+        return str(Path(named).absolute()) if Path(named).is_file() else None
     found = [
         path
         for place in PLACES
@@ -86,15 +89,15 @@ def refusal(binary: str) -> str:
 
 def _python_refusal() -> str:
     """Return an error message if libfaketime would break Python's ``time.sleep`` on this machine, or else ""."""
-    if _breaks_sleep() and not sleep_fix.compiled():
+    if _breaks_sleep(library()) and not sleep_fix.compiled():
         return "this libfaketime makes Python's time.sleep fail; install a C compiler (cc), or a later libfaketime"
     return ""
 
 
 @cache
-def _breaks_sleep() -> bool:
-    """Return whether the installed libfaketime makes sleep calls fail, as version 0.9.10 does."""
-    variables = {**os.environ, "LD_PRELOAD": preload(library()), "FAKETIME": "+0", "DONT_FAKE_MONOTONIC": "1"}
+def _breaks_sleep(path: str | None) -> bool:
+    """Return whether this libfaketime makes sleep calls fail, as version 0.9.10 does."""
+    variables = {**os.environ, "LD_PRELOAD": preload(path), "FAKETIME": "+0", "DONT_FAKE_MONOTONIC": "1"}
     command = [sys.executable, "-I", "-S", "-c", "import time; time.sleep(0.001)"]
     return subprocess.run(command, env=variables, capture_output=True, check=False).returncode != 0
 
@@ -119,7 +122,11 @@ class FakeClock:
         self._lock = threading.Lock()
         folder.mkdir(parents=True, exist_ok=True)
         self._write(0)
-        self._fix = (folder / sleep_fix.NAME).absolute() if _breaks_sleep() and sleep_fix.compiled() else None
+        self._fix = (
+            (folder / sleep_fix.NAME).absolute()
+            if _breaks_sleep(library()) and sleep_fix.compiled()
+            else None
+        )
         if self._fix is not None and not self._fix.exists():
             self._fix.write_bytes(sleep_fix.compiled())
 

@@ -133,23 +133,28 @@ def test_mutations(call: Call, monkeypatch: pytest.MonkeyPatch, part: int) -> No
 
 
 NEEDS = {
-    "nats": "nats-server",
-    "redis": "redis-server",
-    "power-loss": "redis-server",
-    "etcd": "etcd",
-    "zookeeper": "zookeeper",
+    "etcd": [pytest.mark.needs("etcd", "tun")],
+    "fleet-tasks": [pytest.mark.needs("docker")],
+    "nats": [pytest.mark.nightly, pytest.mark.needs("nats", "tun", "fuse")],
+    "power-loss": [pytest.mark.needs("etcd", "redis", "tun", "fuse")],
+    "pysyncobj": [pytest.mark.needs("tun", "faketime")],
+    "redis": [pytest.mark.needs("redis", "tun", "faketime")],
+    "zookeeper": [pytest.mark.nightly, pytest.mark.needs("zookeeper", "tun")],
 }
 
 
-@pytest.mark.parametrize("path", CAMPAIGNS, ids=lambda path: path.stem)
+def test_a_campaign_names_the_program_that_it_lacks(call: Call) -> None:
+    refused(call("run", "redis"), "redis.yaml", "redis-server")
+
+
+@pytest.mark.parametrize(
+    "path", [pytest.param(path, id=path.stem, marks=NEEDS.get(path.stem, ())) for path in CAMPAIGNS]
+)
 def test_campaigns_as_they_are(call: Call, monkeypatch: pytest.MonkeyPatch, path: Path) -> None:
     monkeypatch.setenv("SPLITBRAIN_PYSYNCOBJ", sys.executable)  # a campaign that asks for it is not run here
     monkeypatch.setattr(Conductor, "run", lambda self, jobs: self._write("finished"))  # noqa: ARG005
     monkeypatch.setattr(run_command, "_report", lambda folder: folder)
     called = call("run", str(path))
-    if called.code == 254:  # other people's programs, which not every machine has
-        refused(called, path.name, NEEDS[path.stem])
-        return
     assert called.code == 255, called.err
     assert "NOT MET" in called.out
     assert not called.err

@@ -1,7 +1,7 @@
 """A container engine on "another machine" for tests, made of namespaces of this one.
 
 It has its own network, processes, host name, monotonic clock, ``/tmp`` and ``/run``. In it run an engine, which
-accepts only TLS with client certificates, and an sshd. Needs root.
+accepts only TLS with client certificates, and an sshd. Needs ``dockerd``, ``sshd`` and ``openssl``.
 """
 
 from __future__ import annotations
@@ -16,12 +16,12 @@ from pathlib import Path
 
 import docker
 import docker.errors
-import pytest
 
 from harness.live.containers.context import Certificates
 from harness.live.containers.image import BASE
 from tests.harness.live.rented import run
-from tests.harness.live.sshd import SSHD
+from tests.harness.live.sshd import sshd_command
+from tests.needs.machine import SYSTEM_PATH
 
 AHEAD_S = 100_000
 """how far its monotonic clock is ahead of this machine's"""
@@ -46,24 +46,10 @@ wait
 """
 
 
-def missing() -> str:
-    """Return why no such machine can be made here; empty if it can."""
-    if os.geteuid() != 0:
-        return "not root: no namespaces"
-    for program in ("docker", "dockerd", "ip", "iptables", "openssl", "setpriv", "ssh", "unshare", SSHD):
-        if shutil.which(program) is None:
-            return f"no {program} on this machine"
-    if not Path("/proc/self/ns/time").exists():
-        return "this kernel has no namespaces of time"
-    return ""
-
-
 class Elsewhere:
     """The other machine. In ``folder``, ``certificates/`` fits DOCKER_CERT_PATH; ``bin/ssh`` knows key and host."""
 
     def __init__(self, folder: Path) -> None:
-        if missing():
-            pytest.skip(missing())
         self.folder = folder
         number = os.getpid()
         self.prefix = f"100.{64 + number % 64}.{number // 64 % 256}"
@@ -123,7 +109,9 @@ class Elsewhere:
             "address": self.address,
             "folder": str(self.folder),
             "port": str(PORT),
-            "sshd": SSHD,
+            "sshd": os.path.realpath(sshd_command()[0]),
+            # the test's own PATH leads to a directory that this machine does not have
+            "PATH": f"{Path(str(shutil.which('dockerd'))).resolve().parent}:{SYSTEM_PATH}:/usr/bin:/bin",
         }
         spaces = ["--mount", "--net", "--pid", "--uts", "--time", "--fork", "--kill-child", "--mount-proc"]
         with (self.folder / "machine.log").open("ab") as log:

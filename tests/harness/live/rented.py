@@ -1,14 +1,13 @@
 """Hosts for tests: network namespaces of this machine, each with its own address, sshd and packet filter.
 
 Another namespace is the switch between them, so this machine's packet filters see none of their traffic. They share
-this machine's processes and files, but each has its own folder. Needs root, ``ip`` and sshd.
+this machine's processes and files, but each has its own folder. Needs ``namespaces`` and ``sshd``.
 """
 
 from __future__ import annotations
 
 import os
 import re
-import shutil
 import signal
 import subprocess
 import time
@@ -16,10 +15,9 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
-import pytest
 import yaml
 
-from tests.harness.live.sshd import SSHD
+from tests.harness.live.sshd import sshd_command
 
 NETMASK = 24
 PORT = 22
@@ -29,16 +27,6 @@ def run(*command: object, check: bool = True) -> str:
     done = subprocess.run([str(c) for c in command], check=False, capture_output=True, text=True)
     assert not check or done.returncode == 0, f"{command}: {done.stderr or done.stdout}"
     return done.stdout
-
-
-def missing() -> str:
-    """Return why no such hosts can be made here; empty if they can."""
-    if os.geteuid() != 0:
-        return "not root: no network namespaces"
-    for program in ("ip", "iptables", "ssh-keygen", SSHD):
-        if shutil.which(program) is None:
-            return f"no {program} on this machine"
-    return ""
 
 
 def sweep() -> None:
@@ -56,8 +44,6 @@ class Hosts:
     """``count`` hosts. ``folder`` has keys, known_hosts, hosts.yaml, and a folder for each host."""
 
     def __init__(self, folder: Path, count: int) -> None:
-        if missing():
-            pytest.skip(missing())
         sweep()
         self.folder = folder
         self.mark = f"sbt{os.getpid()}"
@@ -72,7 +58,6 @@ class Hosts:
         public = " ".join((folder / "host_key.pub").read_text().split()[:2])
         self.known_hosts.write_text("".join(f"{self.address(i)} {public}\n" for i in range(count)))
         self.daemons: dict[int, subprocess.Popen[bytes]] = {}
-        Path("/run/sshd").mkdir(exist_ok=True)
         run("ip", "netns", "add", self.switch)
         run("ip", "-n", self.switch, "link", "add", "br0", "type", "bridge")
         run("ip", "-n", self.switch, "link", "set", "br0", "up")
@@ -134,7 +119,16 @@ class Hosts:
 
     def boot(self, i: int) -> None:
         """Start the host's sshd."""
-        command = ["ip", "netns", "exec", self.space(i), SSHD, "-D", "-f", self.folder / f"config{i}"]
+        command = [
+            "ip",
+            "netns",
+            "exec",
+            self.space(i),
+            *sshd_command(),
+            "-D",
+            "-f",
+            self.folder / f"config{i}",
+        ]
         self.daemons[i] = subprocess.Popen(
             [*command, "-E", self.folder / f"sshd{i}.log"], stdin=subprocess.DEVNULL, start_new_session=True
         )

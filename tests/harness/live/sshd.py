@@ -12,7 +12,14 @@ from pathlib import Path
 
 from harness.live.ports import free_ports
 
-SSHD = shutil.which("sshd") or "/usr/sbin/sshd"
+
+def sshd_command() -> list[str]:
+    """Return the command that starts an sshd whose sessions see the same programs as the test."""
+    program = shutil.which("sshd")
+    assert program, "the test does not declare sshd"
+    if os.geteuid() == 0:
+        Path("/run/sshd").mkdir(exist_ok=True)
+    return [program, "-o", f"SetEnv=PATH={os.environ['PATH']}"]
 
 
 class Sshd:
@@ -38,9 +45,8 @@ class Sshd:
         self._process: subprocess.Popen[bytes] | None = None
 
     def start(self) -> None:
-        Path("/run/sshd").mkdir(exist_ok=True)
         self._process = subprocess.Popen(
-            [SSHD, "-D", "-f", self.folder / "config", "-E", self.folder / "log"],
+            [*sshd_command(), "-D", "-f", self.folder / "config", "-E", self.folder / "log"],
             stdin=subprocess.DEVNULL,
             start_new_session=True,
         )

@@ -17,7 +17,7 @@ from tests.harness.live.engines import held_engine
 from tests.harness.live.played import bites, fault, proved
 from tests.harness.live.sshd_containers import Boxes
 
-pytestmark = pytest.mark.nightly
+pytestmark = [pytest.mark.nightly, pytest.mark.needs("docker", "apt", "ssh")]
 
 ENVIRONMENTS = ("sim", "process", "docker", "ssh")
 FAULTS = [

@@ -21,7 +21,7 @@ pytestmark = pytest.mark.nightly
 OWN = f"{LABEL}={owner()}"
 
 
-@pytest.fixture(scope="module", params=["tcp", "docker"])
+@pytest.fixture(scope="module", params=["tcp", pytest.param("docker", marks=pytest.mark.needs("docker"))])
 def env(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     if request.param == "tcp":
         yield "tcp"

@@ -33,10 +33,14 @@ PLACES: dict[str, dict[str, Any]] = {
     "docker": {"env": "docker"},
     "ssh": {"env": "ssh"},
 }
+NEEDS = {"docker": ["docker"], "ssh": ["namespaces", "sshd"]}
 YEAR_NS = 365 * 86_400 * SECOND
 
 
-@pytest.fixture(scope="module", params=PLACES)
+@pytest.fixture(
+    scope="module",
+    params=[pytest.param(name, marks=pytest.mark.needs(*NEEDS.get(name, []))) for name in PLACES],
+)
 def place(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[dict[str, Any]]:

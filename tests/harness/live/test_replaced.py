@@ -15,6 +15,7 @@ GAP_MS_MAX = 5000
 
 
 @pytest.mark.nightly
+@pytest.mark.needs("docker")
 def test_five_containers_give_way_to_five_others_and_nothing_is_lost(
     tmp_path: Path, tmp_path_factory: pytest.TempPathFactory
 ) -> None:

@@ -8,7 +8,6 @@ import fcntl
 import json
 import os
 import select
-import shutil
 import subprocess
 import sys
 import tempfile
@@ -16,7 +15,6 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-NAMES = ("chromium", "chromium-browser", "google-chrome", "google-chrome-stable", "chrome")
 FLAGS = (
     "--headless=new",
     "--no-sandbox",
@@ -28,12 +26,7 @@ FLAGS = (
     "--remote-debugging-pipe",
 )
 PATIENCE_S = 120
-BECOME = "import os, sys; a = sys.argv; os.dup2(int(a[1]), 3); os.dup2(int(a[2]), 4); os.execv(a[3], a[3:])"
-
-
-def find() -> str | None:
-    """Return the path of a Chromium on this machine, or None."""
-    return next((path for name in NAMES if (path := shutil.which(name))), None)
+BECOME = "import os, sys; a = sys.argv; os.dup2(int(a[1]), 3); os.dup2(int(a[2]), 4); os.execvp(a[3], a[3:])"
 
 
 class Page:
@@ -163,7 +156,7 @@ class Page:
 
 
 @contextlib.contextmanager
-def browser(path: str) -> Iterator[Page]:
+def browser() -> Iterator[Page]:
     """Run a browser with its own profile, and end all its processes afterwards."""
     to_read, to_write = os.pipe()
     from_read, from_write = os.pipe()
@@ -171,7 +164,15 @@ def browser(path: str) -> Iterator[Page]:
     inner = [fcntl.fcntl(fd, fcntl.F_DUPFD, 10) for fd in (to_read, from_write)]
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as profile:
         child = subprocess.Popen(
-            [sys.executable, "-c", BECOME, *map(str, inner), path, *FLAGS, f"--user-data-dir={profile}"],
+            [
+                sys.executable,
+                "-c",
+                BECOME,
+                *map(str, inner),
+                "chromium",
+                *FLAGS,
+                f"--user-data-dir={profile}",
+            ],
             stdin=subprocess.DEVNULL,
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,

@@ -16,13 +16,12 @@ from tests.harness.report import chromium, synthetic
 SECOND = 1_000_000_000
 DASH = "\u2013"
 
+pytestmark = pytest.mark.needs("chromium")
+
 
 @pytest.fixture(scope="module")
 def page():
-    path = chromium.find()
-    if path is None:
-        pytest.skip("no Chromium on this machine: the pages are not tried in a browser")
-    with chromium.browser(path) as found:
+    with chromium.browser() as found:
         yield found
 
 

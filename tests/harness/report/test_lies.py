@@ -56,11 +56,9 @@ def test_a_forgotten_lock_is_shown_in_both_rounds(tmp_path):
     assert "forgets that it is bound" in text
 
 
+@pytest.mark.needs("chromium")
 def test_names_from_outside_stay_text(tmp_path):
-    found = chromium.find()
-    if found is None:
-        pytest.skip("no Chromium on this machine: the page is not tried in a browser")
-    with chromium.browser(found) as browser:
+    with chromium.browser() as browser:
         browser.open(page(tmp_path, fork(synthetic.HOSTILE)))
         assert browser.eval("document.title") == "Valid: h"
         assert synthetic.HOSTILE in browser.eval("document.querySelector('#lies').textContent")

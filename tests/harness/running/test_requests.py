@@ -9,6 +9,7 @@ import pytest
 from harness.planning.plan import make_plan
 from harness.planning.spec import SECOND, RunSpec
 from harness.running import requests
+from harness.systems.redis import Redis
 from workloads.port import CallError
 
 
@@ -28,9 +29,10 @@ class Clock:
     ("system", "recovery_s", "patience_s"), [("raft", 20.0, 10), ("redis", 20.0, 120), ("redis", None, 10)]
 )
 def test_final_reads_last_until_a_dead_system_can_be_told(
-    system: str, recovery_s: float | None, patience_s: int
+    monkeypatch: pytest.MonkeyPatch, system: str, recovery_s: float | None, patience_s: int
 ) -> None:
     """Foreign systems get requests soon after the last heal, and may take a while to serve again."""
+    monkeypatch.setattr(Redis, "programs", ())  # the run is only planned
     env = "sim" if system == "raft" else "process"
     planned = make_plan(RunSpec(system=system, env=env, nodes=3, recovery_s=recovery_s, nemesis=["kill"]))
     reads = requests.final(planned, Clock())

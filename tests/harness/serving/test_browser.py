@@ -12,13 +12,12 @@ from harness.serving.server import Server
 from tests.harness.comparing.made import campaign, run
 from tests.harness.report import chromium, synthetic
 
+pytestmark = pytest.mark.needs("chromium")
+
 
 @pytest.fixture(scope="module")
 def page():
-    path = chromium.find()
-    if path is None:
-        pytest.skip("no Chromium on this machine: the pages are not tried in a browser")
-    with chromium.browser(path) as found:
+    with chromium.browser() as found:
         yield found
 
 

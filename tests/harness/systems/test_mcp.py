@@ -18,7 +18,7 @@ from harness.errors import UsageError
 from harness.systems import mcp, mcp_host
 from harness.systems.port import RefusedError
 from tests.docs import pages
-from tests.harness.live.third_party.test_systems import needs, result, run
+from tests.harness.live.third_party.test_systems import result, run
 from tests.harness.systems.test_user_file import of
 
 SERVER = f"exec {sys.executable} {Path(__file__).with_name('mcp_server.py')}"
@@ -35,8 +35,8 @@ def invoke(op, call):
 
 
 @pytest.mark.nightly
+@pytest.mark.needs("namespaces")
 def test_a_sound_server_keeps_its_notes_when_all_of_them_are_killed(tmp_path: Path) -> None:
-    needs()
     (tmp_path / "notes.py").write_text(NOTES)
     outcome = run(
         tmp_path / "run",
@@ -52,8 +52,8 @@ def test_a_sound_server_keeps_its_notes_when_all_of_them_are_killed(tmp_path: Pa
     assert result(outcome, "set-full").coverage["stable"] > 20
 
 
+@pytest.mark.needs("namespaces")
 def test_a_server_that_does_not_start_ends_the_run_with_its_last_words(tmp_path: Path) -> None:
-    needs()
     (tmp_path / "notes.py").write_text('server = "echo no such note >&2; exit 3"\ndef invoke(op, call): pass')
     with pytest.raises(Exception, match="no such note"):
         run(tmp_path / "run", system=str(tmp_path / "notes.py"), nodes=1)
@@ -121,10 +121,14 @@ def test_what_a_tool_answers_and_what_it_raises(tmp_path: Path) -> None:
 @pytest.mark.external
 @pytest.mark.nightly
 @pytest.mark.parametrize(
-    ("program", "file"), [("mcp-server-memory", "memory.py"), ("claude-flow", "claude_flow.py")]
+    "file",
+    [
+        pytest.param("memory.py", marks=pytest.mark.needs("mcp-server-memory")),
+        pytest.param("claude_flow.py", marks=pytest.mark.needs("claude-flow")),
+    ],
 )
-def test_notes_of_others_are_lost(tmp_path: Path, program: str, file: str) -> None:
-    needs(program)
+@pytest.mark.needs("namespaces")
+def test_notes_of_others_are_lost(tmp_path: Path, file: str) -> None:
     pages.write("mcp.md", tmp_path)
     outcome = run(
         tmp_path / "run",

@@ -11,10 +11,9 @@ from typing import Any
 
 import pytest
 
-from harness.live.faults import lazyfs
 from harness.systems.nats import ADAPTER, PORT, NatsClient
 from harness.systems.port import Place, RefusedError, UnknownError
-from tests.harness.live.third_party.test_systems import bit, needs, result, run
+from tests.harness.live.third_party.test_systems import bit, result, run
 
 Answers = Callable[[str, bytes], Iterable[tuple[str, bytes]]]
 """what a server says to a request: headers and payload, each a message"""
@@ -104,12 +103,10 @@ def test_a_server_that_reads_no_batches_is_refused(tmp_path: Path, version: str,
 
 @pytest.mark.nightly
 @pytest.mark.parametrize(("sync_interval", "expected"), [("2m", "invalid"), ("always", "valid")])
+@pytest.mark.needs("nats", "fuse", "namespaces")
 def test_what_is_not_synced_is_lost_when_all_lose_power(
     tmp_path: Path, sync_interval: str, expected: str
 ) -> None:
-    needs("nats-server")
-    if why := lazyfs.missing():
-        pytest.skip(why)
     outcome = run(
         tmp_path,
         system="nats",

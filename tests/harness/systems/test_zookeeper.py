@@ -11,21 +11,14 @@ from harness.errors import UsageError
 from harness.live.third_party import namespaces
 from harness.planning.plan import check_spec
 from harness.planning.spec import RunSpec
-from harness.systems.zookeeper import JARS
 from tests.harness.live.played import fault, played
-from tests.harness.live.third_party.test_systems import bit, needs, result
-
-
-def needs_zookeeper() -> None:
-    needs("java")
-    if not Path(JARS.rpartition(":")[2]).exists():
-        pytest.skip("zookeeper is not installed")
+from tests.harness.live.third_party.test_systems import bit, result
 
 
 @pytest.mark.nightly
+@pytest.mark.needs("zookeeper", "namespaces")
 def test_zookeeper_is_sound_where_reads_are_ordered(tmp_path: Path) -> None:
     """Faults hit one follower after the other. If they hit leaders, ZooKeeper 3.8 is not sound: docs/systems.md."""
-    needs_zookeeper()
     outcome = played(
         "process",
         tmp_path,
@@ -46,12 +39,12 @@ def test_zookeeper_is_sound_where_reads_are_ordered(tmp_path: Path) -> None:
 
 
 @pytest.mark.nightly
+@pytest.mark.needs("zookeeper", "namespaces")
 def test_stale_reads_of_zookeeper_are_caught(tmp_path: Path) -> None:
     """A follower that is cut off goes on answering for a while, on sessions that it has; a write takes one with it.
 
     So most requests are reads, and all are of the key that the others write.
     """
-    needs_zookeeper()
     outcome = played(
         "process",
         tmp_path,
@@ -71,8 +64,8 @@ def test_stale_reads_of_zookeeper_are_caught(tmp_path: Path) -> None:
     ("config", "words"),
     [({"reads": "fresh"}, "expected ordered, sync, local"), ({"tick_ms": 0}, "milliseconds, got 0")],
 )
+@pytest.mark.needs("zookeeper", "namespaces")
 def test_settings_that_cannot_be_are_refused(config: dict[str, Any], words: str) -> None:
-    needs_zookeeper()
     assert namespaces.able()
     with pytest.raises(UsageError) as raised:
         check_spec(RunSpec(env="process", system="zookeeper", options={"config": config}))

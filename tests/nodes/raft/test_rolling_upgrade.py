@@ -21,7 +21,7 @@ FIRST, WITH_SNAPSHOTS = "ed555e2", "c7ec365"
 ROOT = Path(__file__).parents[3]
 SNAPSHOTS = ("--config", '{"log_entries_max": 10}')
 
-pytestmark = pytest.mark.external  # needs the repository's history, which a shallow clone lacks
+pytestmark = [pytest.mark.external, pytest.mark.needs("git")]  # a shallow clone lacks the history
 
 
 @pytest.fixture

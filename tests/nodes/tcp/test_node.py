@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import shutil
 import signal
 import socket
 import subprocess
@@ -275,7 +274,7 @@ def certificates(folder: Path, names: dict[str, str]) -> None:
         openssl(*new, *subject, *signed, "-keyout", f"{stem}.key", "-out", f"{stem}.pem")
 
 
-@pytest.mark.skipif(shutil.which("openssl") is None, reason="needs openssl")
+@pytest.mark.needs("openssl")
 def test_mutual_tls_stands_in_for_the_secret_and_a_certificate_names_its_node(tmp_path: Path) -> None:
     certificates(tmp_path, {"n0": "n0", "n1": "n1", "n2": "n1"})
     names, ports = ("n0", "n1", "n2"), free_ports(3)

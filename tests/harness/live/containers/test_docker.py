@@ -39,6 +39,7 @@ def nothing_left(engine: Any) -> bool:
 
 
 @pytest.mark.nightly
+@pytest.mark.needs("docker")
 def test_where_namespaces_cannot_be_entered_proxies_on_this_machine_do_it_all(
     engine: Any, tmp_path: Path
 ) -> None:
@@ -53,6 +54,7 @@ def test_where_namespaces_cannot_be_entered_proxies_on_this_machine_do_it_all(
 
 
 @pytest.mark.nightly
+@pytest.mark.needs("docker")
 def test_a_node_without_memory_dies_of_it_and_a_lifted_limit_lets_it_live(
     engine: Any, tmp_path: Path
 ) -> None:
@@ -85,6 +87,7 @@ LARGE_VALUES = 40
 # --- what goes wrong ------------------------------------------------------------------------------------------
 
 
+@pytest.mark.needs("docker")
 def test_what_a_dead_harness_left_is_swept_and_what_a_living_one_has_is_not(engine: Any) -> None:
     from harness.live.reaper import start_time  # noqa: PLC0415
 
@@ -109,6 +112,7 @@ async def nothing(cluster: LiveCluster) -> None:
     del cluster
 
 
+@pytest.mark.needs("docker")
 def test_a_missing_base_image_is_one_line(engine: Any, tmp_path: Path) -> None:
     del engine
     spec = RunSpec(env="docker", nodes=3, options={"base_image": "no-such-image"})
@@ -116,6 +120,7 @@ def test_a_missing_base_image_is_one_line(engine: Any, tmp_path: Path) -> None:
         run(nothing, spec, tmp_path)
 
 
+@pytest.mark.needs("docker")
 def test_an_image_that_cannot_be_built_is_one_line(engine: Any, tmp_path: Path) -> None:
     """The base image has no Python."""
     engine.api.import_image_from_data(EMPTY, repository="splitbrain-test-empty")
@@ -139,9 +144,10 @@ EMPTY = bytes(10240)
         ({"DOCKER_HOST": "unix:///no/such/socket"}, "docker: no engine answers at "),
         ({"DOCKER_CONTEXT": "nowhere"}, "docker: context: there is no context 'nowhere'"),
         ({"DOCKER_HOST": "tcp://127.0.0.1:1"}, "docker: no engine answers at tcp://127.0.0.1:1: "),
-        (
+        pytest.param(
             {"DOCKER_HOST": "ssh://somebody@127.0.0.1:1"},
             "docker: no way to the engine at ssh://somebody@127.0.0.1:1: ssh: connect to host",
+            marks=pytest.mark.needs("ssh"),
         ),
     ],
 )

@@ -10,7 +10,7 @@ import pytest
 from tests.harness.live.bugs import CAUGHT, SOUND, assert_caught, assert_sound
 from tests.harness.live.engines import held_engine
 
-pytestmark = pytest.mark.nightly
+pytestmark = [pytest.mark.nightly, pytest.mark.needs("docker")]
 
 
 @pytest.fixture(scope="module", autouse=True)

@@ -30,7 +30,7 @@ from tests.harness.live.elsewhere import Elsewhere
 from tests.harness.live.engines import held_engine
 from tests.harness.live.played import bites, fault, played, valid
 
-pytestmark = pytest.mark.nightly
+pytestmark = [pytest.mark.nightly, pytest.mark.needs("dockerd", "sshd", "openssl")]
 
 FILTERS = "splitbrain-test-iptables"
 CHUNK = 1 << 16
@@ -403,7 +403,7 @@ def test_without_tls(
 
 def with_iptables(client: Any, folder: Path) -> str:
     """Build the base image with this machine's iptables, as both are of one release. Returns its name."""
-    program = Path(shutil.which("iptables-restore") or "/usr/sbin/iptables-restore").resolve()
+    program = Path(str(shutil.which("iptables-restore"))).resolve()
     needed = subprocess.run(["ldd", program], capture_output=True, text=True, check=True).stdout
     files = {program} | {Path(word) for word in needed.split() if word.startswith("/lib")}
     extensions = next(Path("/usr/lib").glob("*/xtables"))

@@ -16,7 +16,9 @@ from harness.live.containers.playground import CLUSTER
 from tests.harness.live.engines import held_engine
 
 
-@pytest.fixture(params=["process", pytest.param("docker", marks=pytest.mark.nightly)])
+@pytest.fixture(
+    params=["process", pytest.param("docker", marks=[pytest.mark.nightly, pytest.mark.needs("docker")])]
+)
 def env(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[tuple[str, Any]]:

@@ -125,6 +125,7 @@ def left(engine: Any, pid: int) -> set[str]:
 
 
 @pytest.mark.parametrize(("point", "count"), POINTS)
+@pytest.mark.needs("docker")
 def test_a_killed_harness_leaves_nothing_once_swept(
     engine: Any, tmp_path: Path, point: str, count: int, capsys: pytest.CaptureFixture[str]
 ) -> None:

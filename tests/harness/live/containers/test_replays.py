@@ -18,7 +18,7 @@ from harness.shrinking.candidates import smallest
 from nemeses.schedule import Schedule
 from tests.harness.live.engines import held_engine
 
-pytestmark = pytest.mark.nightly
+pytestmark = [pytest.mark.nightly, pytest.mark.needs("docker")]
 
 REPLAYS = 3
 """nine of ten show the bug"""

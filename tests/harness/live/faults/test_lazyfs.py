@@ -19,15 +19,13 @@ from harness.live.faults import lazyfs
 from harness.live.faults.lazyfs import Lossy, mounts, settle, sweep
 from harness.planning.plan import check_spec
 from harness.planning.spec import RunSpec
-from tests.harness.live.third_party.test_systems import bit, needs, result, run
+from tests.harness.live.third_party.test_systems import bit, result, run
 
 DEADLINE_S = 60
 
 
 @pytest.fixture
 def folder(tmp_path: Path) -> Path:
-    if why := lazyfs.missing():
-        pytest.skip(why)
     made = tmp_path / "n0" / "data"
     made.mkdir(parents=True)
     return made
@@ -82,6 +80,7 @@ async def lose_while_writing(folder: Path) -> tuple[str, dict[str, int]]:
     return said, lost
 
 
+@pytest.mark.needs("fuse")
 def test_a_killed_process_leaves_what_it_synced_and_no_more(folder: Path) -> None:
     for name in ("old", "other"):
         (folder / name).write_text(name)
@@ -101,6 +100,7 @@ def test_a_killed_process_leaves_what_it_synced_and_no_more(folder: Path) -> Non
     ]
 
 
+@pytest.mark.needs("fuse")
 def test_what_a_member_is_given_is_durable(folder: Path) -> None:
     async def main() -> dict[str, int]:
         disk = Lossy("n0", folder)
@@ -131,6 +131,7 @@ asyncio.run(main())
 
 
 @pytest.mark.parametrize("server_too", [False, True])
+@pytest.mark.needs("fuse")
 def test_no_mount_outlives_a_killed_harness(folder: Path, *, server_too: bool) -> None:
     (folder / "kept").write_text("data")
     harness = subprocess.Popen(
@@ -155,14 +156,15 @@ def test_no_mount_outlives_a_killed_harness(folder: Path, *, server_too: bool) -
     until(lambda: not (folder.parent / "limbo").exists())
 
 
+@pytest.mark.needs("etcd")
 def test_it_is_refused_in_one_line_where_something_is_missing(monkeypatch: pytest.MonkeyPatch) -> None:
-    needs("etcd", root=False)
     spec = RunSpec(system="etcd", env="process", nemesis=["power-loss"], nodes=3)
     monkeypatch.setattr(lazyfs, "DEVICE", Path("/dev/nothing"))
     with pytest.raises(UsageError, match=r"\(/dev/nothing cannot be opened\)"):
         check_spec(spec)
 
 
+@pytest.mark.needs("fuse")
 def test_a_folder_that_cannot_be_mounted_is_said_so(folder: Path) -> None:
     async def main() -> None:
         disk = Lossy("n0", folder.with_name("nothing"))
@@ -176,10 +178,8 @@ def test_a_folder_that_cannot_be_mounted_is_said_so(folder: Path) -> None:
 
 
 @pytest.mark.nightly
+@pytest.mark.needs("redis", "namespaces", "fuse")
 def test_redis_that_does_not_sync_loses_acknowledged_writes(tmp_path: Path) -> None:
-    needs("redis-server")
-    if why := lazyfs.missing():
-        pytest.skip(why)
     outcome = run(
         tmp_path,
         system="redis",
@@ -196,7 +196,7 @@ def test_redis_that_does_not_sync_loses_acknowledged_writes(tmp_path: Path) -> N
     assert not [at for at, _ in mounts() if at.is_relative_to(tmp_path)]
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root becomes another user")
+@pytest.mark.needs("root", "fuse")
 def test_another_user_owns_what_it_creates_and_nothing_else(folder: Path) -> None:
     folder.chmod(0o777)
     (folder / "roots").touch(0o600)

@@ -6,8 +6,6 @@ A kernel without netem has leaves of another kind here (pfifo): then everything 
 from __future__ import annotations
 
 import asyncio
-import os
-import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -125,8 +123,6 @@ def leaf(rule: LinkRule) -> str:
 @pytest.fixture
 def remotes() -> Iterator[dict[str, LocalRemote]]:
     """Give each node a network of its own, in which its loopback has all the others' addresses."""
-    if os.geteuid() or not shutil.which("tc"):
-        pytest.skip("needs root and tc")
     made = {name: LocalRemote(name, ["unshare", "--net"]) for name in ADDRESSES}
     for remote in made.values():
         remote.run("ip link set lo up")
@@ -148,6 +144,7 @@ def roots(remote: LocalRemote) -> str:
     return remote.run("tc qdisc show dev lo").text
 
 
+@pytest.mark.needs("root", "ip")
 def test_the_tree_is_in_force_counts_one_direction_of_one_link_and_goes(
     remotes: dict[str, LocalRemote],
 ) -> None:
@@ -173,6 +170,7 @@ def test_the_tree_is_in_force_counts_one_direction_of_one_link_and_goes(
     asyncio.run(main())
 
 
+@pytest.mark.needs("root", "ip")
 def test_a_network_that_is_a_new_one_gets_the_rules_in_force(remotes: dict[str, LocalRemote]) -> None:
     async def main() -> None:
         shaper = Netem(remotes, ADDRESSES, PORT, leaf)
@@ -189,6 +187,7 @@ def test_a_network_that_is_a_new_one_gets_the_rules_in_force(remotes: dict[str, 
     asyncio.run(main())
 
 
+@pytest.mark.needs("root", "ip")
 def test_what_is_not_ours_is_left_alone_and_what_is_is_swept(remotes: dict[str, LocalRemote]) -> None:
     foreign = "qdisc tbf 7: root"
 
@@ -207,6 +206,7 @@ def test_what_is_not_ours_is_left_alone_and_what_is_is_swept(remotes: dict[str, 
     asyncio.run(main())
 
 
+@pytest.mark.needs("root", "ip")
 def test_who_asks_for_netem_gets_it_or_a_line() -> None:
     """The error comes before any container is made."""
     spec = RunSpec(env="docker", nodes=1, options={"link_faults": "netem"})

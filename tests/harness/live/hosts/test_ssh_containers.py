@@ -25,7 +25,7 @@ from tests.harness.live.engines import held_engine
 from tests.harness.live.played import RULES, SHAPES, bites, fault, link_faults, proved
 from tests.harness.live.sshd_containers import GUEST, HERE, USER, Boxes
 
-pytestmark = pytest.mark.nightly
+pytestmark = [pytest.mark.nightly, pytest.mark.needs("docker", "apt", "ssh")]
 
 NODES = ("n0", "n1", "n2", "n3", "n4")
 

@@ -33,7 +33,7 @@ from nemeses.schedule import Schedule
 from tests.harness.live.clusters import Client, run, until
 from tests.harness.live.played import bites, fault, has_secret_keys, proved
 from tests.harness.live.rented import Hosts
-from tests.harness.live.sshd import SSHD, Sshd
+from tests.harness.live.sshd import Sshd
 
 
 @pytest.fixture(scope="module")
@@ -85,6 +85,7 @@ def live_on(hosts: Hosts, main: Any, folder: Path, nodes: int = 3) -> LiveCluste
 # --- faults -----------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.needs("namespaces", "sshd")
 def test_a_connection_that_is_lost_is_made_again_and_its_calls_have_no_answer(
     hosts: Hosts, tmp_path: Path
 ) -> None:
@@ -113,6 +114,7 @@ def test_a_connection_that_is_lost_is_made_again_and_its_calls_have_no_answer(
 # --- what goes wrong ----------------------------------------------------------------------------------------------
 
 
+@pytest.mark.needs("namespaces", "sshd")
 def test_a_host_that_dies_counts_as_down_and_the_run_goes_on(
     hosts: Hosts, tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
@@ -157,6 +159,7 @@ def test_a_host_that_dies_counts_as_down_and_the_run_goes_on(
         ({"port": 1}, r"host0: root@100\.\S+:1: .*"),
     ],
 )
+@pytest.mark.needs("namespaces", "sshd")
 def test_a_host_that_cannot_be_used_is_one_line(
     hosts: Hosts, tmp_path: Path, change: dict[str, Any], line: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -171,6 +174,7 @@ def test_a_host_that_cannot_be_used_is_one_line(
     assert re.search(line, said[0]), said
 
 
+@pytest.mark.needs("namespaces", "sshd")
 def test_a_full_disk_is_one_line(hosts: Hosts, tmp_path: Path) -> None:
     small = tmp_path / "small"
     small.mkdir()
@@ -194,6 +198,7 @@ def test_a_full_disk_is_one_line(hosts: Hosts, tmp_path: Path) -> None:
         ({"bin": "/bin/cat"}, "a binary is not brought to hosts"),
     ],
 )
+@pytest.mark.needs("namespaces", "sshd")
 def test_what_hosts_cannot_do_is_refused_before_the_run(
     hosts: Hosts, fields: dict[str, Any], line: str
 ) -> None:
@@ -209,6 +214,7 @@ def test_without_a_hosts_file_there_is_no_run() -> None:
 # --- nothing left behind --------------------------------------------------------------------------------------------
 
 
+@pytest.mark.needs("namespaces", "sshd")
 def test_what_a_killed_harness_left_is_swept_and_a_living_one_is_left_alone(
     hosts: Hosts, tmp_path: Path
 ) -> None:
@@ -235,6 +241,7 @@ def test_what_a_killed_harness_left_is_swept_and_a_living_one_is_left_alone(
     assert sweep_hosts(hosts.file) == (0, [])
 
 
+@pytest.mark.needs("namespaces", "sshd")
 def test_what_is_left_of_another_machine_s_harness_is_removed_when_asked(hosts: Hosts) -> None:
     hosts.place(0).mkdir(exist_ok=True)
     (hosts.place(0) / "run").mkdir()
@@ -251,8 +258,6 @@ def test_what_is_left_of_another_machine_s_harness_is_removed_when_asked(hosts: 
 @pytest.fixture(scope="module")
 def loopback(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     """Write a hosts file with three "hosts" that are this machine."""
-    if not Path(SSHD).exists():
-        pytest.skip("no sshd on this machine (openssh-server)")
     folder = tmp_path_factory.mktemp("loopback")
     daemon = Sshd(folder)
     daemon.start()
@@ -268,6 +273,7 @@ def loopback(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 
 
 @pytest.mark.nightly
+@pytest.mark.needs("sshd")
 def test_hosts_that_are_one_machine_can_do_everything_without_root(loopback: Path, tmp_path: Path) -> None:
     """Relays cut the links, as packets do not show who sent them."""
     spec = spec_on(loopback, nodes=3)
@@ -291,6 +297,7 @@ def test_hosts_that_are_one_machine_can_do_everything_without_root(loopback: Pat
 
 
 @pytest.mark.nightly
+@pytest.mark.needs("sshd")
 def test_hosts_may_speak_ipv6_with_one_another(loopback: Path, tmp_path: Path) -> None:
     listed = yaml.safe_load(loopback.read_text())
     for host in listed["hosts"]:
@@ -305,6 +312,7 @@ def test_hosts_may_speak_ipv6_with_one_another(loopback: Path, tmp_path: Path) -
 
 
 @pytest.mark.nightly
+@pytest.mark.needs("namespaces", "sshd")
 def test_spares_on_hosts_take_the_place_of_members(hosts: Hosts, tmp_path: Path) -> None:
     turnover = Fault(start_ms=1500, stop_ms=8000, family="membership", shape="turnover", target="all")
     outcome = played(hosts.file, tmp_path, [turnover], nodes=3, spares=2, time_limit=10, rate=20)

@@ -18,7 +18,7 @@ from tests.harness.live.containers.test_docker_sweep import ROOT, TRAP, processe
 from tests.harness.live.engines import held_engine
 from tests.harness.live.sshd_containers import Boxes
 
-pytestmark = pytest.mark.nightly
+pytestmark = [pytest.mark.nightly, pytest.mark.needs("docker", "apt", "ssh")]
 
 HARNESS = """
 from pathlib import Path

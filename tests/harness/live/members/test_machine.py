@@ -107,6 +107,7 @@ def test_a_node_without_memory_dies_of_it_and_a_lifted_limit_lets_it_live(tmp_pa
     live(main, tmp_path / "run", nodes=1, bin=script(tmp_path, GREEDY))
 
 
+@pytest.mark.needs("faketime")
 def test_the_wall_clock_of_a_binary_jumps_and_drifts_and_comes_back(tmp_path: Path) -> None:
     binary = script(tmp_path, CLOCK)
     assert faketime.refusal(binary) == ""
@@ -146,6 +147,7 @@ def test_the_wall_clock_of_a_binary_jumps_and_drifts_and_comes_back(tmp_path: Pa
     live(main, tmp_path / "run", nodes=1, bin=binary, nemesis=["clock"])
 
 
+@pytest.mark.needs("faketime")
 def test_clocks_that_the_library_cannot_set_are_refused(tmp_path: Path) -> None:
     go = tmp_path / "go"
     go.write_bytes(b"\x7fELF" + b"/lib64/ld-linux-x86-64.so.2" + bytes(100) + faketime.GO)
@@ -160,17 +162,17 @@ def test_clocks_that_the_library_cannot_set_are_refused(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["clock", "a clock"])
+@pytest.mark.needs("faketime")
 def test_python_sleeps_under_a_fake_clock(tmp_path: Path, name: str) -> None:
-    if why := faketime.refusal(sys.executable):
-        pytest.skip(why)
     code = "import time; end = time.monotonic() + 0.01; time.sleep(0.01); assert time.monotonic() >= end"
     subprocess.run(
         [sys.executable, "-Sc", code], env=faketime.FakeClock(tmp_path / name).environment(), check=True
     )
 
 
+@pytest.mark.needs("faketime")
 def test_refusals_of_clock_faults_say_what_to_do(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(faketime, "_breaks_sleep", lambda: True)
+    monkeypatch.setattr(faketime, "_breaks_sleep", lambda _: True)
     monkeypatch.setattr(sleep_fix, "compiled", bytes)
     assert "install a C compiler" in faketime.refusal(sys.executable)
     assert faketime.refusal("sh") == ""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -71,8 +70,6 @@ class Observed(NamedTuple):
 
 def observe(folder: Path, bug: str = "") -> Observed:
     """Let one client write to five nodes, all of them traced."""
-    if shutil.which("strace") is None:
-        pytest.skip("strace is not installed")
     log = folder / "calls"
     command = [*calls.COMMAND, "-o", str(log), sys.executable, "-c", HARNESS]
     arguments = [str(folder / "run"), bug, str(WRITES)]
@@ -145,6 +142,7 @@ def observed(tmp_path_factory: pytest.TempPathFactory) -> Observed:
     return observe(tmp_path_factory.mktemp("observed"))
 
 
+@pytest.mark.needs("strace")
 def test_entries_are_synced_between_their_write_and_what_depends_on_it(observed: Observed) -> None:
     assert early_acknowledgements(observed) == []
     # it is about something: acknowledgements of these very entries were seen, after the sync
@@ -160,10 +158,12 @@ def test_entries_are_synced_between_their_write_and_what_depends_on_it(observed:
 
 
 @pytest.mark.nightly
+@pytest.mark.needs("strace")
 def test_a_build_that_does_not_wait_is_seen(tmp_path: Path) -> None:
     assert early_acknowledgements(observe(tmp_path, "acknowledges-before-sync")) != []
 
 
+@pytest.mark.needs("strace")
 def test_the_folder_is_synced_after_the_rename_and_before_the_first_word(observed: Observed) -> None:
     for node in observed.nodes:
         (rename,) = [c for c in node.tree if c.name.startswith("rename") and ".synced" not in c.arguments]

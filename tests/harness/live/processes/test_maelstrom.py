@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import shutil
 from pathlib import Path
 from typing import Any
 
@@ -13,18 +12,11 @@ import pytest
 from harness.live.cluster import LiveCluster
 from tests.harness.live.clusters import Client, live
 
-pytestmark = pytest.mark.external
+pytestmark = [pytest.mark.external, pytest.mark.needs("maelstrom")]
 
 
 def demo(name: str) -> str:
-    folder = os.environ.get("MAELSTROM_DIR")
-    if not folder:
-        pytest.skip("MAELSTROM_DIR is not set")
-    path = Path(folder) / "demo" / name
-    interpreter = {".py": "python3", ".js": "node"}[path.suffix]
-    if shutil.which(interpreter) is None:
-        pytest.skip(f"{interpreter} is not installed")
-    return str(path)
+    return str(Path(os.environ["MAELSTROM_DIR"]) / "demo" / name)
 
 
 def test_echo(tmp_path: Path) -> None:
@@ -72,6 +64,7 @@ def test_raft_serves_reads_writes_and_cas(tmp_path: Path) -> None:
     live(main, tmp_path / "run", bin=demo("python/raft.py"))
 
 
+@pytest.mark.needs("node")
 def test_a_transactor_that_keeps_its_state_in_services(tmp_path: Path) -> None:
     async def main(cluster: LiveCluster) -> None:
         for number, node in enumerate(cluster.nodes):

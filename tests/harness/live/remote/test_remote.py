@@ -5,12 +5,11 @@ from __future__ import annotations
 import contextlib
 import subprocess
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import docker
-import docker.errors
 import pytest
 
 from harness.errors import UsageError
@@ -21,35 +20,18 @@ from harness.live.remote.local import LocalRemote, PipeStream
 from harness.live.remote.port import Remote, RemoteError, UnknownOutcomeError, checked
 from harness.live.remote.shell import Shell
 from harness.live.remote.ssh import SshRemote
-from tests.harness.live.sshd import SSHD, Sshd
+from tests.harness.live.sshd import Sshd
 
-KINDS = ("local", "container", "namespaces", "ssh")
+KINDS = {"local": [], "container": ["docker"], "namespaces": ["docker", "root"], "ssh": ["sshd"]}
+"""kind of ``Remote`` -> what it needs"""
 
 
 @pytest.fixture(scope="module")
 def sshd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Sshd]:
-    if not Path(SSHD).exists():
-        pytest.skip("no sshd on this machine (openssh-server)")
     daemon = Sshd(tmp_path_factory.mktemp("sshd"))
     daemon.start()
     yield daemon
     daemon.stop()
-
-
-@pytest.fixture(scope="module")
-def container() -> Iterator[docker.models.containers.Container]:
-    try:
-        client = docker.from_env()
-        client.images.get(BASE)
-    except docker.errors.DockerException as e:
-        pytest.skip(f"no container engine with the base image: {' '.join(str(e).split())}")
-    made = client.containers.run(
-        BASE, ["sleep", "600"], detach=True, labels={"splitbrain.test": "remote"}, init=True
-    )
-    made.reload()
-    yield made
-    made.remove(force=True)
-    client.close()
 
 
 def host_of(sshd: Sshd, **changes: object) -> Host:
@@ -64,18 +46,36 @@ def host_of(sshd: Sshd, **changes: object) -> Host:
     return Host(**{**given, **changes})  # type: ignore[arg-type]
 
 
-@pytest.fixture(params=KINDS)
-def remote(request: pytest.FixtureRequest) -> Iterator[Remote]:
-    made: Remote | None
+@pytest.fixture(
+    scope="module", params=[pytest.param(kind, marks=pytest.mark.needs(*KINDS[kind])) for kind in KINDS]
+)
+def connect(
+    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Callable[[], Remote | None]]:
     if request.param == "local":
-        made = LocalRemote("n0")
+        yield lambda: LocalRemote("n0")
     elif request.param == "ssh":
-        made = SshRemote(host_of(request.getfixturevalue("sshd")))
+        daemon = Sshd(tmp_path_factory.mktemp("sshd"))
+        daemon.start()
+        yield lambda: SshRemote(host_of(daemon))
+        daemon.stop()
     else:
-        box = request.getfixturevalue("container")
-        made = ContainerRemote("n0", box) if request.param == "container" else namespaces("n0", box, "-n -m")
-        if made is None:
-            pytest.skip("not root, or the engine is on another machine")
+        with contextlib.closing(docker.from_env()) as client:
+            labels = {"splitbrain.test": "remote"}
+            box = client.containers.run(BASE, ["sleep", "600"], detach=True, labels=labels, init=True)
+            box.reload()
+            if request.param == "container":
+                yield lambda: ContainerRemote("n0", box)
+            else:
+                yield lambda: namespaces("n0", box, "-n -m")
+            box.remove(force=True)
+
+
+@pytest.fixture
+def remote(connect: Callable[[], Remote | None]) -> Iterator[Remote]:
+    made = connect()
+    if made is None:
+        pytest.skip("the engine is on another machine")
     yield made
     made.close()
 
@@ -157,12 +157,14 @@ def test_what_a_profile_prints_at_the_log_in_is_no_output() -> None:
     shell.close()
 
 
+@pytest.mark.needs("sshd")
 def test_a_wrong_key_is_one_line(sshd: Sshd) -> None:
     remote = SshRemote(host_of(sshd, key=str(sshd.stranger)))
     with pytest.raises(RemoteError, match=r"127.0.0.1:\d+: the key .*stranger was not accepted"):
         remote.run("true")
 
 
+@pytest.mark.needs("sshd")
 def test_an_unknown_host_is_refused(sshd: Sshd, tmp_path: Path) -> None:
     (tmp_path / "empty").touch()
     remote = SshRemote(host_of(sshd, known_hosts=str(tmp_path / "empty")))
@@ -170,6 +172,7 @@ def test_an_unknown_host_is_refused(sshd: Sshd, tmp_path: Path) -> None:
         remote.run("true")
 
 
+@pytest.mark.needs("sshd")
 def test_a_changed_host_key_is_refused(sshd: Sshd, tmp_path: Path) -> None:
     kind, key = sshd.stranger.with_suffix(".pub").read_text().split()[:2]
     (tmp_path / "other").write_text(f"[127.0.0.1]:{sshd.port} {kind} {key}\n")
@@ -178,8 +181,8 @@ def test_a_changed_host_key_is_refused(sshd: Sshd, tmp_path: Path) -> None:
         remote.run("true")
 
 
-def test_log_ins_that_are_dropped_at_random_are_tried_again(tmp_path: Path, sshd: Sshd) -> None:
-    del sshd  # where there is none, this one is skipped too
+@pytest.mark.needs("sshd")
+def test_log_ins_that_are_dropped_at_random_are_tried_again(tmp_path: Path) -> None:
     busy = Sshd(tmp_path, "MaxStartups 2:60:6\n")
     busy.start()
     remotes = [SshRemote(host_of(busy, name=f"n{i}")) for i in range(12)]
@@ -193,6 +196,7 @@ def test_log_ins_that_are_dropped_at_random_are_tried_again(tmp_path: Path, sshd
         busy.stop()
 
 
+@pytest.mark.needs("sshd")
 def test_a_key_that_only_an_agent_can_open_says_so(
     sshd: Sshd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -203,12 +207,14 @@ def test_a_key_that_only_an_agent_can_open_says_so(
         SshRemote(host_of(sshd, key=str(key))).run("true")
 
 
+@pytest.mark.needs("sshd")
 def test_an_unreachable_host_is_one_line(sshd: Sshd) -> None:
     remote = SshRemote(host_of(sshd, port=1))
     with pytest.raises(RemoteError, match=r"n0: .*@127.0.0.1:1: .*"):
         remote.run("true")
 
 
+@pytest.mark.needs("sshd")
 def test_a_jump_host_is_gone_through(sshd: Sshd) -> None:
     remote = SshRemote(host_of(sshd), jump=host_of(sshd))
     with contextlib.closing(remote):

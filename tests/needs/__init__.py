@@ -1,0 +1,1 @@
+"""``@pytest.mark.needs(...)``: a test declares the programs and privileges that it needs, and sees no others."""

@@ -1,0 +1,138 @@
+"""What a test may assume on every machine, and what it has to declare."""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import shutil
+import subprocess
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import closing
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from tests.needs import privileges
+
+RECIPE = Path(__file__).parents[2] / "compose" / "base-image.sh"
+ESSENTIAL = (
+    "[ awk base64 basename bash cat chmod chown cmp cp cut date dd df diff dirname du echo env expr false find flock "
+    "grep gzip head hostname id ln ls mkdir mkfifo mktemp mv nice nohup nproc nsenter od printenv printf prlimit pwd "
+    "readlink realpath rm rmdir sed seq setpriv setsid sh sha256sum sleep sort stat sync tail tar tee test timeout "
+    "touch tr true truncate uname uniq unshare wc xargs yes"
+)
+"""Programs of Debian's essential packages. Every test sees these, and ``python3``."""
+
+
+@dataclass(frozen=True)
+class Need:
+    programs: tuple[str, ...] = ()
+    """What the test finds on its PATH. ``a|b`` is the first of these that is installed, under the name ``a``."""
+    packages: tuple[str, ...] = ()
+    """The Debian packages that continuous integration installs for it."""
+    includes: tuple[str, ...] = ()
+    hidden: Mapping[str, str | None] = field(default_factory=dict)
+    """The variables of tests that do not declare it. None unsets one; ``{}`` is a path that does not exist."""
+    privileged: bool = False
+    """Whether root keeps its capabilities. Other users can use it too, unless it includes ``root``."""
+    own_path: bool = False
+    """Whether the programs run with the machine's PATH, because they start many helpers."""
+    missing: Callable[[], str] = str
+    """Returns what else the machine lacks, or ""."""
+
+
+def _docker() -> str:
+    """Look for an engine, and build the base image on it if that is missing."""
+    import docker.errors  # noqa: PLC0415 (slow)
+
+    from harness.live.containers.image import BASE  # noqa: PLC0415
+
+    try:
+        with closing(docker.from_env()) as client:
+            built = client.images.list(BASE)
+    except (docker.errors.DockerException, OSError):
+        return "no Docker engine responds"
+    if built:
+        return ""
+    if os.geteuid() != 0 or not all(map(shutil.which, ("docker", "mmdebstrap"))):
+        return f"there is no image {BASE}, and compose/base-image.sh needs root and mmdebstrap to build it"
+    with RECIPE.open() as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # one worker builds it
+        script = f'docker image inspect {BASE} || "$0"'
+        done = subprocess.run(["sh", "-c", script, RECIPE], capture_output=True, text=True, check=False)
+    return f"compose/base-image.sh failed: {done.stderr[-500:]}" if done.returncode else ""
+
+
+def _faketime() -> str:
+    from harness.live.faults import faketime  # noqa: PLC0415
+
+    return "" if faketime.library() else faketime.MISSING
+
+
+def _fuse() -> str:
+    from harness.live.faults import lazyfs  # noqa: PLC0415
+
+    return lazyfs.missing()
+
+
+def _file(path: str) -> Callable[[], str]:
+    return lambda: "" if Path(path).exists() else f"{path} does not exist"
+
+
+def _variable(name: str) -> Need:
+    return Need(hidden={name: None}, missing=lambda: "" if os.environ.get(name) else f"{name} is not set")
+
+
+NEEDS = {
+    "root": Need(privileged=True, missing=privileges.missing),
+    # tools
+    "apt": Need(("apt-get",), own_path=True, includes=("root",)),
+    "cc": Need(("cc",), ("gcc",), own_path=True),
+    "chromium": Need(
+        ("chromium|chromium-browser|google-chrome|google-chrome-stable|chrome",), ("chromium",), own_path=True
+    ),
+    "git": Need(("git",), ("git",)),
+    "node": Need(("node",), ("nodejs",), own_path=True),
+    "openssl": Need(("openssl",), ("openssl",)),
+    "ps": Need(("ps", "pgrep", "kill"), ("procps",)),
+    "ssh": Need(("ssh", "ssh-keygen"), ("openssh-client",)),
+    "sshd": Need(("sshd",), ("openssh-server",), includes=("ssh", "ps"), privileged=True),
+    "strace": Need(("strace",), ("strace",)),
+    # networks, containers and faults
+    "ip": Need(("ip", "ss", "tc"), ("iproute2",)),
+    "iptables": Need(("iptables", "iptables-restore", "iptables-save"), ("iptables",)),
+    "namespaces": Need(includes=("root", "ip", "iptables")),
+    "tun": Need(includes=("namespaces",), missing=_file("/dev/net/tun")),
+    "docker": Need(
+        packages=("docker.io", "mmdebstrap"),
+        includes=("ip", "iptables"),
+        hidden={"DOCKER_HOST": "unix://{}"}
+        | dict.fromkeys(("DOCKER_CONTEXT", "DOCKER_TLS_VERIFY", "DOCKER_CERT_PATH")),
+        privileged=True,
+        missing=_docker,
+    ),
+    "dockerd": Need(
+        ("dockerd", "docker", "mount"),
+        includes=("docker", "namespaces"),
+        missing=_file("/proc/self/ns/time"),
+    ),
+    "faketime": Need(
+        packages=("faketime",), includes=("cc",), hidden={"SPLITBRAIN_LIBFAKETIME": "{}"}, missing=_faketime
+    ),
+    "fuse": Need(("fusermount3",), ("fuse3",), privileged=True, missing=_fuse),
+    # third-party systems
+    "claude-flow": Need(("claude-flow",), own_path=True),
+    "etcd": Need(("etcd",), ("etcd-server",)),
+    "maelstrom": _variable("MAELSTROM_DIR"),
+    "mcp-server-memory": Need(("mcp-server-memory",), own_path=True),
+    "nats": Need(("nats-server",)),
+    "pysyncobj": _variable("SPLITBRAIN_PYSYNCOBJ"),
+    "redis": Need(("redis-server",), ("redis-server",)),
+    "zookeeper": Need(
+        ("java",), ("default-jre-headless", "zookeeper"), missing=_file("/usr/share/java/zookeeper.jar")
+    ),
+}
+
+
+def expand(names: Iterable[str]) -> frozenset[str]:
+    """Return the names with all that they include. Raises KeyError for an unknown one."""
+    return frozenset(found for name in names for found in (name, *expand(NEEDS[name].includes)))
