@@ -42,8 +42,9 @@ demo: $(STAMP)
 fleet-demo: $(STAMP)
 	@$(BIN)/python -m harness.demos.fleet_board
 
+# tests start Python hundreds of times, which takes much longer without cached bytecode
 test: $(STAMP)
-	$(BIN)/python -m pytest -n auto -m 'not nightly' $(TESTS)
+	PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest -n auto -m 'not nightly' $(TESTS)
 
 nightly:
 	.ci/nightly

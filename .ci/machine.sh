@@ -5,6 +5,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 export DEBIAN_FRONTEND=noninteractive SPLITBRAIN_NO_SKIPS=1
+unset PYTHONDONTWRITEBYTECODE
 
 scratch=$(mktemp -d)
 engine_pid=

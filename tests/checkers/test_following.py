@@ -18,6 +18,7 @@ from tests.checkers.histories import History as Made
 from tests.checkers.linearizability.steps import history, simulated
 from tests.checkers.scrambles import scramble
 from tests.checkers.txn.test_txn_twins import scrambled
+from tests.sample_size import sized
 
 
 def registers(seed: int) -> list[Op]:
@@ -58,8 +59,8 @@ def judge(name: str, options: dict[str, Any], **more: Any) -> Any:
 def test_a_violation_is_told_before_the_run_has_grown_by_half(
     name: str, options: dict[str, Any], make: Any
 ) -> None:
-    told = 0
-    for seed in range(20):
+    told, seeds = 0, range(sized(10, 20))
+    for seed in seeds:
         ops = make(seed)
         online = judge(name, options)
         impossible = 0
@@ -72,7 +73,7 @@ def test_a_violation_is_told_before_the_run_has_grown_by_half(
                 told += 1
                 break
             assert not impossible or count < impossible * 3 / 2
-    assert 2 < told < 20
+    assert len(seeds) // 10 < told < len(seeds)
 
 
 @cases

@@ -11,6 +11,7 @@ from checkers.columns import History
 from checkers.history import Op
 from checkers.record import Record
 from tests.checkers.scrambles import scramble
+from tests.sample_size import sized
 
 CASES: list[tuple[str, str, dict[str, Any]]] = [
     ("adya-g2", "insert", {}),
@@ -55,7 +56,7 @@ def test_online_says_what_the_batch_says_on_every_prefix(
     name: str, kind: str, options: dict[str, Any]
 ) -> None:
     verdicts: set[str] = set()
-    for seed in range(40):
+    for seed in range(sized(12, 40)):
         ops = scramble(kind, seed, 36, wrong=seed % 4 * 4)
         online = registry.online(name, options)
         assert online is not None

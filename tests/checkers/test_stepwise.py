@@ -15,6 +15,7 @@ from checkers.record import Record, TraceEvent
 from checkers.requests import resolved
 from checkers.stepwise import Stepwise
 from tests.checkers.histories import History
+from tests.sample_size import sized
 
 MS = 1_000_000
 NODES = ("n0", "n1", "n2")
@@ -77,7 +78,7 @@ def record(steps: list[Op | TraceEvent]) -> Record:
 
 
 @pytest.mark.parametrize("name", STEPWISE)
-@settings(max_examples=40, deadline=None)
+@settings(max_examples=sized(15, 40), deadline=None)
 @given(drawn=steps)
 def test_every_prefix_gets_the_verdict_of_the_whole_record(name: str, drawn: list[Any]) -> None:
     made = mixed(drawn)
@@ -114,7 +115,7 @@ raft_events = st.one_of(
 
 
 @pytest.mark.parametrize("name", STEPWISE)
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=sized(30, 150), deadline=None)
 @given(
     drawn=st.lists(st.one_of(events, raft_events), min_size=1, max_size=12),
     at=st.integers(0, 11),

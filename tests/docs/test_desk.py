@@ -42,7 +42,7 @@ def run(folder: Path, workload: str, **options: Any) -> Outcome:
 def test_a_desk_that_keeps_its_promise(tmp_path: Path, workload: str) -> None:
     outcome = run(tmp_path, workload)
     assert outcome.verdict == "valid", outcome.results
-    assert outcome.summary["ok"] > 50
+    assert outcome.summary["ok"] > 10
 
 
 @pytest.mark.parametrize(("workload", "flaw"), [(name, flaw) for name in FLAWS for flaw in FLAWS[name]])

@@ -100,7 +100,7 @@ NEEDS = {
     # networks, containers and faults
     "ip": Need(("ip", "ss", "tc"), ("iproute2",)),
     "iptables": Need(("iptables", "iptables-restore", "iptables-save"), ("iptables",)),
-    "namespaces": Need(includes=("root", "ip", "iptables")),
+    "namespaces": Need(("mount", "umount"), includes=("root", "ip", "iptables")),
     "tun": Need(includes=("namespaces",), missing=_file("/dev/net/tun")),
     "docker": Need(
         packages=("docker.io", "mmdebstrap"),
@@ -111,7 +111,7 @@ NEEDS = {
         missing=_docker,
     ),
     "dockerd": Need(
-        ("dockerd", "docker", "mount"),
+        ("dockerd", "docker"),
         includes=("docker", "namespaces"),
         missing=_file("/proc/self/ns/time"),
     ),

@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 
 from checkers.history import NEMESIS, Op
 from harness.planning.random_streams import Streams
+from tests.sample_size import sized
 from tests.workloads.drive import drive, instantly, invoked, values
 from workloads import generators as g
 from workloads.invocation import Invocation
@@ -224,7 +225,7 @@ MENU = st.deferred(
 )
 
 
-@settings(deadline=None)
+@settings(max_examples=sized(30, 100))
 @given(MENU, st.integers(0, 9), st.integers(1, 4), st.booleans())
 def test_any_composition_keeps_the_rules(gen: g.Gen, seed: int, threads: int, ask_again: bool) -> None:
     def mixed(op: Op) -> tuple[int, str, object]:

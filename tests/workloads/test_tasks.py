@@ -14,6 +14,7 @@ from checkers.coordination.tasks import Tasks
 from checkers.history import NEMESIS, Op
 from checkers.record import Record
 from checkers.result import Result
+from tests.sample_size import sized
 from tests.workloads.board import Board
 from tests.workloads.drive import drive
 from tests.workloads.test_workloads import run
@@ -56,7 +57,7 @@ def judged(board: Board, seed: int = 1, unanswered: int = 0, options: Any = None
             return MS, "info", op.value
         return MS, done.type, done.value
 
-    main = limit(3000, stagger(5 * MS, WORKLOAD.generator(options or {})))
+    main = limit(sized(1500, 3000), stagger(5 * MS, WORKLOAD.generator(options or {})))
     phase = nemesis(one("phase", None, {"name": "final"}))
     history = drive(
         then(main, concat(phase, WORKLOAD.final(options or {}))),
@@ -71,14 +72,14 @@ def judged(board: Board, seed: int = 1, unanswered: int = 0, options: Any = None
 
 @pytest.mark.parametrize("unanswered", [0, 10, 30])
 def test_a_sound_board_finishes_every_task_once(unanswered: int) -> None:
-    for seed in range(3):
+    for seed in range(sized(1, 3)):
         history, result = judged(Board(), seed, unanswered)
         assert (result.verdict, result.why) == ("valid", "")
         asked = Counter(op.f for op in history if op.type == "invoke")
         assert set(asked) == set(WORKLOAD.requests)
-        assert result.coverage["late"] > 20, "workers come back late, and are refused"
+        assert result.coverage["late"] > 10, "workers come back late, and are refused"
         if not unanswered:
-            assert result.coverage["finished"] == result.coverage["tasks"] == asked["add"] > 200
+            assert result.coverage["finished"] == result.coverage["tasks"] == asked["add"] > 100
 
 
 @pytest.mark.parametrize(

@@ -12,6 +12,7 @@ from checkers.micro_ops import micro_ops, outcome
 from checkers.operations import operations
 from checkers.txn.micro import NAMES
 from tests.checkers.scrambles import Draw
+from tests.sample_size import sized
 
 VALUES = (1, 1.0, True, "1", None, [], [1], [[1]], [["q", "x", 1]], [["r", "x"]], {"a": 1}, 1 << 70)
 
@@ -76,9 +77,9 @@ def said(what: Callable[[list[Op]], Any], ops: list[Op]) -> str:
 
 def test_arrays_say_what_each_operation_does() -> None:
     refused = 0
-    for seed in range(3000):
+    for seed in range(sized(600, 3000)):
         ops = history(seed)
         expected = said(one_by_one, ops)
         assert said(at_once, ops) == expected, ops
         refused += expected.startswith("refused")
-    assert 100 < refused < 1500
+    assert seed // 30 < refused < seed // 2

@@ -16,6 +16,7 @@ from checkers.operations import Operation, operations
 from checkers.record import Record
 from tests.checkers.scrambles import Draw, scramble
 from tests.kernels import uncompiled
+from tests.sample_size import sized
 
 
 def judge(name: str, ops: list[Op], **options: Any) -> Any:
@@ -181,7 +182,7 @@ def causally(ops: list[Op], level: str) -> bool:
 @pytest.mark.parametrize("level", ["cc", "ccv"])
 def test_causal_against_the_definition(level: str, write: str) -> None:
     verdicts, found = [], set()
-    for seed in range(1500):
+    for seed in range(sized(300, 1500)):
         ops = small_causal(seed, write)
         result = judge("causal", ops, level=level)
         if result.verdict != "unknown":
@@ -331,7 +332,7 @@ def test_causal_reverse_against_all_pairs_of_writes() -> None:
 
 @pytest.mark.parametrize("make", [Order, uncompiled("ordering").Order])
 def test_an_order_takes_what_closes_no_cycle(make: type[Order]) -> None:
-    for seed in range(300):
+    for seed in range(sized(60, 300)):
         draw = Draw(seed)
         order = make()
         taken: dict[tuple[int, int], int] = {}

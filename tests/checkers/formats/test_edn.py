@@ -17,6 +17,7 @@ from checkers.formats import _input
 from checkers.formats._edn_text import EdnError, first, parse
 from checkers.history import MalformedHistoryError, Op
 from tests.checkers.formats.samples import register, transactions, written
+from tests.sample_size import sized
 
 pytestmark = pytest.mark.usefixtures("kernels")
 
@@ -243,7 +244,9 @@ def histories(draw: st.DrawFn) -> list[Op]:
 
 
 @given(ops=histories())
-@settings(max_examples=150, suppress_health_check=[HealthCheck.function_scoped_fixture], deadline=None)
+@settings(
+    max_examples=sized(25, 150), suppress_health_check=[HealthCheck.function_scoped_fixture], deadline=None
+)
 @pytest.mark.parametrize("form", ["edn", "elle-json"])
 def test_what_is_written_is_read(form: str, ops: list[Op], tmp_path: Path) -> None:
     if form == "elle-json":

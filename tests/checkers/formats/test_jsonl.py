@@ -19,6 +19,7 @@ from checkers.history import MalformedHistoryError, Op
 from harness.planning.random_streams import Stream, Streams
 from tests.checkers.formats.samples import Mutator
 from tests.checkers.test_columns import OPS
+from tests.sample_size import sized
 
 pytestmark = pytest.mark.usefixtures("kernels")
 
@@ -41,7 +42,9 @@ def read(path: Path, data: bytes) -> list[Op]:
 
 
 @given(ops=st.lists(OPS, max_size=6))
-@settings(max_examples=60, suppress_health_check=[HealthCheck.function_scoped_fixture], deadline=None)
+@settings(
+    max_examples=sized(25, 60), suppress_health_check=[HealthCheck.function_scoped_fixture], deadline=None
+)
 def test_what_is_written_is_read(ops: list[Op], tmp_path: Path) -> None:
     text = [lines.encode(op) for op in ops]
     assert read(tmp_path / "h", b"".join(text)) == [lines.decode(line) for line in text]
@@ -152,7 +155,7 @@ def test_takes_the_lines_that_msgspec_takes_and_no_others(tmp_path: Path) -> Non
     taken = refused = 0
     good: list[Op] = []
     text = b""
-    for number in range(3000):
+    for number in range(sized(1000, 3000)):
         line = drawn(stream)
         if number % 3 == 0:
             line = mutator.mutated(line).replace(b"\n", b" ")
@@ -169,8 +172,8 @@ def test_takes_the_lines_that_msgspec_takes_and_no_others(tmp_path: Path) -> Non
             taken += 1
             good.append(expected)
             text += line + b"\n"
-    assert taken > 500
-    assert refused > 500
+    assert taken > number // 6
+    assert refused > number // 6
     # the others all in one file: strings and pool are shared
     assert read(tmp_path / "h", text) == good
     assert read(tmp_path / "h", text.rstrip(b"\n")) == good

@@ -19,8 +19,9 @@ from harness.cli.checker_choice import checkers_of, workload_of
 from harness.cli.inference import model_of, writes
 from harness.errors import UsageError
 from tests.checkers.formats.samples import Mutator, samples
+from tests.sample_size import sized
 
-FILES = 10_000
+FILES = sized(2_000, 10_000)
 MEMORY_MB_MAX = 300
 SAMPLES = samples()
 
@@ -65,8 +66,8 @@ def test_a_damaged_file_is_refused_with_its_place_or_judged(form: str, tmp_path:
             assert isinstance(e, UsageError) or type(e).__module__.startswith("checkers"), (repr(e), data)
     grown = (resource.getrusage(resource.RUSAGE_SELF).ru_maxrss - before) / 1024
     assert grown < MEMORY_MB_MAX
-    assert seen["malformed"] > 100, seen
-    assert sum(seen.values()) - seen["malformed"] > 20, seen
+    assert seen["malformed"] > FILES // 100, seen
+    assert sum(seen.values()) - seen["malformed"] > FILES // 500, seen
 
 
 @pytest.mark.parametrize("form", [name for name in formats.NAMES if name != "columns"])

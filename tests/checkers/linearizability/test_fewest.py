@@ -17,8 +17,9 @@ from tests.checkers.linearizability.shapes import drawn
 from tests.checkers.linearizability.specs import SPECS
 from tests.checkers.linearizability.test_against_twin import model_of
 from tests.checkers.linearizability.twin import Step, Twin
+from tests.sample_size import sized
 
-HISTORIES = 1500
+HISTORIES = sized(600, 1500)
 
 
 def violations(name, engine):

@@ -22,6 +22,7 @@ from tests.checkers.linearizability.acts import first_refuted, impossible
 from tests.checkers.linearizability.steps import Act, history, intervals, register_acts, simulated
 from tests.checkers.twins import linearizable
 from tests.kernels import uncompiled
+from tests.sample_size import sized
 
 BUDGET = effort(1 << 40)
 
@@ -99,6 +100,8 @@ FOUR = [
 def test_agrees_with_brute_force_on_every_history_of_four_operations_on_two_values():
     seen = {VALID: 0, INVALID: 0, DECLINED: 0}
     for number, (chosen, span) in enumerate(product(product(FOUR, repeat=4), list(intervals(4)))):
+        if number % sized(7, 1):
+            continue
         crash = number % 5  # the first, second... or none: brute force is slow
         steps = [
             (f, i, c, begin, None if k == crash else end)
@@ -108,7 +111,7 @@ def test_agrees_with_brute_force_on_every_history_of_four_operations_on_two_valu
         seen[found] += 1
         if found != DECLINED:
             assert (found == VALID) == linearizable(steps), steps
-    assert min(seen.values()) > 1000
+    assert min(seen.values()) > sized(140, 1000)
 
 
 def sampled(random, n):
@@ -146,7 +149,7 @@ def ops_of(steps):
     return history(steps, key="x")
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", range(sized(2, 6)))
 def test_agrees_with_brute_force_on_sampled_histories_up_to_the_first_impossible_completion(seed):
     random = Random(seed)
     seen = {VALID: 0, INVALID: 0, DECLINED: 0}

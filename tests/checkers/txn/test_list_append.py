@@ -23,6 +23,7 @@ from checkers.txn.isolation import FORBIDDEN
 from checkers.txn.list_append import ListAppend
 from checkers.txn.tell import shown
 from tests.checkers.histories import History, types
+from tests.sample_size import sized
 
 MICRO = re.compile(r"([ar])([a-z])(\d+|\[[\d ]*\])")
 
@@ -385,7 +386,7 @@ def tiny(draw: Any) -> History:
     return h
 
 
-@settings(max_examples=400, deadline=None, derandomize=True)
+@settings(max_examples=sized(100, 400), deadline=None, derandomize=True)
 @given(tiny())
 def test_agrees_with_all_permutations(h: History) -> None:
     for model, strict in (("strict-serializable", True), ("serializable", False)):

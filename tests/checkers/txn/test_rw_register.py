@@ -19,6 +19,7 @@ from checkers.txn.rw_register import RwRegister
 from tests.checkers.histories import History, types
 from tests.checkers.txn.test_txn_twins import scrambled
 from tests.checkers.txn.txn_twins import serial
+from tests.sample_size import sized
 
 MICRO = re.compile(r"([rw])([a-z])(\d+|_)")
 
@@ -164,11 +165,10 @@ def test_many_readers_of_the_initial_state() -> None:
     assert types(judge(history(*readers, *writers, "40 T rx_"))) == ["G-single-realtime"]
 
 
-@pytest.mark.parametrize("block", [0, pytest.param(1, marks=pytest.mark.nightly)])
-def test_agrees_with_all_orders(block: int) -> None:
+def test_agrees_with_all_orders() -> None:
     """The history is valid if and only if some order explains it."""
     decided = 0
-    for seed in range(block * 750, block * 750 + 750):
+    for seed in range(sized(250, 1500)):
         ops = scrambled(seed, "w")
         for model in ("strict-serializable", "serializable"):
             result = RwRegister().check(Record(ops, options={"model": model}))
@@ -176,7 +176,7 @@ def test_agrees_with_all_orders(block: int) -> None:
                 exists = serial(ops, strict=model.startswith("strict"))
                 decided += 1
                 assert (result.verdict == "valid") == exists, (seed, model)
-    assert decided > 1200
+    assert decided > sized(400, 2400)
 
 
 def test_what_no_version_order_shows_is_weighed() -> None:

@@ -168,7 +168,7 @@ def test_a_run_that_recovers_too_slowly_is_invalid_by_itself(call: Call) -> None
     text = "name: c\nbaseline: false\ndefaults: {nemesis: [kill], time_limit: 3}\ngate: {max_recovery_s: "
     for limit, code in ((60, 0), (0.0001, 1)):
         Path("c.yaml").write_text(f"{text}{limit}}}\n")
-        called = call("run", "c.yaml")
+        called = call("run", "c.yaml", "--jobs", "1", "--no-shrink")
         assert called.code == code, called
         assert ("was healed at" in called.out) == bool(code)
 

@@ -16,8 +16,9 @@ from harness.campaigns.runner import Conductor
 from harness.cli import run as run_command
 from harness.planning.random_streams import Stream, Streams
 from tests.command_line import Call, refused
+from tests.sample_size import sized
 
-MUTATIONS = 500
+MUTATIONS = sized(150, 500)
 CAMPAIGNS = list(ready().values())
 
 # values no field of a campaign accepts everywhere, and some that a few do
@@ -110,8 +111,7 @@ def mutation(stream: Stream) -> tuple[str, list[str]]:
         return "name: c\nruns: &a [*a]\n", flags
 
 
-@pytest.mark.parametrize("part", range(10))
-def test_mutations(call: Call, monkeypatch: pytest.MonkeyPatch, part: int) -> None:
+def test_mutations(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
     def run(self: Conductor, jobs: int) -> Judgement:
         del jobs
         return self._write("finished")
@@ -120,7 +120,7 @@ def test_mutations(call: Call, monkeypatch: pytest.MonkeyPatch, part: int) -> No
     monkeypatch.setattr(run_command, "_report", lambda folder: folder)
     streams = Streams(2024)
     codes: dict[int, int] = {}
-    for number in range(part, MUTATIONS, 10):
+    for number in range(MUTATIONS):
         text, flags = mutation(streams.stream("mutation", str(number)))
         Path("c.yaml").write_text(text)
         called = call("run", "c.yaml", *flags)
@@ -129,7 +129,7 @@ def test_mutations(call: Call, monkeypatch: pytest.MonkeyPatch, part: int) -> No
         if not accepted:
             refused(called)
         codes[called.code] = codes.get(called.code, 0) + 1
-    assert codes[254] > MUTATIONS // 20, codes
+    assert codes[254] > MUTATIONS // 2, codes
 
 
 NEEDS = {
@@ -144,7 +144,7 @@ NEEDS = {
 
 
 def test_a_campaign_names_the_program_that_it_lacks(call: Call) -> None:
-    refused(call("run", "redis"), "redis.yaml", "redis-server")
+    refused(call("run", "redis"), "redis needs redis-server")
 
 
 @pytest.mark.parametrize(

@@ -64,7 +64,7 @@ BORNE = {"byzantine": "byzantine:delay"}
 
 def run(folder: Path, env: EnvName, nemesis: list[str], seed: int = 1) -> Outcome:
     live: dict[str, Any] = {"nodes": 3, "time_limit": 4.0, "quiet": 1.0}
-    spec = RunSpec(env=env, nemesis=nemesis, seed=seed, **(live if env == "process" else {}))
+    spec = RunSpec(env=env, nemesis=nemesis, seed=seed, **(live if env == "process" else {"rate": 50.0}))
     return execute(spec, folder, report=False)
 
 

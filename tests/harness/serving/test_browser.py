@@ -32,7 +32,7 @@ def served(page, tmp_path):
     synthetic.make(broken, "linearizability", 2000)
     run_report(broken)
     with Server(root, 0) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+        threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
         yield server
         page.visit("about:blank")  # it would go on to ask for news
         server.shutdown()
@@ -89,7 +89,7 @@ def test_it_fits_a_phone(page, served, dark) -> None:
 
 def test_the_page_says_when_the_server_has_ended(page, tmp_path) -> None:
     with Server(tmp_path, 0) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+        threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
         page.visit(server.url)
         assert page.eval("document.getElementById('ended').checkVisibility()") is False
         server.shutdown()

@@ -54,7 +54,7 @@ def store(tmp_path: Path) -> Path:
 @pytest.fixture
 def browser(store: Path):
     with Server(store, 0) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+        threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
         yield Browser(server)
         server.shutdown()
 
@@ -102,7 +102,7 @@ def test_words_for_a_time_mean_it(tmp_path, monkeypatch, words, found) -> None:
     for day in ("0930", "1031", "1101", "1122", "1124"):
         campaign(tmp_path, "nightly", [run(0)], when=f"2026{day}T174500Z")
     with Server(tmp_path, 0) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+        threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
         assert found in Browser(server).text(f"/?part=1&find={words.replace(' ', '+')}")
         server.shutdown()
 
@@ -264,6 +264,6 @@ def test_a_taken_port_is_one_line(store) -> None:
 
 def test_an_empty_store_says_so(tmp_path) -> None:
     with Server(tmp_path / "nothing", 0) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+        threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
         assert "Nothing ran yet" in Browser(server).text("/")
         server.shutdown()

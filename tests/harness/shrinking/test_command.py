@@ -49,7 +49,8 @@ def test_a_campaign_shrinks_the_first_failure_of_a_kind(
 ) -> None:
     monkeypatch.setattr(cli, "CAMPAIGN_S", 3600.0)
     (tmp_path / "c.yaml").write_text(
-        "name: c\nbaseline: false\nseeds: [2]\ndefaults: {bug: no-sessions, nemesis: [partition, link]}\n"
+        "name: c\nbaseline: false\nseeds: [2]\n"
+        "defaults: {bug: no-sessions, nemesis: [partition, link], nodes: 3, time_limit: 3}\n"
     )
     called = call("run", "c.yaml", "--jobs", "1")
     assert "linearizability:nonlinearizable (seed 2) still shows with" in called.out

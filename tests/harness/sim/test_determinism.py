@@ -15,10 +15,11 @@ import pytest
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
 from harness.storage.store import file_sha256
+from tests.sample_size import sized
 
 ROOT = Path(__file__).resolve().parents[3]
 FILES = ("history.jsonl", "trace.jsonl")
-OPS_MIN = 5_000
+OPS_MIN = sized(1_000, 5_000)
 HASH_SEEDS = ("0", "1", "2", "3", "4", "5")
 
 RUN = """
@@ -38,7 +39,7 @@ def spec(seed=11, **changes):
             "seed": seed,
             "nemesis": ["partition", "kill"],
             "time_limit": 10.0,
-            "rate": 600.0,
+            "rate": sized(100.0, 600.0),
             **changes,
         }
     )
@@ -96,7 +97,7 @@ def test_other_workloads_and_all_families_repeat_themselves(tmp_path, workload):
         workload=workload,
         nemesis=["partition", "kill", "power-loss", "pause", "link", "clock", "byzantine", "byzantine:twin"],
         time_limit=4.0,
-        rate=200.0,
+        rate=sized(50.0, 200.0),
     )
     execute(run, tmp_path / "here", report=False)
     (tmp_path / "there").mkdir()

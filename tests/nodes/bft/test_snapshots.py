@@ -27,6 +27,7 @@ from nodes.files import RealFiles
 from nodes.kernel import Receive, Request
 from nodes.wal import Wal
 from tests.nodes.bft.chain import Chain, write
+from tests.sample_size import sized
 
 EARLIER = Path(__file__).parents[1] / "earlier"
 OK = {"type": "write_ok"}
@@ -149,7 +150,7 @@ def test_who_gives_a_false_state_or_none_is_passed_over(lie):
     assert len(chain.told("n3", "false_state")) == ("text" in lie)
 
 
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.parametrize("seed", range(sized(4, 20)))
 def test_members_that_come_and_go_end_in_one_state(seed):
     """One is away at a time, for a few heights or many, and any may die. n0's snapshots are false."""
     draw = Streams(seed).stream("absences")

@@ -20,9 +20,10 @@ from tests.harness.live.engines import held_engine
     params=["process", pytest.param("docker", marks=[pytest.mark.nightly, pytest.mark.needs("docker")])]
 )
 def env(
-    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
+    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
 ) -> Iterator[tuple[str, Any]]:
     if request.param == "process":
+        monkeypatch.setattr("harness.live.containers.engine.is_there", lambda: False)
         yield "process", None
         return
     with held_engine(tmp_path_factory) as client:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import subprocess
 import threading
 from collections.abc import Callable, Iterator
@@ -72,7 +73,11 @@ def connect(
 
 
 @pytest.fixture
-def remote(connect: Callable[[], Remote | None]) -> Iterator[Remote]:
+def remote(
+    connect: Callable[[], Remote | None], request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
+) -> Iterator[Remote]:
+    if request.node.callspec.params["connect"] == "namespaces":
+        monkeypatch.setenv("PATH", f"{os.environ['PATH']}:{os.defpath}")  # for the container's file system
     made = connect()
     if made is None:
         pytest.skip("the engine is on another machine")
