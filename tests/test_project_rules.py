@@ -8,6 +8,7 @@ import subprocess
 import sys
 import tomllib
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -91,6 +92,11 @@ def sources(*folders: str) -> list[Path]:
     return sorted(path for folder in folders for path in (ROOT / folder).rglob("*.py"))
 
 
+@cache
+def parsed(path: Path) -> ast.Module:
+    return ast.parse(path.read_text())
+
+
 def inside(path: Path, places: tuple[str, ...]) -> bool:
     name = path.relative_to(ROOT).as_posix()
     return any(name == place or name.startswith(f"{place}/") for place in places)
@@ -131,7 +137,7 @@ def test_import_arrows() -> None:
 
 
 def test_banned_calls() -> None:
-    found = [line for path in sources(*PACKAGES) for line in banned(path, ast.parse(path.read_text()))]
+    found = [line for path in sources(*PACKAGES) for line in banned(path, parsed(path))]
     assert found == []
 
 
@@ -145,10 +151,7 @@ def test_the_ban_sees_what_it_should() -> None:
 @pytest.mark.parametrize("room", sorted(BARRED))
 def test_what_a_room_may_not_touch(room: str) -> None:
     found = {
-        (path.name, name)
-        for path in sources(room)
-        for name in imported(ast.parse(path.read_text()))
-        if name in BARRED[room]
+        (path.name, name) for path in sources(room) for name in imported(parsed(path)) if name in BARRED[room]
     }
     # a budget is the only thing that checkers read a clock for, and that is the ban's above
     assert found == set()
@@ -160,7 +163,7 @@ def test_protocols_do_not_import_one_another(protocol: str) -> None:
     found = [
         f"{path}:{node.lineno}: {node.module}"
         for path in sources(protocol)
-        for node in ast.walk(ast.parse(path.read_text()))
+        for node in ast.walk(parsed(path))
         if isinstance(node, ast.ImportFrom) and node.module and node.module.startswith(others)
     ]
     assert found == []
@@ -170,7 +173,7 @@ def test_nothing_decides_by_address_or_hash() -> None:
     found = [
         f"{path}:{line}: {name}()"
         for path in sources(*DECIDING)
-        for name, line in calls(ast.parse(path.read_text()))
+        for name, line in calls(parsed(path))
         if name in UNSTABLE
     ]
     assert found == []
@@ -185,7 +188,7 @@ def test_modules_say_what_may_live_in_them() -> None:
     silent = [
         path
         for path in sources(*PACKAGES)
-        if path.read_text().strip() and not ast.get_docstring(ast.parse(path.read_text()))
+        if path.read_text().strip() and not ast.get_docstring(parsed(path))
     ]
     assert silent == []
 

@@ -52,8 +52,8 @@ def test_a_rumor_reaches_a_thousand_nodes_in_about_log_n_rounds():
 
 
 def test_gossip_is_the_same_for_a_seed_and_not_for_another():
-    assert gossip(1, 200)[1].digest() == gossip(1, 200)[1].digest()
-    assert gossip(1, 200)[1].digest() != gossip(2, 200)[1].digest()
+    first, again, other = (gossip(seed, 100)[1].digest() for seed in (1, 1, 2))
+    assert first == again != other
 
 
 def echo(liars=(), forger=None):

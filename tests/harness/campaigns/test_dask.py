@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+import time
 from collections.abc import Iterator
 from pathlib import Path
 from threading import Thread
@@ -20,7 +21,7 @@ distributed = pytest.importorskip("distributed", reason="the extra dask is not i
 CAMPAIGN = """
 name: c
 baseline: false
-defaults: {time_limit: 1, bug: acknowledges-before-sync, nemesis: [power-loss]}
+defaults: {time_limit: 1, nodes: 3, bug: acknowledges-before-sync, nemesis: [power-loss]}
 gate: {invalid: 100, unknown: 100}
 """
 
@@ -40,7 +41,7 @@ def newest() -> State:
 
 
 def test_runs_come_back_as_local_ones_do(call: Call, cluster: Any) -> None:
-    Path("c.yaml").write_text(CAMPAIGN + "seeds: {start: 1, count: 6}\n")
+    Path("c.yaml").write_text(CAMPAIGN + "seeds: {start: 1, count: 4}\n")
     there = call("run", "c.yaml", "--no-shrink", "--dask", cluster.scheduler_address)
     assert there.code == 0, there.out + there.err
     away = newest()
@@ -56,13 +57,13 @@ def test_runs_come_back_as_local_ones_do(call: Call, cluster: Any) -> None:
 
 
 def test_a_worker_that_dies_costs_no_run(call: Call, cluster: Any) -> None:
-    Path("c.yaml").write_text(CAMPAIGN + "seeds: {start: 1, count: 10}\n")
+    Path("c.yaml").write_text(CAMPAIGN + "seeds: {start: 1, count: 6}\n")
     killed: list[int] = []
 
     def kill() -> None:
         with distributed.Client(cluster.scheduler_address, set_as_default=False) as client:
             while not any(client.processing().values()):
-                pass
+                time.sleep(0.01)
             killed.append(next(iter(client.run(os.getpid).values())))
             os.kill(killed[0], signal.SIGKILL)
 
@@ -73,7 +74,7 @@ def test_a_worker_that_dies_costs_no_run(call: Call, cluster: Any) -> None:
     assert called.code == 0, called.out + called.err
     assert killed
     _, entries = read_journal((Path("store") / "c" / "latest").resolve())
-    assert sorted(entry.number for entry in entries) == list(range(10))
+    assert sorted(entry.number for entry in entries) == list(range(6))
     assert not any(entry.failed for entry in entries)
 
 

@@ -40,23 +40,11 @@ def test_the_build_says_which_it_is(call: Call) -> None:
 
 
 def test_an_invalid_run(call: Call) -> None:
-    found = [
-        call(
-            "test",
-            "--seed",
-            str(seed),
-            "--time-limit",
-            "10",
-            "--nemesis",
-            "kill,power-loss",
-            "--bug",
-            "vote-not-persisted",
-        )
-        for seed in range(3)
-    ]
-    caught = [called for called in found if called.code == 1]
-    assert caught, found
-    assert "verdict: invalid" in caught[0].out
+    flags = ("--time-limit", "10", "--nemesis", "kill,power-loss", "--bug", "vote-not-persisted")
+    runs = (call("test", "--seed", str(seed), *flags) for seed in range(3))
+    caught = next((called for called in runs if called.code == 1), None)
+    assert caught
+    assert "verdict: invalid" in caught.out
 
 
 def test_an_unknown_run(call: Call) -> None:
@@ -175,9 +163,8 @@ def test_report_writes_pages_anew(call: Call) -> None:
     assert page.is_file()
 
 
-CAMPAIGN = (
-    "name: c\ndefaults: {time_limit: 2}\nmatrix: {workload: [register, txn-list-append]}\nseeds: {count: 3}\n"
-)
+CAMPAIGN = "name: c\ndefaults: {time_limit: 2, rate: 50}\n"
+    "matrix: {workload: [register, txn-list-append]}\nseeds: {count: 3}\n"
 
 
 def test_results_do_not_depend_on_the_number_of_jobs(tmp_path: Path) -> None:

@@ -20,7 +20,6 @@ import docker.errors
 from harness.live.containers.context import Certificates
 from harness.live.containers.image import BASE
 from tests.harness.live.rented import run
-from tests.harness.live.sshd import sshd_command
 from tests.needs.machine import SYSTEM_PATH
 
 AHEAD_S = 100_000
@@ -109,7 +108,7 @@ class Elsewhere:
             "address": self.address,
             "folder": str(self.folder),
             "port": str(PORT),
-            "sshd": os.path.realpath(sshd_command()[0]),
+            "sshd": os.path.realpath(str(shutil.which("sshd"))),
             # the test's own PATH leads to a directory that this machine does not have
             "PATH": f"{Path(str(shutil.which('dockerd'))).resolve().parent}:{SYSTEM_PATH}:/usr/bin:/bin",
         }

@@ -124,7 +124,7 @@ class Hosts:
             "netns",
             "exec",
             self.space(i),
-            *sshd_command(),
+            *sshd_command(self.folder),
             "-D",
             "-f",
             self.folder / f"config{i}",

@@ -13,13 +13,13 @@ from pathlib import Path
 from harness.live.ports import free_ports
 
 
-def sshd_command() -> list[str]:
-    """Return the command that starts an sshd whose sessions see the same programs as the test."""
+def sshd_command(home: Path) -> list[str]:
+    """Return the command that starts an sshd whose sessions see the test's programs, and no profile of the user."""
     program = shutil.which("sshd")
     assert program, "the test does not declare sshd"
     if os.geteuid() == 0:
         Path("/run/sshd").mkdir(exist_ok=True)
-    return [program, "-o", f"SetEnv=PATH={os.environ['PATH']}"]
+    return [program, "-o", f"SetEnv=PATH={os.environ['PATH']} HOME={home}"]
 
 
 class Sshd:
@@ -46,7 +46,7 @@ class Sshd:
 
     def start(self) -> None:
         self._process = subprocess.Popen(
-            [*sshd_command(), "-D", "-f", self.folder / "config", "-E", self.folder / "log"],
+            [*sshd_command(self.folder), "-D", "-f", self.folder / "config", "-E", self.folder / "log"],
             stdin=subprocess.DEVNULL,
             start_new_session=True,
         )

@@ -187,7 +187,8 @@ def test_defects_that_only_monitors_see(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, system: System
 ) -> None:
     for seed in range(1, 30):
-        outcome = played(monkeypatch, system, tmp_path / str(seed), nemesis=["partition", "kill"], seed=seed)
+        spec = {"nemesis": ["partition", "kill"], "seed": seed, "rate": 30.0}
+        outcome = played(monkeypatch, system, tmp_path / str(seed), **spec)
         found = {r.checker: {a.type for a in r.anomalies} for r in outcome.results if r.verdict == "invalid"}
         if found.keys() <= set(RAFT.monitors) and "SingleVote" in found.get("raft-invariants", ()):
             return

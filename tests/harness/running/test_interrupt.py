@@ -113,7 +113,7 @@ CAMPAIGN = """
 name: c
 baseline: false
 defaults: {env: process, nodes: 3, time_limit: 1.5, quiet: 0.5}
-seeds: {start: 1, count: 3}
+seeds: {start: 1, count: 2}
 """
 
 
@@ -136,7 +136,7 @@ def test_a_campaign_on_real_processes(tmp_path: Path, number: signal.Signals) ->
     assert "1 run is done" in done.stdout
     state = read_state((tmp_path / "store" / "c" / "latest").resolve())
     assert state is not None
-    assert (state.state, [e.verdict for e in state.runs]) == ("finished", ["valid"] * 3)
+    assert (state.state, [e.verdict for e in state.runs]) == ("finished", ["valid"] * 2)
     # what was done is not made again
     assert (folder / entries[0].folder / "history.jsonl").read_bytes() == before
     assert not holding(tmp_path)

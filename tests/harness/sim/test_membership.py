@@ -12,6 +12,7 @@ from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
 from nemeses.fault import Fault
+from tests.sample_size import sized
 
 SPEC = RunSpec(system="gossip", workload="g-set", nemesis=["membership"], time_limit=6.0)
 
@@ -43,7 +44,9 @@ def test_members_come_and_go_and_nothing_is_lost(
 ) -> None:
     bit = set()
     for seed in range(3):
-        spec = replace(SPEC, system=system, workload=workload, seed=seed, nemesis=nemesis)
+        spec = replace(
+            SPEC, system=system, workload=workload, seed=seed, nemesis=nemesis, rate=sized(50, 200)
+        )
         outcome = execute(spec, tmp_path / str(seed), report=False)
         assert outcome.verdict == "valid", [r.why for r in outcome.results if r.why]
         bit |= {shape for shape, counts in outcome.summary["shapes"].items() if counts["bit"]}

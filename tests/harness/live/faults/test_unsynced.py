@@ -13,6 +13,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 
 from harness.live.faults.unsynced import BLOCK, PAGE, Disk, Lost
 from harness.planning.random_streams import Streams
+from tests.sample_size import sized
 
 GONE, SURVIVES = 1, 0
 
@@ -338,5 +339,5 @@ class Twin(RuleBasedStateMachine):
         assert folders == {path for path, inode in self.tree.items() if inode is None}
 
 
-Twin.TestCase.settings = settings(max_examples=150, stateful_step_count=30, deadline=None)
+Twin.TestCase.settings = settings(max_examples=sized(40, 150), stateful_step_count=30, deadline=None)
 TestTwin = Twin.TestCase
