@@ -163,8 +163,10 @@ def test_report_writes_pages_anew(call: Call) -> None:
     assert page.is_file()
 
 
-CAMPAIGN = "name: c\ndefaults: {time_limit: 2, rate: 50}\n"
+CAMPAIGN = (
+    "name: c\ndefaults: {time_limit: 2, rate: 50}\n"
     "matrix: {workload: [register, txn-list-append]}\nseeds: {count: 3}\n"
+)
 
 
 def test_results_do_not_depend_on_the_number_of_jobs(tmp_path: Path) -> None:

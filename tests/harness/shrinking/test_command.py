@@ -9,13 +9,14 @@ from typing import Any
 
 import pytest
 
+from harness.campaigns.runner import read_journal
 from harness.cli import shrink as cli
 from harness.running.replay import load_spec
 from harness.storage.shrunk import Shrunk
 from tests.command_line import Call, refused
 from tests.harness.campaigns.entries import entry
 
-FAILING = ("test", "--bug", "no-sessions", "--nemesis", "partition,link", "--seed", "3")
+FAILING = ("test", "--bug", "no-sessions", "--nemesis", "partition,link", "--seed", "1", "--time-limit", "3")
 
 
 def test_a_failure_becomes_one_that_can_be_read(call: Call) -> None:
@@ -24,7 +25,7 @@ def test_a_failure_becomes_one_that_can_be_read(call: Call) -> None:
     folder = Path(called.out.split()[5])
     called = call("shrink", str(folder), "--jobs", "1")
     assert called.code == 0, called
-    assert "linearizability:nonlinearizable still shows with" in called.out
+    assert "raft-invariants:ExecutedOnce still shows with" in called.out
     spec, _ = load_spec(folder / "shrunk")
     assert len(spec.faults) <= 2
     assert 0 < len(spec.operations) <= 5
@@ -33,10 +34,11 @@ def test_a_failure_becomes_one_that_can_be_read(call: Call) -> None:
     assert (folder / "shrunk" / "report.html").is_file()
 
     test: dict[str, Any] = runpy.run_path(str(folder / "shrunk" / "test_shrunk.py"))
+    [regression] = (value for name, value in test.items() if name.startswith("test_no_sessions_"))
     with pytest.raises(AssertionError):
-        test["test_no_sessions_nonlinearizable"]()
+        regression()
     test["RUN"]["bug"] = None
-    test["test_no_sessions_nonlinearizable"]()
+    regression()
 
 
 def test_a_run_that_passed_cannot_shrink(call: Call) -> None:
@@ -47,21 +49,27 @@ def test_a_run_that_passed_cannot_shrink(call: Call) -> None:
 def test_a_campaign_shrinks_the_first_failure_of_a_kind(
     call: Call, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(cli, "CAMPAIGN_S", 3600.0)
+    monkeypatch.setattr(cli.shrink_failures, "__defaults__", (3600.0,))
     (tmp_path / "c.yaml").write_text(
-        "name: c\nbaseline: false\nseeds: [2]\n"
-        "defaults: {bug: no-sessions, nemesis: [partition, link], nodes: 3, time_limit: 3}\n"
+        "name: c\nbaseline: false\nseeds: {count: 4}\n"
+        "defaults: {bug: acknowledges-before-sync, nemesis: [power-loss:all], time_limit: 2, nodes: 3}\n"
     )
     called = call("run", "c.yaml", "--jobs", "1")
-    assert "linearizability:nonlinearizable (seed 2) still shows with" in called.out
-    assert len(list(tmp_path.glob("store/c/latest/runs/*/shrunk/test_shrunk.py"))) == 1
+    failed = [run for run in read_journal(tmp_path / "store/c/latest")[1] if run.verdict == "invalid"]
+    first = {run.sign: run.seed for run in reversed(failed)}
+    assert len(failed) > len(first)
+    for sign, seed in first.items():
+        assert f"{sign} (seed {seed}) still shows with" in called.out
+    assert len(list(tmp_path.glob("store/c/latest/runs/*/shrunk/test_shrunk.py"))) == len(first)
     call("run", "c.yaml", "--jobs", "1", "--no-shrink")
     assert not list(tmp_path.glob("store/c/latest/runs/*/shrunk"))
 
 
 def test_so_it_does_on_a_real_cluster_and_the_test_runs(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(cli, "CAMPAIGN_S", 600.0)
+    monkeypatch.setattr(cli.shrink_failures, "__defaults__", (600.0,))
     call("init")
+    service = Path("splitbrain/service.py")  # a backup that never catches up is stale on any machine
+    service.write_text(service.read_text().replace("time.sleep(0.1)", "time.sleep(3600)"))
     called = call("run", "splitbrain/campaign.yaml", "--seeds", "1", "--time-limit", "2")
     assert "linearizability:nonlinearizable (seed 1) still shows with 0 faults, 2 nodes" in called.out, called
     [written] = Path("store/service/latest").glob("runs/*/shrunk/test_shrunk.py")

@@ -12,10 +12,11 @@ from harness.running.run import execute
 
 CAMPAIGNS = (Path("planted-bugs"), Path("gossip-bugs"), Path("fleet-bugs"))
 FIRST = {
-    "always-truncates": 10,
-    "death-without-incarnation": 13,
-    "index-before-term": 14,
+    "acknowledges-before-sync": 4,
+    "early-change": 14,
+    "no-checksums": 5,
     "short-read-quorum": 7,
+    "vote-not-persisted": 3,
 }
 """seeds that show a bug which most do not; where a change has moved them, the others are tried"""
 
