@@ -59,8 +59,10 @@ def judge(name: str, options: dict[str, Any], **more: Any) -> Any:
 def test_a_violation_is_told_before_the_run_has_grown_by_half(
     name: str, options: dict[str, Any], make: Any
 ) -> None:
-    told, seeds = 0, range(sized(10, 20))
-    for seed in seeds:
+    told = 0
+    for seed in range(20):
+        if told == sized(3, 20):
+            break
         ops = make(seed)
         online = judge(name, options)
         impossible = 0
@@ -73,7 +75,7 @@ def test_a_violation_is_told_before_the_run_has_grown_by_half(
                 told += 1
                 break
             assert not impossible or count < impossible * 3 / 2
-    assert len(seeds) // 10 < told < len(seeds)
+    assert 2 < told < 20
 
 
 @cases

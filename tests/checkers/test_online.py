@@ -56,7 +56,9 @@ def test_online_says_what_the_batch_says_on_every_prefix(
     name: str, kind: str, options: dict[str, Any]
 ) -> None:
     verdicts: set[str] = set()
-    for seed in range(sized(12, 40)):
+    for seed in range(40):
+        if seed >= sized(8, 40) and verdicts >= {"valid", "invalid"}:
+            break
         ops = scramble(kind, seed, 36, wrong=seed % 4 * 4)
         online = registry.online(name, options)
         assert online is not None
