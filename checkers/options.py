@@ -72,7 +72,17 @@ OPTIONS: dict[str, OptionType] = {
 BUDGETS = ("budget_mb", "budget_s", "effort")
 """limits of a search; checkers that do not search ignore them"""
 
-QUORUM = ("allowance_s", "byzantine", "half_connected", "leader", "may_fail", "may_lie", "nodes", "simulated")
+QUORUM = (
+    "allowance_s",
+    "byzantine",
+    "epoch",
+    "half_connected",
+    "leader",
+    "may_fail",
+    "may_lie",
+    "nodes",
+    "simulated",
+)
 """the options that say what a healthy quorum is, and how long it may take to work"""
 
 READ: dict[str, tuple[str, ...]] = {

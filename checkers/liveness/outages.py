@@ -130,17 +130,21 @@ class Outages:
             # A rejection shows that the node lives.
             alive = max((failure.ended for failure in failures if refused(failure.error)), default=0)
             begin = max(begin, alive)
-        for first in self._starts(failures, max(begin, streak.since)):
-            due = first + self._allowance
+        begin = max(begin, streak.since)
+        for start in self._starts(failures, begin):
+            due = start + self._allowance
+            first = health.extended(start, due)
+            if first < begin:
+                continue
             for quorum in health.quorums(faults, first, due, self._asked):
-                proof = self._proof(streak, failures, quorum, first)
+                proof = self._proof(streak, failures, quorum, first, due)
                 if not proof:
                     continue
                 last = max(failure.ended for failure in proof)
                 if quorum in health.quorums(faults, first, last, self._asked) and not any(
                     health.positions.catches_up(node, first, last) for node in quorum.nodes
                 ):
-                    return self._anomaly(streak, failures, proof, quorum, first)
+                    return self._anomaly(streak, failures, proof, quorum, first, due)
         return None
 
     def _starts(self, failures: Sequence[_Failure], earliest: int) -> Iterator[int]:
@@ -153,9 +157,9 @@ class Outages:
                     earliest = first + self._allowance // STEPS
 
     def _proof(
-        self, streak: _Streak, failures: Sequence[_Failure], quorum: Quorum, first: int
+        self, streak: _Streak, failures: Sequence[_Failure], quorum: Quorum, first: int, due: int
     ) -> list[_Failure]:
-        """Return the fewest overdue failures that prove an outage of a quorum that is healthy from ``first`` on."""
+        """Return the fewest failures sent after ``due`` that prove an outage of a quorum healthy since ``first``."""
         if streak.node is not None and not quorum.whole:
             return []
         overdue: list[_Failure] = []
@@ -171,7 +175,7 @@ class Outages:
             asked.add(failure.node)
             began = max(first, failure.sent) if began is None else began
             ended = failure.ended if ended is None else min(ended, failure.ended)
-            if failure.sent < first + self._allowance:
+            if failure.sent < due:
                 continue
             overdue.append(failure)
             if (
@@ -190,6 +194,7 @@ class Outages:
         proof: Sequence[_Failure],
         quorum: Quorum,
         first: int,
+        due: int,
     ) -> Anomaly:
         nodes = sorted(quorum.voters)
         failed = [f for f in failures if f.ended > first and (f.node in quorum.voters or not self._asks_one)]
@@ -199,7 +204,7 @@ class Outages:
         text = (
             f"{streak.node or 'the cluster'} served no {streak.kind} from {seconds(since)} to {seconds(until)} "
             f"({plural(len(failed), 'request')} failed), though {listing(nodes)} had been up, connected and free of "
-            f"faults at least since {seconds(first)}; allowed: {seconds(self._allowance)}"
+            f"faults at least since {seconds(first)}; allowed: {seconds(due - first)}"
             f"{f'; last error: {error_text}' if error_text else ''}"
         )
         data = {
@@ -210,7 +215,7 @@ class Outages:
             "healthy_since_ns": first,
             "since_ns": since,
             "until_ns": until,
-            "allowance_ns": self._allowance,
+            "allowance_ns": due - first,
             "error": error_text,
         }
         kind = UNAVAILABLE if streak.node is None else UNSERVED

@@ -17,6 +17,7 @@ fault struck while an outsider led, because the system then needs time to recove
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
@@ -32,6 +33,8 @@ REAL_TIME_S = 5.0
 """the least allowance in real time, where a busy machine may stall a node; also that of a system that does not state
 its recovery time
 """
+CONTESTED = 3
+"""the allowance is this many times as long while elections keep failing, as randomized ones may do by bad luck"""
 STEPS = 8
 """intervals are examined at steps of 1 / STEPS of their length"""
 CANDIDATES_MAX = 64
@@ -85,7 +88,7 @@ class Health:
 
     Options: ``nodes``: the first members. ``may_fail`` (0): how many voters a quorum may lack, or a list with that
     number for each size of the cluster from 0. ``may_lie`` (0), ``half_connected`` (false), ``byzantine``, ``leader``
-    ("leader"; "" if no node leads), ``simulated`` (false).
+    ("leader"; "" if no node leads), ``epoch`` ("term"), ``simulated`` (false).
     """
 
     def __init__(self, options: Mapping[str, Any], grain: int) -> None:
@@ -97,6 +100,10 @@ class Health:
         """node -> the intervals [since, until] in which it ran and had not left the cluster"""
         self._tenures: dict[str, list[list[int]]] = {}
         """node -> the intervals in which it claimed to lead"""
+        self._epoch = str(options.get("epoch", "term"))
+        self._term = 0
+        self._elections: list[int] = []
+        """when each new term began"""
 
     def observe(self, event: TraceEvent) -> None:
         """Process the next trace event."""
@@ -104,7 +111,7 @@ class Health:
         if kind in SCALES:
             self.positions.move(event)
         elif kind == "role":
-            _set(self._tenures, node, event.time, on=event.data.get("role") == self._leader)
+            self._observe_role(event)
         elif kind == "started" or kind in ENDS:
             _set(self._tenures, node, event.time, on=False)
             _set(self._lives, node, event.time, on=False)
@@ -117,6 +124,20 @@ class Health:
             self.voters.observe(event)
         elif kind == RECEIVING:
             self.positions.receive(event)
+
+    def _observe_role(self, event: TraceEvent) -> None:
+        if not self._leader:
+            return
+        _set(self._tenures, event.node, event.time, on=event.data.get("role") == self._leader)
+        term = event.data.get(self._epoch)
+        if type(term) is int and term > self._term:
+            self._term = term
+            self._elections.append(event.time)
+
+    def extended(self, first: int, last: int) -> int:
+        """Return where an allowance from ``first`` to ``last`` must begin: earlier, if it saw several elections."""
+        elections = bisect_right(self._elections, last) - bisect_right(self._elections, first)
+        return last - CONTESTED * (last - first) if elections > 1 else first
 
     def running(self, first: int, last: int) -> frozenset[str]:
         """Return the nodes that the trace shows to have run from ``first`` to ``last`` without a break."""

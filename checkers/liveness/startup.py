@@ -221,8 +221,10 @@ class Startup(Stepwise):
         waited = self._end - max(life.time, since)
         if life.state != UP or self._works(node, life) or not calm or waited < self._patience:
             return None
-        if self._voters.is_outside(node):
-            return None
+        if self._voters.is_outside(node) or any(fault.permanent for fault in self._nemesis.faults()):
+            return (
+                None  # a permanent fault may leave it nobody to work with; "progress" knows whether it does
+            )
         text = (
             f"{node} started at {seconds(life.time)} and did nothing up to {seconds(self._end)}: no event "
             "of its own and "

@@ -121,7 +121,10 @@ class CatchUp(Stepwise):
         self, kind: str, node: str, stall: Stall, faults: Sequence[Fault], end: int
     ) -> Anomaly | None:
         positions, voters = self._health.positions, self._health.voters
-        for first, last in self._intervals(stall, faults, end):
+        for start, last in self._intervals(stall, faults, end):
+            first = self._health.extended(start, last)
+            if first < stall.since:
+                continue
             ahead = {
                 other: sample
                 for other in positions.scales[kind]

@@ -12,6 +12,7 @@ from typing import Protocol
 import msgspec
 
 from checkers.history import Op
+from checkers.liveness.quorums import CONTESTED
 from checkers.runs.stats import answers
 from harness.planning.environment import Cluster
 from harness.running.interpreter import Interpreter
@@ -55,7 +56,10 @@ class EarlyEnd:
         """
         self.threads = interpreter.threads_of(nodes)
         goal: dict[str, int] | None = None
-        for poll in range(POLLS * (OVERDUE + allowance_ns // recovery_ns + 1) if nodes else 0):
+        allowed = allowance_ns // recovery_ns + 1
+        for poll in range(POLLS * (OVERDUE + CONTESTED * allowed) if nodes else 0):
+            if goal is not None and poll >= POLLS * (OVERDUE + allowed):
+                break  # only elections get the longer allowance
             reached = [(kind, at) for (kind, node), at in cluster.positions.items() if node in nodes]
             if goal is None and self._served:
                 goal = dict(sorted(reached))

@@ -96,6 +96,14 @@ def test_an_outage_within_the_allowance_is_a_recovery() -> None:
     assert found(failing(until=2400), KILL) == CLUSTER
 
 
+def test_elections_that_keep_failing_get_three_allowances() -> None:
+    terms: list[Event] = [
+        ("n0", "role", {"role": "candidate", "term": n}, 800 + 300 * n) for n in range(1, 17)
+    ]
+    assert found(failing(until=4000), KILL, *terms) == set()
+    assert found(failing(until=4400), KILL, *terms) == CLUSTER
+
+
 def test_silence_without_any_fault_is_an_outage() -> None:
     assert found(failing(until=9000), may_fail=0) == CLUSTER
 
