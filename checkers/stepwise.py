@@ -103,6 +103,8 @@ class Disturbances:
 
     def __init__(self) -> None:
         self.ops: list[Op] = []
+        self._injected: tuple[int, list[Fault]] = (0, [])
+        """the result of ``faults``, and the number of ops that it was computed from"""
 
     def observe(self, op: Op) -> bool:
         """Store ``op`` and return True if it is a nemesis op; otherwise return False."""
@@ -122,7 +124,9 @@ class Disturbances:
 
     def faults(self) -> list[Fault]:
         """Return the faults that were actually injected, sorted by fault number."""
-        return [f for f in faults(self.ops) if f.start is not None]
+        if self._injected[0] != len(self.ops):
+            self._injected = len(self.ops), [f for f in faults(self.ops) if f.start is not None]
+        return list(self._injected[1])
 
     def spans(self, end: int) -> list[tuple[int, int]]:
         """Return the sorted, merged (start, stop) intervals, in ns, during which any fault was active. A fault that

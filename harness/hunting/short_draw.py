@@ -32,9 +32,10 @@ SYNCS_US = ((200, 1_500), (2_000, 10_000), (5_000, 30_000))
 """mean link latencies and ranges of sync times. They put most recovery times between 0.1 and 3 s"""
 SLOWER = (4, 8)
 """how many times slower than the timeouts assume the network may be, if the protocol's timeouts grow"""
-LENGTHS = ((2, 4), (3, 4), (5, 1))
+LENGTHS = ((2, 5), (3, 4), (5, 1))
 """pairs: the length of the main phase in recovery times, and its weight"""
-OPERATIONS = ((8, 3), (14, 4), (30, 1))
+OPERATIONS = ((24, 4), (36, 4), (80, 1))
+"""pairs: the number of requests times the number of nodes, as a request costs more in a larger cluster; its weight"""
 LASTING = ((0, 1), (1, 5), (2, 5), (3, 3), (5, 1))
 """pairs: the number of faults that last a while, such as partitions and crashes, and its weight"""
 TRAPS = ((0, 2), (1, 2), (3, 3), (6, 2))
@@ -72,7 +73,7 @@ def short_run(space: SearchSpace, seed: int, stated: Container[str] = ()) -> Run
         recovery_s=recovery_ms / 1000,
         time_limit=limit_ms / 1000,
         quiet=0.0,
-        rate=round(weighted(draws, OPERATIONS) * 1000 / limit_ms, 3),
+        rate=round(weighted(draws, OPERATIONS) / max(NODES_MIN, nodes) * 1000 / limit_ms, 3),
         concurrency=draws.choice(("1n", "2n")),
         op_timeout=round(max(answer_s, draws.choice((0.5, 1.0)) * recovery_s), 3),
         options=options,
@@ -84,7 +85,7 @@ def _size(draws: Stream, system: System) -> int:
     fewest = next((n for n in range(NODES_MIN, NODES_MAX) if system.may_fail(n)), NODES_MIN)
     # A cluster whose members can change passes through smaller sizes, too.
     smaller = ((1, 1), (2, 1)) if system.membership is not None else ()
-    sizes: list[tuple[int, int]] = [(fewest, 16), (fewest + 1, 1), (fewest + 2, 2), *smaller]
+    sizes: list[tuple[int, int]] = [(fewest, 20), (fewest + 1, 1), (fewest + 2, 1), *smaller]
     return weighted(draws, sizes)
 
 

@@ -5,9 +5,10 @@ A short run is an ordinary run of the simulator that writes no files. The hunt r
 
 from __future__ import annotations
 
+import gc
 import time
-from collections.abc import Sequence
-from contextlib import nullcontext, suppress
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, nullcontext, suppress
 
 import msgspec
 
@@ -49,7 +50,7 @@ def batch(
     """
     made, began = Made(ShortRuns()), time.process_time()
     files = code_coverage.sources(space.base) if measure else {}
-    with code_coverage.measuring(files, made.arcs) if files else nullcontext():
+    with _seldom_collecting(), code_coverage.measuring(files, made.arcs) if files else nullcontext():
         for seed in seeds:
             try:
                 sign = _counted(short_run(space, seed, stated), made.totals)
@@ -65,6 +66,17 @@ def batch(
                 Recording(make_plan(drawn(space, seeds[0], stated)), None).make(None)
     made.measured = made.totals.runs + (not made.failed) if files else 0
     return made
+
+
+@contextmanager
+def _seldom_collecting() -> Iterator[None]:
+    """Let the garbage collector run about once per run. A run's objects all live until its end anyway."""
+    before = gc.get_threshold()
+    gc.set_threshold(30_000, 10, 100)
+    try:
+        yield
+    finally:
+        gc.set_threshold(*before)
 
 
 def _counted(spec: RunSpec, totals: ShortRuns) -> str | None:

@@ -183,14 +183,17 @@ def final(subject: Subject, runtime: Runtime, away: Collection[str] = ()) -> Gen
 
 def _avoiding(away: Collection[str], subject: Subject, gen: Gen) -> Gen:
     """Restrict ``gen`` to the clients of the nodes that remain. Clients change nodes only if none of these has one,
-    because a session's guarantees may hold at one node only. In a short run, one client per node is enough.
+    because a session's guarantees may hold at one node only.
     """
     nodes = subject.served
     remaining = [node for node in nodes if node not in away]
-    clients = min(subject.spec.clients(), len(nodes)) if subject.spec.short_ns else subject.spec.clients()
-    if not remaining or (not away and clients == subject.spec.clients()):
+    spec, system = subject.spec, subject.system
+    if not remaining or not (away or spec.short_ns):
         return gen
-    threads = frozenset(t for t in range(clients) if nodes[t % len(nodes)] not in away)
+    usable = [t for t in range(spec.clients()) if nodes[t % len(nodes)] not in away]
+    # A short run needs one client per node, or two in all if each request goes to every node.
+    asks_all = system is not None and system.answers(spec.nodes) > 1
+    threads = frozenset(usable[: 2 if asks_all else len(remaining)] if spec.short_ns else usable)
     if threads:
         return on_threads(threads.__contains__, gen)
     return map_ops(lambda op: msgspec.structs.replace(op, node=remaining[0]), gen)

@@ -452,9 +452,11 @@ class SimNode:
         while token + 1 in self._unsynced:
             token += 1
         self._durable_token = token
-        self._unsynced = {later for later in self._unsynced if later > token}
-        held, self._held = self._held, []
-        self._perform_all(held)
+        if self._unsynced:
+            self._unsynced = {later for later in self._unsynced if later > token}
+        if self._held:
+            held, self._held = self._held, []
+            self._perform_all(held)
         return token
 
     def _trace(self, effect: kernel.Trace) -> None:

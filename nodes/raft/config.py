@@ -93,8 +93,8 @@ def small(draws: Draws, config: Mapping[str, Any]) -> dict[str, Any]:
     return {
         "heartbeat_ms": max(1, config["election_ms_min"] // 3),
         "append_entries_max": draws.choice((1, 2, 64)),
-        "log_entries_max": draws.choice((2, 2, 3, 5, 100_000)),
-        "snapshot_piece_bytes": draws.choice((40, 100, 1_000_000)),
+        "log_entries_max": draws.choice((2, 2, 4, 100_000, 100_000)),
+        "snapshot_piece_bytes": draws.choice((60, 150, 1_000_000)),
         "inflight_bytes_max": draws.choice((100, 8_000_000, 8_000_000)),
         "waiting_bytes_max": draws.choice((150, 64_000_000, 64_000_000, 64_000_000)),
     }
