@@ -1,11 +1,17 @@
 """How fast the simulator is: five-node Raft at 200 ops/s with every checker and monitor on.
 
     python benchmarks/simulation.py [--seeds N] [--nemesis partition]
+    python benchmarks/simulation.py --short [--seconds 20] [--commit c7ec365]
+    python benchmarks/simulation.py --memory 100000
 
 Prints simulated seconds a second, delivered messages a second, messages an operation, and where the time goes
 (by module, from a profile of one run), all a second of processor time. The peer, measured in the same process,
 is a bare heap of virtual time whose nodes only bounce messages: what is left of it is the price of real cores,
 disks, checks and records.
+
+``--short`` prints, for each system, a hunt's short runs per processor second beside the runs of the hunt of an
+earlier commit, measured in turns. Short runs count only if a fault took effect and a write was acknowledged.
+``--memory`` prints the resident memory of a process that executes that many short runs of Raft.
 """
 
 from __future__ import annotations
@@ -13,6 +19,9 @@ from __future__ import annotations
 import argparse
 import cProfile
 import pstats
+import shutil
+import subprocess
+import sys
 import tempfile
 import time
 from collections import Counter
@@ -20,6 +29,10 @@ from heapq import heappop, heappush
 from pathlib import Path
 from statistics import median
 
+from harness.campaigns.limits import resident_mb
+from harness.campaigns.tried import ShortRuns
+from harness.hunting.short_runs import batch
+from harness.hunting.space import search_space
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
 
@@ -49,11 +62,85 @@ def room(path: str) -> str:
         return "built-in and libraries"
 
 
+EARLIER = """
+import sys, tempfile, time
+from pathlib import Path
+from harness.hunting.draw import drawn
+from harness.hunting.space import search_space
+from harness.run import execute
+from harness.spec import RunSpec
+
+space, seed = search_space(RunSpec(system=sys.argv[1])), 0
+for seconds in sys.stdin:
+    start, first = time.process_time(), seed
+    while time.process_time() - start < float(seconds):
+        with tempfile.TemporaryDirectory() as folder:
+            execute(drawn(space, seed), Path(folder), report=False)
+        seed += 1
+    print(seed - first, time.process_time() - start, flush=True)
+"""
+"""the earlier hunt: for each line of input, it executes runs for that many seconds, and prints how many it made"""
+TURNS = 5
+BATCH = 10
+
+
+def short_runs(commit: str, seconds: float) -> None:
+    with tempfile.TemporaryDirectory() as earlier:
+        archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=True).stdout
+        subprocess.run(["tar", "-x", "-C", earlier], input=archive, check=True)
+        for kernel in (ROOT / "checkers" / "kernels").glob("*.so"):
+            shutil.copy(kernel, Path(earlier, "checkers", "kernels"))
+        for system in ("raft", "gossip", "bft", "fleet"):
+            long, short = in_turns(system, earlier, seconds)
+            print(
+                f"{system:7}{short:6.1f} short runs/s  {long:5.2f} runs/s at {commit}  ratio {short / long:4.1f}"
+            )
+
+
+def in_turns(system: str, earlier: str, seconds: float) -> tuple[float, float]:
+    """Return the runs a second of the earlier hunt, and the short runs a second of this one."""
+    space, totals, runs, spent_s = search_space(RunSpec(system=system)), ShortRuns(), 0, 0.0
+    command = [sys.executable, "-c", EARLIER, system]
+    with subprocess.Popen(
+        command, cwd=earlier, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+    ) as other:
+        assert other.stdin is not None
+        assert other.stdout is not None
+        for turn in range(TURNS + 1):
+            print(seconds / TURNS if turn else 1, file=other.stdin, flush=True)
+            made, took_s = other.stdout.readline().split()
+            if not turn:  # both sides import their checkers first
+                batch(space, frozenset(), range(10**6, 10**6 + 3 * BATCH))
+                continue
+            runs, spent_s = runs + int(made), spent_s + float(took_s)
+            while totals.cpu_s < turn * seconds / TURNS / 2:
+                totals.add(batch(space, frozenset(), range(totals.runs, totals.runs + BATCH)).totals)
+    return runs / spent_s, totals.telling / totals.cpu_s
+
+
+def memory(runs: int) -> None:
+    space, totals = search_space(RunSpec()), ShortRuns()
+    for tenth in range(1, 11):
+        while totals.runs < runs * tenth // 10:
+            totals.add(batch(space, frozenset(), range(totals.runs, totals.runs + BATCH)).totals)
+        print(f"{resident_mb():4} MB after {totals.verdicts}", flush=True)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("--seeds", type=int, default=5)
     parser.add_argument("--nemesis", default="", help="families of faults; without, all 200 ops/s arrive")
+    parser.add_argument("--short", action="store_true", help="compare short runs with an earlier hunt")
+    parser.add_argument("--commit", default="c7ec365")
+    parser.add_argument("--seconds", type=float, default=20.0, help="of the earlier hunt, for each system")
+    parser.add_argument("--memory", type=int, metavar="RUNS", help="watch memory over this many short runs")
     args = parser.parse_args()
+    if args.short:
+        short_runs(args.commit, args.seconds)
+        return
+    if args.memory:
+        memory(args.memory)
+        return
     nemesis = [n for n in args.nemesis.split(",") if n]
     rows = []
     with tempfile.TemporaryDirectory() as scratch:

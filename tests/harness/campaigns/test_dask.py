@@ -56,6 +56,14 @@ def test_runs_come_back_as_local_ones_do(call: Call, cluster: Any) -> None:
     assert sums[0] == sums[1]
 
 
+def test_short_runs_of_a_hunt_go_to_workers_in_batches(call: Call, cluster: Any) -> None:
+    flags = ("--runs", "1", "--short-runs", "6", "--seed", "1", "--dask", cluster.scheduler_address)
+    hunted = call("hunt", *flags)
+    assert hunted.code == 0, hunted
+    assert "6 short runs: " in hunted.out
+    assert "of the protocol's" in hunted.out
+
+
 def test_a_worker_that_dies_costs_no_run(call: Call, cluster: Any) -> None:
     Path("c.yaml").write_text(CAMPAIGN + "seeds: {start: 1, count: 6}\n")
     killed: list[int] = []

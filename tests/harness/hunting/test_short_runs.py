@@ -1,0 +1,154 @@
+"""Short runs: ordinary runs that leave no files, drawn from a description alone, and what a hunt says about them."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from harness.campaigns.tried import ranges
+from harness.hunting import code_coverage
+from harness.hunting.draw import drawn
+from harness.hunting.short_draw import short_run
+from harness.hunting.short_runs import batch
+from harness.hunting.space import measured, search_space
+from harness.planning.plan import make_plan
+from harness.planning.spec import RunSpec
+from harness.running.run import Recording, execute
+from nodes.description import no_settings, no_tuning
+from nodes.raft.core import Raft
+from nodes.systems import RAFT, SYSTEMS
+from tests.command_line import Call
+from tests.harness.plugins.variants import made
+
+NOTHING = frozenset()
+
+
+def newest(name: str) -> Path:
+    return (Path("store") / name / "latest").resolve()
+
+
+def register(monkeypatch, **fields) -> None:
+    monkeypatch.setitem(SYSTEMS, "mine", msgspec.structs.replace(RAFT, name="mine", **fields))
+
+
+@pytest.mark.parametrize(
+    ("system", "runs"),
+    [
+        *(("raft", 80), ("gossip", 40), ("bft", 15), ("fleet", 30), ("notes", 15)),
+        *(pytest.param(name, 3000, marks=pytest.mark.nightly) for name in ("raft", "gossip", "bft", "fleet")),
+    ],
+)
+def test_the_reference_systems_pass_and_leave_no_files(system, runs, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    result = batch(search_space(RunSpec(system=system)), NOTHING, range(runs))
+    assert result.failed == []
+    assert result.totals.runs == runs
+    assert result.totals.valid > 0.7 * runs
+    assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_a_run_in_memory_is_the_run_with_files(seed, tmp_path):
+    spec = short_run(search_space(RunSpec()), seed)
+    recording = Recording(make_plan(spec), None)
+    recording.make(None)
+    outcome = execute(msgspec.yaml.decode(msgspec.yaml.encode(spec), type=RunSpec), tmp_path, report=False)
+    assert recording.summary(recording.results())["world"] == outcome.summary["world"]
+
+
+def test_what_is_drawn():
+    space = search_space(RunSpec())
+    runs = [short_run(space, seed) for seed in range(1500)]
+    faults = [fault for run in runs for fault in run.faults]
+    assert {f"{f.family}:{f.shape}" for f in faults} >= {
+        s for shapes in space.faults.values() for s in shapes
+    }
+    assert {f.parameters.get("message") for f in faults} >= {
+        "append_entries",
+        "vote",
+        "install_snapshot",
+        "take_over",
+    }
+    assert 0.25 < sum(any(fault.permanent for fault in run.faults) for run in runs) / len(runs) < 0.5
+    assert sum(run.nodes == 3 for run in runs) > 0.7 * len(runs)
+    assert runs[7] == short_run(space, 7)
+
+
+def test_leases_have_their_real_length_and_clocks_drift_only_as_far_as_they_allow():
+    space = search_space(RunSpec())
+    for draw in (short_run, drawn):
+        leased = [
+            run for seed in range(300) if (run := draw(space, seed)).options["config"]["reads"] == "lease"
+        ]
+        assert min(run.options["config"]["drift_ppm"] for run in leased) == 0
+        for run in leased:
+            if run.faults or "clock" in str(run.nemesis):
+                rates = [abs(fault.parameters.get("rate_ppm", 0)) for fault in make_plan(run).schedule.faults]
+                assert max(rates, default=0) <= run.options["config"]["drift_ppm"]
+
+
+def test_a_description_without_settings_gets_runs_that_it_can_pass(monkeypatch):
+    register(monkeypatch, tuned=no_tuning, small=no_settings, recovery_s=None)
+    space = measured(search_space(RunSpec(system="mine")))
+    assert all(
+        "latency" not in draw(space, seed).options for draw in (short_run, drawn) for seed in range(20)
+    )
+    result = batch(space, NOTHING, range(20))
+    assert (result.failed, result.totals.valid > 12) == ([], True)
+
+
+def few_terms(cores):
+    return all(core.term < 2 for core in cores.values())
+
+
+def test_a_failed_short_run_is_printed_once_and_replays_and_shrinks(call: Call, monkeypatch):
+    register(monkeypatch, invariants=(few_terms,))
+    monkeypatch.setattr(
+        "harness.hunting.hunter.drawn", lambda space, *_: msgspec.structs.replace(space.base, time_limit=1.0)
+    )
+    called = call(
+        "hunt", "--system", "mine", "--runs", "1", "--short-runs", "20", "--seed", "1", "--jobs", "1"
+    )
+    assert called.code == 1, called
+    state = json.loads((newest("hunt-mine") / "campaign.json").read_bytes())
+    failures = state["tried"]["short"]["failures"]["invariants:invariant-violated"]
+    kept = [run for run in state["runs"] if run["group"] == "short"]
+    assert failures > len(kept) == 3
+    assert len(list((newest("hunt-mine") / "runs").iterdir())) == 1 + len(kept)
+    assert called.out.count("invalid short:") == 1
+    assert f"  {failures} invalid: invariants:invariant-violated\n" in called.out
+    assert f"in {failures} runs" in (newest("hunt-mine") / "report.html").read_text()
+    first = newest("hunt-mine") / kept[0]["folder"]
+    assert call("replay", str(first)).out.count("identical: ") == 3
+    assert "invariant-violated" in (first / "shrunk" / "test_shrunk.py").read_text()
+
+
+class Picky(Raft):
+    def handle(self, event, now):
+        if now.monotonic_ns < 0:
+            return []  # never reached
+        return super().handle(event, now)
+
+
+def test_coverage_names_what_no_run_executed(monkeypatch):
+    register(monkeypatch, build=made(Picky))
+    space = search_space(RunSpec(system="mine"))
+    monkeypatch.setattr("harness.hunting.short_runs.drawn", short_run)
+    result = batch(space, NOTHING, range(3), measure=True)
+    code = code_coverage.analysed(code_coverage.sources(space.base), result.arcs, result.measured)
+    [place] = [place for place in code.unreached if place.function == "Picky.handle"]
+    lines = Path(__file__).read_text().splitlines()
+    assert [lines[n - 1].strip() for n in (*place.branches, *place.lines)] == [
+        "if now.monotonic_ns < 0:",
+        "return []  # never reached",
+    ]
+    assert "nodes/raft/core.py" in {place.file for place in code.unreached}
+    assert "nodes/raft/bugs.py" not in {place.file for place in code.unreached}
+    assert 0 < code.statements_reached < code.statements
+
+
+def test_ranges_of_lines():
+    assert ranges([3, 4, 5, 9, 11, 12]) == "3-5, 9, 11-12"
