@@ -97,4 +97,9 @@ SYSTEM = System(
     records=GossipRecord,
     requests=frozenset({"put", "get", "list", "members", "add", "read"}),
     translate=translate,
+    unpromised=(
+        "linearizability",
+        "membership",
+        "pn-counter",
+    ),  # ``read`` and ``add`` serve neither members nor counters
 )
