@@ -211,7 +211,8 @@ class Raft:
     def _follow(self, term: int, leader: str | None) -> None:
         """Become a follower in ``term``, which must be at least the current term. ``leader`` is None if unknown."""
         assert term >= self.term
-        if self.role is LEADER:
+        led = self.role is LEADER
+        if led:
             self._out.append(CancelTimer("heartbeat"))
             self.followers.stop_transfers()
         if leader != self.leader:
@@ -226,7 +227,9 @@ class Raft:
             self._save_hard_state()
         if changed:
             self._trace("role", {"role": FOLLOWER, "term": term})
-        self._reset_election_timer()
+        # A later term alone must not reset the timer: a candidate that cannot win would keep this node from standing.
+        if led or leader is not None:
+            self._reset_election_timer()
 
     def _accept_leader(self, leader: str, term: int) -> None:
         """Accept ``leader`` as the leader of ``term`` (the current or a later one), and reset the election timer."""

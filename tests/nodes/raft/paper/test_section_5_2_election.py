@@ -173,3 +173,12 @@ def test_5_2_a_late_pre_vote_does_not_make_a_leader_campaign_against_itself():
     assert (cluster.leaders(), cluster.core("n1").term) == (["n1"], 2), "elected during its next pre-vote"
     assert "pre_vote(term 2, yes to term 3)" in cluster.do("deliver n2>n1 1")[0]
     assert (cluster.leaders(), cluster.core("n1").term) == (["n1"], 2)
+
+
+def test_5_2_a_rejected_candidate_does_not_put_off_the_election_of_a_node_with_a_better_log():
+    one = One(term=1, terms=(1, 1))
+    effects = one.receive("n1", RequestVote(2, 1, 1))
+    assert (messages(effects), timers(effects)) == ([Vote(2, granted=False)], [])
+    assert timers(one.receive("n2", RequestVote(3, 2, 1))) == ["election"], "a granted vote resets the timer"
+    one.elect()
+    assert timers(one.receive("n1", RequestVote(9, 1, 1))) == ["election"], "a leader had no timer running"
