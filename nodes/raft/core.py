@@ -418,7 +418,8 @@ class Raft:
             self._ask_again()
         if self.lacks_state:
             self._out.append(Send(src, SnapshotArrived(self.term, 0, 0)))
-        answer = HeartbeatReply(m.term, m.round, EDITION, self.fresh)
+        agreed = self.edition if self.edition > m.edition else 0
+        answer = HeartbeatReply(m.term, m.round, EDITION, self.fresh, agreed)
         self._out.append(Send(src, answer, self._durable(self.term_token)))
 
     def _on_heartbeat_reply(self, src: str, m: HeartbeatReply) -> None:
@@ -1186,11 +1187,11 @@ class Raft:
     # --- protocol versions (docs/raft.md, on upgrading) -----------------------------------------------------
 
     def _note_edition(self, peer: str, m: HeartbeatReply) -> None:
-        """Note that a follower supports a later protocol version, and use it if all do."""
+        """Note that a follower supports a later protocol version, and use it if all do or did before."""
         progress = self.followers[peer]
         progress.edition = m.edition
         progress.fresh |= m.fresh
-        self._upgrade_protocol(min(self.followers[name].edition for name in self.peers))
+        self._upgrade_protocol(max(m.agreed, min(self.followers[name].edition for name in self.peers)))
 
     def _is_new_cluster(self) -> bool:
         """Return whether the upgrade from version 0 need not wait for founders that do not respond.

@@ -155,6 +155,8 @@ class HeartbeatReply(Message, frozen=True, tag="heartbeat_ok", gc=False, omit_de
     """the version of the Raft messages that the sender supports (``EDITION``)"""
     fresh: bool = False
     """as in the sender's ``HardState``"""
+    agreed: int = 0
+    """the version in use, if it is later than the heartbeat's: the leader has missed an upgrade"""
 
 
 class Forward(Message, frozen=True, tag="forward", gc=False):

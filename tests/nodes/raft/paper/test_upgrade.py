@@ -138,3 +138,13 @@ def test_a_new_cluster_waits_for_a_member_that_runs_an_earlier_release():
     for _ in range(20):
         cluster.script("pass 50", "timer n0 heartbeat", "settle")
     assert (cluster.leaders(), cluster.core("n0").edition) == (["n0"], 0)
+
+
+def test_a_leader_that_missed_the_upgrade_learns_it_from_a_follower():
+    cluster = Timed(3)
+    cluster.elect("n0")
+    cluster.script("timer n0 heartbeat", "drop n0>n1", "settle", "kill n0")
+    assert (cluster.core("n1").edition, cluster.core("n2").edition) == (0, 1)
+    cluster.do("pass 150")
+    cluster.elect("n1")
+    assert cluster.core("n1").edition == 1
