@@ -123,7 +123,7 @@ class CatchUp(Stepwise):
         positions, voters = self._health.positions, self._health.voters
         for start, last in self._intervals(stall, faults, end):
             first = self._health.extended(start, last)
-            if first < stall.since:
+            if first < stall.since or node not in self._running(first, last):
                 continue
             ahead = {
                 other: sample
