@@ -93,7 +93,9 @@ def small(draws: Draws, config: Mapping[str, Any]) -> dict[str, Any]:
     return {
         "heartbeat_ms": max(1, config["election_ms_min"] // 3),
         "append_entries_max": draws.choice((1, 2, 64)),
+        "append_bytes_max": draws.choice((100, 1_000_000, 1_000_000, 1_000_000)),
         "log_entries_max": draws.choice((2, 2, 4, 100_000, 100_000)),
+        "log_bytes_max": draws.choice((100, 64_000_000, 64_000_000, 64_000_000)),
         "snapshot_piece_bytes": draws.choice((60, 150, 1_000_000)),
         "inflight_bytes_max": draws.choice((100, 8_000_000, 8_000_000)),
         "waiting_bytes_max": draws.choice((150, 64_000_000, 64_000_000, 64_000_000)),
