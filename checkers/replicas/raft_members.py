@@ -30,7 +30,7 @@ class Electorate:
         """Record that ``node`` uses the configuration at log index ``index``; 0 means the initial configuration."""
         if not index:
             self._first = voters or self._first
-        elif index <= len(terms) and self.of(terms, index) != voters:
+        elif voters and index <= len(terms) and self.of(terms, index) != voters:
             if index not in self._entries:
                 insort(self._indexes, index)
             self._entries.setdefault(index, {})[terms[index - 1]] = voters
@@ -55,6 +55,8 @@ class Electorate:
     def outdated(self, node: str, terms: Sequence[int]) -> str:
         """Describe how the voter set that ``node`` uses differs from the one in its log; "" if they match."""
         reported, logged = self._reported.get(node), self.of(terms)
-        if not reported or set(reported) == set(logged):
+        # Only a spare may know no voters.
+        if reported is None or set(reported) == set(logged) or (not reported and node not in logged):
             return ""
-        return f"counts the votes of {listing(reported)}, though by its log the voters are {listing(logged)}"
+        counted = listing(reported) or "nobody"
+        return f"counts the votes of {counted}, though by its log the voters are {listing(logged)}"

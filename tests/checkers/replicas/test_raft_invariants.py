@@ -264,6 +264,11 @@ PAIRS: dict[str, tuple[list[Event], list[Event], str]] = {
         [*JOINED, members("n2", 0, *NODES), append("n2", 1, A), lead("n2", 2)],
         "LatestConfiguration",
     ),
+    "LatestConfiguration, only a spare may know no voters": (
+        [*COMMITTED, members("n1", 1), commit("n1", 1, 1, 1)],
+        [*COMMITTED, append("n3", 1, A), members("n3", 1), commit("n3", 1, 1, 1)],
+        "LatestConfiguration",
+    ),
     "CurrentTermChange": (
         [*BASE, append("n0", 1, A), members("n0", 1, "n0", "n1")],
         [*TWO_OF_THREE, append("n0", 3, (1, "c1:3")), members("n0", 3, "n0", "n1")],
