@@ -29,7 +29,7 @@ SLOW_FIRST = ("tests/docs/", "tests/harness/live/", "tests/harness/", "tests/fle
 def pytest_xdist_auto_num_workers() -> int:
     """Use more workers than cores, because tests of real clusters mostly wait."""
     cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
-    return cores + 2
+    return cores + 4
 
 
 @pytest.hookimpl(wrapper=True)

@@ -22,7 +22,15 @@ EVERYTHING = ["partition", "link", "kill", "power-loss", "pause"]
 
 def run(folder: Path, **fields: Any) -> Outcome:
     spec = RunSpec(
-        **{"system": "single", "nodes": 5, "time_limit": 5.0, "nemesis": EVERYTHING, "seed": 1, **fields}
+        **{
+            "system": "single",
+            "nodes": 5,
+            "time_limit": 5.0,
+            "rate": 80.0,
+            "nemesis": EVERYTHING,
+            "seed": 1,
+            **fields,
+        }
     )
     return execute(spec, folder / "run", report=False)
 

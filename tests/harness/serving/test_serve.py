@@ -7,6 +7,7 @@ import os
 import socket
 import threading
 import zipfile
+from contextlib import chdir
 from http.client import HTTPConnection
 from pathlib import Path
 
@@ -170,9 +171,8 @@ def test_no_path_leads_out_of_the_store(browser, store, tmp_path) -> None:
     (store / "link").symlink_to(secret)
     (store / "nightly" / "file").symlink_to(secret / "run.yaml")
     os.mkfifo(store / "nightly" / "pipe")
-    with socket.socket(socket.AF_UNIX) as listening:
-        os.chdir(store / "nightly")  # the name of a socket is short
-        listening.bind("socket")
+    with socket.socket(socket.AF_UNIX) as listening, chdir(store / "nightly"):
+        listening.bind("socket")  # the path of a socket must be short
     paths = [
         "../secret/run.yaml",
         "%2e%2e/secret/run.yaml",
