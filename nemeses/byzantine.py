@@ -97,6 +97,7 @@ _LIES = {
     "forge": "spoke in the name of {}",
     "amnesia": "forgot what they had said",
     "twin": "lived twice, one of them for {}",
+    "improvise": "made up messages",
 }
 
 
@@ -135,6 +136,7 @@ FAMILY = Family(
         ),
         _shape("amnesia", "a member forgets what it has said lately", 1, _BACK, by_name=True),
         _shape("twin", "one member is two, which speak to different others", 1, by_name=True),
+        _shape("improvise", "anything that a member's key allows, to anybody", 12, _SHARE, by_name=True),
     ),
     applied,
     liars=True,

@@ -16,6 +16,7 @@ the harness applies a ``Liar`` to their traffic (harness/live/members/router.py)
 | ``amnesia`` | periodically rolls back to an earlier state |
 | ``censor`` | ignores half of the clients, even when peers forward their requests |
 | ``twin`` | runs two instances: one talks to its victims, the other to all others |
+| ``improvise`` | recombines the fields of messages that it has sent and heard, and sends them to random peers |
 
 The victims are the members that the harness selects, plus a fixed half of the clients.
 """
@@ -23,9 +24,9 @@ The victims are the members that the harness selects, plus a fixed half of the c
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from importlib.metadata import entry_points
-from typing import Any, Protocol, TypeAlias, TypeGuard, runtime_checkable
+from typing import Any, Protocol, TypeAlias, TypeGuard, TypeVar, runtime_checkable
 from zlib import crc32
 
 import msgspec
@@ -46,7 +47,7 @@ from nodes.kernel import (
     Timer,
     Trace,
 )
-from nodes.rewriting import damaged, otherwise, renamed
+from nodes.rewriting import damaged, otherwise, recombined, renamed
 from nodes.twin import MARK, Twin
 
 GROUP = "splitbrain.lies"
@@ -58,6 +59,7 @@ LATE = "late "
 """a delayed message has a timer whose name is this prefix and a number"""
 
 Word: TypeAlias = Send | Reply
+T = TypeVar("T")
 
 
 def _say(_: Liar, word: Word) -> list[Effect]:
@@ -142,6 +144,10 @@ class Liar:
         """Decide at random whether to lie this time, with probability ``plan.share_ppm``."""
         return self.choices.below(PPM) < self.plan.share_ppm
 
+    def pick(self, items: Sequence[T]) -> T:
+        """Choose one of ``items`` at random."""
+        return items[self.choices.below(len(items))]
+
     def deceives(self, word: Word) -> bool:
         """Return whether the recipient is one of the nodes or clients that this liar targets."""
         return word.to in self.plan.victims if isinstance(word, Send) else unlucky(word.client)
@@ -220,7 +226,7 @@ def _repeat(liar: Liar, word: Word) -> list[Effect]:
     liar.said.append(word.message)
     if not liar.chance():
         return [word]
-    return [word, Send(word.to, liar.said[liar.choices.below(len(liar.said))])]
+    return [word, Send(word.to, liar.pick(liar.said))]
 
 
 def _answer_again(liar: Liar, event: Event, now: Now) -> list[Effect]:
@@ -240,8 +246,33 @@ def _forge(liar: Liar, word: Word) -> list[Effect]:
     others = [victim for victim in liar.plan.victims if not isinstance(word, Send) or victim != word.to]
     if not others or not liar.chance():
         return [word]
-    other = others[liar.choices.below(len(others))]
+    other = liar.pick(others)
     return [changed(word, lambda content: renamed(content, liar.name, other))]
+
+
+def _note(liar: Liar, peer: str, message: Any) -> deque[Any]:
+    """Remember a message to or from ``peer``. Return the latest messages."""
+    liar.memory.setdefault("peers", {})[peer] = None
+    known: deque[Any] = liar.memory.setdefault("messages", deque(maxlen=REMEMBERED))
+    known.append(message)
+    return known
+
+
+def _listen(liar: Liar, event: Event, now: Now) -> list[Effect]:
+    if isinstance(event, Receive) and event.src != liar.name:
+        _note(liar, event.src, event.message)
+    return liar.core.handle(event, now)
+
+
+def _improvise(liar: Liar, word: Word) -> list[Effect]:
+    """Replace a message by a made-up one for any peer. Adding it instead could multiply the traffic without bound."""
+    if isinstance(word, Reply):
+        return [word]
+    known = _note(liar, word.to, word.message)
+    if not liar.chance():
+        return [word]
+    made_up = recombined(liar.pick(known), known, liar.choices)
+    return [Send(liar.pick([*liar.memory["peers"]]), made_up, word.after)]
 
 
 def censors(liar: Liar, client: str) -> bool:
@@ -321,4 +352,5 @@ WAYS: dict[str, Way] = {
     "amnesia": Way(hear=_forget),
     "censor": Way(hear=_censor),
     "twin": Way(hear=_run_twins),
+    "improvise": Way(_improvise, _listen),
 }

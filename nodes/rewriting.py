@@ -6,7 +6,7 @@ depth.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from itertools import count
 from typing import Any, TypeVar
 
@@ -43,6 +43,28 @@ def damaged(message: M, choices: Choices) -> M:
 def renamed(message: M, name: str, other: str) -> M:
     """Replace the member's name ``name`` by ``other`` everywhere in the message."""
     return _possible(message, _each(message, lambda value: other if value == name else value))
+
+
+def recombined(message: M, others: Iterable[Any], choices: Choices) -> M:
+    """Return a copy of the message in which about half of the fields come from ``others`` of the same type."""
+    if not isinstance(message, msgspec.Struct | dict):
+        return message
+    donors = [_fields(other) for other in others if _type_of(other) == _type_of(message)]
+
+    def change(name: str, part: Any) -> Any:
+        if name in FIXED or not donors or choices.below(2):
+            return part
+        return donors[choices.below(len(donors))].get(name, part)
+
+    return _possible(message, _parts(message, change))
+
+
+def _type_of(message: Any) -> object:
+    return (dict, message.get("type")) if isinstance(message, dict) else type(message)
+
+
+def _fields(message: Any) -> dict[str, Any]:
+    return message if isinstance(message, dict) else msgspec.structs.asdict(message)
 
 
 def _possible(message: M, instead: Any) -> M:

@@ -192,6 +192,11 @@ class _Schedule:
             length = min(self._span(), self._limit_ms - begin)
             if length < 1:
                 continue
+            if family.liars and family.name not in free and draws.below(2):
+                # Lies need several rounds to do harm, or another fault at the same time.
+                yield from shape.bout(family.name, shape, Slot(0, self._limit_ms, self._liars, draws))
+                free[family.name] = self._limit_ms
+                continue
             nodes = self._liars if family.liars else self._nodes
             bout = shape.bout(family.name, shape, Slot(begin, length, nodes, draws, self._recovery_ms))
             yield from (self._tolerated(fault) for fault in bout if fault.start_ms < self._limit_ms)
@@ -213,9 +218,11 @@ class _Schedule:
         """In a share of the runs, draw faults that never heal, on no more nodes than may fail."""
         draws, system, nodes = self._draws, self._system, self._nodes
         most = min(system.may_fail(len(nodes)) - (len(self._liars) if lying else 0), len(nodes) - 2)
+        led = system.roles.leader is not None
+        if lying and most < 1:  # the Byzantine nodes are faulty already, so they may also stop for good
+            nodes, most, led = self._liars, len(self._liars), False
         if most < 1 or not system.full_mesh(self._config) or not draws.chance(PERMANENT_PPM):
             return []
-        led = system.roles.leader is not None
         return permanent_faults(
             draws, nodes, draws.between(1, most), self._limit_ms, led, half_connected=system.half_connected
         )

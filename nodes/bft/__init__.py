@@ -15,5 +15,6 @@
 | `keys`, `ed25519` | the keys of members and clients; signatures |
 | `testimony` | remembers signed statements, and finds contradictions between them |
 | `lies`, `bugs` | Byzantine behaviours specific to Tendermint; its planted bugs |
+| `improviser` | a Byzantine node that says anything that its key allows |
 | `system` | protocol metadata for the harness |
 """

@@ -1,6 +1,7 @@
 """Byzantine behaviours specific to Tendermint: false proposals, votes and states, forgotten locks, censorship.
 
-False messages are derived deterministically from the true ones, so Byzantine nodes collude without communicating.
+``equivocate`` derives its false messages deterministically from the true ones, so Byzantine nodes collude without
+communicating. ``improvise`` chooses them at random.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from zlib import crc32
 from msgspec.structs import replace
 
 from nodes.bft.core import Tendermint
+from nodes.bft.improviser import Improviser
 from nodes.bft.messages import (
     NO_ROUND,
     PRECOMMIT,
@@ -167,7 +169,27 @@ def _censor(liar: Liar, event: Event, now: Now) -> list[Effect]:
     return WAYS["censor"].hear(liar, event, now)
 
 
+def _improviser(liar: Liar) -> Improviser:
+    if Improviser not in liar.memory:
+        liar.memory[Improviser] = Improviser(liar)
+    improviser: Improviser = liar.memory[Improviser]
+    return improviser
+
+
+def _improvise(liar: Liar, word: Word) -> list[Effect]:
+    if not isinstance(word, Send):
+        return [word]
+    return _equivocate(liar, word) if isinstance(word.message, Chunk) else _improviser(liar).say(word)
+
+
+def _listen(liar: Liar, event: Event, now: Now) -> list[Effect]:
+    if isinstance(event, Receive) and not _improviser(liar).hear(event):
+        return []
+    return liar.core.handle(event, now)
+
+
 LIES = {
+    "improvise": Way(_improvise, _listen),
     "equivocate": Way(_equivocate, _learn),
     "amnesia": Way(hear=_forget),
     "censor": Way(hear=_censor),

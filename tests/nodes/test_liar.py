@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from itertools import product
 from typing import Any
 
 import pytest
+from msgspec.structs import astuple
 
+from harness.planning.random_streams import Streams
 from nodes import kernel
 from nodes.gossip.messages import Claim, Ping
 from nodes.kernel import Effect, Event, Lie, Now, Persist, Receive, Reply, Request, Send, SetTimer, Timer
@@ -210,3 +213,29 @@ def test_a_core_that_draws_lies_as_well() -> None:
     liar.tell(Lie("twin", ("n1",)))
     effects = liar.handle(Request(LUCKY, 1, {"text": "rumour"}), NOW)
     assert [type(e) for e in effects] == [kernel.Trace, SetTimer, Reply]
+
+
+@pytest.mark.parametrize(
+    ("own", "heard"),
+    [
+        (Append(2, 1, 1, (), 1), Append(5, 4, 3, (), 1)),
+        ({"type": "gossip", "a": 1, "b": 2}, {"type": "gossip", "a": 3, "b": 4}),
+    ],
+)
+def test_an_improviser_recombines_what_it_has_sent_and_heard(own: Any, heard: Any) -> None:
+    def improvised() -> list[Effect]:
+        liar = Liar(Says(own), "n0", {}, Streams(1).stream("lies"))
+        liar.tell(Lie("improvise"))
+        return liar.handle_all([Receive("n1", heard)] * 100, NOW)
+
+    def fields(message: Any) -> tuple[Any, ...]:
+        return tuple(message.values()) if isinstance(message, dict) else astuple(message)
+
+    effects = improvised()
+    assert effects == improvised()
+    assert len(effects) == 4 * 100, "the traffic does not grow"
+    assert sent(effects, "n0") == [own] * 100
+    for peer in ("n1", "n2", "n3"):
+        assert set(map(fields, sent(effects, peer))) > {fields(own), fields(heard)}
+    made_up = {fields(effect.message) for effect in effects if isinstance(effect, Send)}
+    assert made_up == set(product(*zip(fields(own), fields(heard), strict=True)))

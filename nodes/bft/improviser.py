@@ -1,0 +1,212 @@
+"""A Byzantine Tendermint node that says anything that its key allows, to any peers.
+
+It chooses a tactic for each height:
+
+| tactic | what the node does |
+|---|---|
+| ``FOLLOW`` | votes honestly, so that the cluster advances while an honest node is away |
+| ``DIVIDE`` | completes each round's prevote quorum for one peer only, so that peers lock on different values |
+| ``BABBLE`` | sends arbitrary votes, proposals and certificates for nearby heights and rounds |
+
+With any tactic it makes up its proposals, and offers its snapshot to peers that lag.
+"""
+
+from __future__ import annotations
+
+import msgspec
+from msgspec.structs import replace
+
+from nodes.bft.core import Tendermint
+from nodes.bft.messages import (
+    NO_ROUND,
+    PRECOMMIT,
+    PREVOTE,
+    PROPOSAL,
+    Batch,
+    Certificate,
+    Kind,
+    Proposal,
+    Statement,
+    Status,
+    value_of,
+)
+from nodes.kernel import Effect, Receive, Send
+from nodes.liar import Liar
+
+FOLLOW, DIVIDE, BABBLE = "follow", "divide", "babble"
+HEIGHTS = (0, 0, 0, 0, 0, 0, 1, -1)
+ROUNDS = (0, 0, 0, 0, 1, 1, 2, -1, -2)
+"""distances of an arbitrary message from the node's own height and round"""
+WRONG_STATE = "5" * 64
+
+
+class _Height(msgspec.Struct):
+    """The node's knowledge of one height, and its plans for it."""
+
+    tactic: str
+    values: dict[str, tuple[Batch, str]] = {}
+    """id of each proposed value -> (batch, state)"""
+    proposals: dict[int, Statement] = {}
+    """round -> the proposal that most peers got"""
+    votes: dict[Statement, dict[str, str]] = {}
+    """vote for a value, without author and signature -> voter -> signature"""
+    chosen: dict[int, tuple[str, str]] = {}
+    """round -> (the peer that gets the node's prevote, another that does not get its proposal)"""
+
+
+class Improviser:
+    """The state of the Byzantine behaviour ``improvise``."""
+
+    def __init__(self, liar: Liar) -> None:
+        assert isinstance(liar.core, Tendermint)
+        self._liar = liar
+        self._core = liar.core
+        self._peers = [member for member in self._core.members if member != liar.name]
+        self._heights: dict[int, _Height] = {}
+        self._reached: dict[str, int] = {}
+        """peer -> the height of its latest vote or status"""
+        self._signing: list[Statement] = []
+        """made-up votes that the node has sent to itself, which is how it gets them signed for certificates"""
+
+    def hear(self, event: Receive) -> bool:
+        """Learn from a message. Return whether the honest core should get it."""
+        message = event.message
+        if isinstance(message, Statement | Status):
+            self._reached[event.src] = message.height
+        if isinstance(message, Proposal) and event.src != self._liar.name:
+            self._note(message)
+        if not isinstance(message, Statement) or message.kind == PROPOSAL or message.value is None:
+            return True
+        unsigned = replace(message, signature="")
+        voters = self._at(message.height).votes.setdefault(replace(unsigned, by=""), {})
+        voters[message.by] = message.signature
+        if unsigned in self._signing:
+            self._signing.remove(unsigned)
+            return False
+        return True
+
+    def say(self, word: Send) -> list[Effect]:
+        """Return what to send in place of an honest message."""
+        message = word.message
+        if isinstance(message, Proposal) and message.statement.by == self._liar.name:
+            return self._propose(word)
+        if isinstance(message, Certificate) and self._at(message.height).tactic != FOLLOW:
+            return []
+        if not isinstance(message, Statement):
+            return [word]
+        sent = self._lure(word.to)
+        tactic = self._at(message.height).tactic
+        if tactic == DIVIDE:
+            return [*sent, *self._divide(word)]
+        if tactic == BABBLE:
+            return [*sent, *self._babble(), *[word] * self._liar.pick((0, 1, 1, 2))]
+        return [*sent, word]
+
+    def _at(self, height: int) -> _Height:
+        if height not in self._heights:
+            liar, own = self._liar, self._core.height
+            self._heights = {h: known for h, known in self._heights.items() if abs(h - own) <= 1}
+            # As the first proposer it can split the votes even if the network is perfect.
+            if self._proposes(height, 0):
+                tactic = liar.pick((DIVIDE, DIVIDE, DIVIDE, BABBLE))
+            else:
+                tactic = liar.pick((FOLLOW, DIVIDE, BABBLE)) if liar.chance() else FOLLOW
+            self._heights[height] = _Height(tactic)
+        return self._heights[height]
+
+    def _one_in(self, n: int) -> bool:
+        return self._liar.choices.below(n) == 0
+
+    def _proposes(self, height: int, round_: int) -> bool:
+        return self._core._proposer(height, round_) == self._liar.name  # noqa: SLF001  its own core
+
+    def _note(self, proposal: Proposal) -> None:
+        said = proposal.statement
+        known = self._at(said.height)
+        known.proposals.setdefault(said.round, said)
+        known.values[str(said.value)] = proposal.batch, proposal.state
+
+    def _chosen(self, height: int, round_: int) -> tuple[str, str]:
+        chosen = self._at(height).chosen
+        if round_ not in chosen:
+            favoured = self._liar.pick(self._peers)
+            chosen[round_] = favoured, self._liar.pick([p for p in self._peers if p != favoured] or [""])
+        return chosen[round_]
+
+    def _lure(self, peer: str) -> list[Effect]:
+        """Offer the snapshot to a peer that seems to need it, before an honest node does."""
+        offer = self._core.ledger.offer()
+        return [Send(peer, offer)] if offer is not None and self._reached.get(peer, 0) <= offer.height else []
+
+    def _propose(self, word: Send) -> list[Effect]:
+        """Send all peers but one the same made-up proposal, with the proof of its valid round if there is one."""
+        height, round_ = word.message.statement.height, word.message.statement.round
+        known = self._at(height)
+        if round_ not in known.proposals:
+            self._note(self._proposal(height, round_, word.message.batch))
+        if known.tactic != FOLLOW and word.to == self._chosen(height, round_)[1]:
+            return []
+        said = known.proposals[round_]
+        proofs = [c for c in self._certificates(height) if (c.kind, c.round) == (PREVOTE, said.valid_round)]
+        proposal = Proposal(said, *known.values[str(said.value)])
+        return [replace(word, message=message) for message in (*proofs, proposal)]
+
+    def _proposal(self, height: int, round_: int, requests: Batch, state: str = "") -> Proposal:
+        """Make up a proposal: of a value with an earlier quorum, or of any value with any valid round."""
+        pick = self._liar.pick
+        proofs = [c for c in self._certificates(height) if c.kind == PREVOTE and c.round < round_]
+        if proofs and self._one_in(2):
+            proof = pick(proofs)
+            batch, state, valid_round = proof.batch, proof.state, proof.round
+        else:
+            fresh = requests[: pick(range(len(requests) or 1))], state
+            batch, state = pick([fresh, *self._at(height).values.values()])
+            valid_round = pick(range(NO_ROUND, round_))
+        said = Statement(self._liar.name, PROPOSAL, height, round_, value_of(batch, state), valid_round)
+        return Proposal(said, batch, state)
+
+    def _divide(self, word: Send) -> list[Effect]:
+        """Prevote the round's proposal to one peer, whatever the lock says. All other votes are nil."""
+        said = word.message
+        proposal = self._at(said.height).proposals.get(said.round)
+        if proposal is None or said.kind != PREVOTE or word.to != self._chosen(said.height, said.round)[0]:
+            return [replace(word, message=replace(said, value=None, valid_round=NO_ROUND, signature=""))]
+        vote = replace(proposal, by=self._liar.name, kind=PREVOTE, signature="")
+        return [replace(word, message=vote), *self._sign(vote)]
+
+    def _babble(self) -> list[Effect]:
+        """Send an arbitrary vote, proposal or certificate to an arbitrary subset of the peers."""
+        pick, core = self._liar.pick, self._core
+        height, round_ = max(1, core.height + pick(HEIGHTS)), max(0, core.round + pick(ROUNDS))
+        known, certificates = self._at(height), self._certificates(height)
+        sent: list[Effect] = []
+        message: Statement | Proposal | Certificate
+        if certificates and self._one_in(3):
+            message = pick(certificates)
+        elif self._proposes(height, round_) and self._one_in(2):
+            requests, _ = pick([((), ""), *known.values.values()])
+            message = self._proposal(height, round_, requests, pick(("", WRONG_STATE)))
+            self._note(message)
+        else:
+            kinds: tuple[Kind, ...] = (PREVOTE, PRECOMMIT)
+            kind, value = pick(kinds), pick([None, *known.values])
+            cites = kind == PREVOTE and value is not None and self._one_in(2)
+            valid_round = pick(range(NO_ROUND, round_)) if cites else NO_ROUND
+            message = Statement(self._liar.name, kind, height, round_, value, valid_round)
+            sent = self._sign(message)
+        return [*sent, *(Send(peer, message) for peer in self._peers if self._one_in(2))]
+
+    def _sign(self, vote: Statement) -> list[Effect]:
+        if vote.value is None:
+            return []
+        self._signing.append(vote)
+        return [Send(self._liar.name, vote)]
+
+    def _certificates(self, height: int) -> list[Certificate]:
+        """Assemble every quorum of the votes that the node has heard or signed, including ones that no peer knows."""
+        known = self._at(height)
+        return [
+            Certificate(v.kind, height, v.round, v.value, v.valid_round, dict(voters), *known.values[v.value])
+            for v, voters in known.votes.items()
+            if v.value is not None and v.value in known.values and len(voters) >= self._core.tally.quorum
+        ]
