@@ -7,6 +7,7 @@ from hypothesis import strategies as st
 
 from nodes.kv import KeyValue
 from nodes.tables import Image, Table, read
+from tests.sample_size import sized
 
 KEYS = st.one_of(st.integers(-3, 3), st.sampled_from(["", "a", "b", "é"]))
 CHANGES = st.lists(
@@ -23,7 +24,7 @@ def change(tables, changes):
             table[key] = value
 
 
-@settings(max_examples=200, deadline=None, derandomize=True)
+@settings(max_examples=sized(50, 200), deadline=None, derandomize=True)
 @given(st.lists(CHANGES, min_size=2, max_size=8), st.integers(1, 60))
 def test_an_image_holds_what_was_there_when_it_was_taken(rounds, size):
     tables = (Table(), Table())

@@ -15,6 +15,7 @@ from checkers.replicas.agreement import Agreement
 from checkers.replicas.replica_logs import FORGET_EVERY
 from tests.checkers.histories import types
 from tests.checkers.traces import Event, judge, trace
+from tests.sample_size import sized
 
 NODES = ["n0", "n1", "n2"]
 
@@ -53,7 +54,7 @@ def forms(decisions: list[tuple[int, int, int]]) -> set[str]:
     return wrong
 
 
-@settings(max_examples=600, deadline=None)
+@settings(max_examples=sized(200, 600), deadline=None)
 @given(
     st.lists(st.tuples(st.integers(0, 2), st.integers(1, 3), st.integers(0, 2)), max_size=7), st.booleans()
 )
@@ -84,7 +85,7 @@ def crossed(deliveries: list[tuple[int, int]]) -> bool:
     )
 
 
-@settings(max_examples=600, deadline=None)
+@settings(max_examples=sized(200, 600), deadline=None)
 @given(st.lists(st.tuples(st.integers(0, 1), st.integers(0, 3)), max_size=8, unique=True))
 def test_deliveries_against_brute_force(deliveries: list[tuple[int, int]]) -> None:
     result = judge(Agreement(), *(deliver(f"n{n}", v) for n, v in deliveries), nodes=NODES[:2])

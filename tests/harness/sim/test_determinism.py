@@ -165,7 +165,7 @@ def test_the_sound_core_replays_identically_under_every_hash_seed(tmp_path):
     first = python(["-m", "harness.cli", "test", *flags], HASH_SEEDS[0])
     assert first.returncode == 0, first.stdout + first.stderr
     folder = str((tmp_path / "latest").resolve())
-    for hash_seed in HASH_SEEDS[1:3]:
+    for hash_seed in HASH_SEEDS[1 : sized(2, 3)]:
         again = python(["-m", "harness.cli", "replay", folder, "--store", str(tmp_path)], hash_seed)
         assert again.returncode == 0, again.stdout
         assert "NOT identical" not in again.stdout

@@ -15,6 +15,7 @@ FIRST = {
     "acknowledges-before-sync": 4,
     "early-change": 14,
     "no-checksums": 5,
+    "no-sessions": 5,
     "short-read-quorum": 7,
     "vote-not-persisted": 3,
 }

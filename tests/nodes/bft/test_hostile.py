@@ -32,6 +32,7 @@ from nodes.bft.messages import (
 )
 from nodes.tcp.frames import FrameParser, frame
 from nodes.tcp.seal import Dialler, derive
+from tests.nodes.tcp.test_identity import validator
 
 ROOT = Path(__file__).parents[3]
 PATIENCE_S = 60
@@ -83,7 +84,8 @@ class Target:
 
     def link(self, src="n1", secret=b"secret"):
         """Return a connection like a peer's, and the sealer for its frames."""
-        dialler = Dialler(derive(secret), CHAIN, src, "n0", os.urandom(16))
+        identity = validator(src) if src in OTHERS else None
+        dialler = Dialler(derive(secret), CHAIN, src, "n0", os.urandom(16), identity)
         connection, cutter, bodies = self.connect("peer"), FrameParser(), []
         connection.sendall(frame(dialler.hello()))
         while not bodies:
