@@ -13,12 +13,14 @@ the frame that completes a torn snapshot. Valid frames past the offset are kept,
 the header update. So after a crash the log holds a prefix of the writes, with all that were synced.
 
 A killed process leaves files that look intact but are not durable. Recovery therefore syncs every file that it keeps,
-and the directory, before it deletes anything or returns. It needs no free space, except one sector for a new log.
+and the directory, before it deletes anything or returns. It first writes again, in place, whatever is not known to be
+durable: a failed sync marks its pages clean, so a later sync would skip them. Recovery needs no free space, except
+one sector for a new log.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 import msgspec
@@ -103,7 +105,7 @@ class _Found(NamedTuple):
 
     logs: list[_Log]
     summary: list[Any]
-    summary_size: int
+    summary_data: bytes
 
 
 class Wal:
@@ -352,10 +354,10 @@ class Wal:
                 logs = []  # they follow a torn write
             logs = [log, *logs]
             if number == 0:
-                return _Found(logs, [], 0)
+                return _Found(logs, [], b"")
             if log.summary:
                 try:
-                    return _Found(logs, self._read_summary(number, log.summary), log.summary)
+                    return _Found(logs, *self._read_summary(number, log.summary))
                 except WalCorruptError as e:
                     if number >= durable and log.summary_at >= log.header.synced:
                         # The snapshot is a torn write, and later records may depend on it.
@@ -364,7 +366,7 @@ class Wal:
                     else:
                         errors.append(e)
             if log.alone and alone is None:
-                alone = _Found(logs, [], 0)
+                alone = _Found(logs, [], b"")
         if alone is None:
             raise errors[0] if errors else self._missing(logs[0].number - 1)
         return alone
@@ -393,7 +395,8 @@ class Wal:
             marks.get(summary, 0),
         )
 
-    def _read_summary(self, number: int, length: int) -> list[Any]:
+    def _read_summary(self, number: int, length: int) -> tuple[list[Any], bytes]:
+        """Return the records and the bytes of a complete snapshot. Raises WalCorruptError."""
         name = f"{SUMMARY}.{number}"
         if not self._files.exists(name):
             raise WalCorruptError(name, 0, "it is missing")
@@ -401,7 +404,8 @@ class Wal:
         read_header(name, data)
         if not SECTOR <= length <= len(data):
             raise WalCorruptError(name, len(data), f"{length} bytes were written")
-        return self._read_frames(name, data[:length], length, SECTOR).records
+        data = data[:length]
+        return self._read_frames(name, data, length, SECTOR).records, data
 
     def _replaced_summary(self, found: Header, data: bytes) -> list[Any]:
         """Return the records of the backup log if the snapshot in ``data`` is corrupt; [] if the snapshot is intact.
@@ -462,13 +466,14 @@ class Wal:
         """Make the recovered log durable, delete obsolete files, and prepare to append."""
         base, last = found.logs[0].number, found.logs[-1]
         self._number, self._current, self.end = last.number, self._log(last.number), last.end
-        self._before = found.summary_size + sum(log.end for log in found.logs[:-1])
+        self._before = len(found.summary_data) + sum(log.end for log in found.logs[:-1])
         first = segments.get(0)
         self._first_is_empty = first is not None and len(first.data) == SECTOR and first.header.followed
         summaries = self._numbers(SUMMARY)
-        self._kept = [*[n for n in summaries if n < base][-1:], base] if found.summary_size else []
+        self._kept = [*[n for n in summaries if n < base][-1:], base] if found.summary_data else []
         if last.torn:
             self._cut(last)
+        self._write_again(found, segments)
         self._written = dict.fromkeys(
             [f"{SUMMARY}.{n}" for n in self._kept] + [self._log(n) for n in segments if n <= last.number]
         )
@@ -489,6 +494,24 @@ class Wal:
         if self._closed or last.end != last.header.synced:
             self.mark_synced()
 
+    def _write_again(self, found: _Found, segments: dict[int, _Segment]) -> None:
+        """Overwrite the kept bytes that no header shows to be durable with themselves, so that a sync covers them.
+
+        They come from the copy that recovery has checked: the kernel may have evicted the clean pages since.
+        """
+        durable, base, last = _last_synced(segments), found.logs[0], found.logs[-1]
+        for number, (head, data) in segments.items():
+            start = head.synced if head.synced > SECTOR else 0
+            end = last.end if number == last.number else len(data)
+            if durable <= number <= last.number and start < end:
+                self._files.pwrite(self._log(number), start, data[start:end])
+        for number in self._kept:
+            name = f"{SUMMARY}.{number}"
+            if durable <= number < base.number:
+                self._files.pwrite(name, 0, self._files.read(name))
+            elif durable <= number and base.summary_at >= base.header.synced:
+                self._files.pwrite(name, 0, found.summary_data)
+
     def _cut(self, log: _Log) -> None:
         """Remove the torn tail of a segment."""
         if isinstance(self._files, TruncatingFiles):
@@ -506,7 +529,7 @@ class Wal:
         self.end = len(content)
 
 
-def _last_synced(opened: dict[int, _Segment | WalCorruptError]) -> int:
+def _last_synced(opened: Mapping[int, _Segment | WalCorruptError]) -> int:
     """Return the number of the last segment that the headers show to be durable. All earlier ones are complete."""
     headers = {number: found.header for number, found in opened.items() if isinstance(found, _Segment)}
     return max((n + h.followed for n, h in headers.items() if h.followed or h.synced > SECTOR), default=0)

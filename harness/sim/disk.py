@@ -1,10 +1,13 @@
-"""A simulated disk behind the node's ``Files`` port (nodes/files.py). A successful fsync is always durable.
+"""A simulated disk behind the node's ``Files`` port (nodes/files.py).
 
 Faults can make it full, read-only or unable to sync, or change its data (nemeses/disk.py).
 
 After a power loss everything that was synced is still there. Data appended since the last sync may be kept, lost, cut
 short, or lack some sectors of 512 bytes. Each overwrite since then is kept or undone. SIGKILL loses nothing, because
 the page cache survives it.
+
+A failed fsync marks its sectors clean without writing them, as Linux does with pages. They can still be read, but no
+later fsync makes them durable unless they are written again.
 """
 
 from __future__ import annotations
@@ -24,14 +27,16 @@ class SimFile:
     """A simulated file that tracks which of its content would survive a power loss.
 
     ``undo`` holds the bytes that each un-synced overwrite replaced, as (offset, bytes), the oldest first.
+    ``unwritten`` maps the offset of each sector that a failed sync left out to what the disk holds there.
     """
 
-    __slots__ = ("data", "durable_length", "pending_length", "pending_undo", "undo")
+    __slots__ = ("data", "durable_length", "pending_length", "pending_undo", "undo", "unwritten")
 
     def __init__(self) -> None:
         self.data = bytearray()
         self.durable_length = 0
         self.undo: list[tuple[int, bytes]] = []
+        self.unwritten: dict[int, bytes] = {}
         self.pending_length = 0
         self.pending_undo = 0
 
@@ -44,10 +49,35 @@ class SimFile:
         del self.undo[: self.pending_undo]
         self.pending_undo = 0
 
+    def fail_sync(self) -> None:
+        """Mark the dirty sectors clean without writing them."""
+        stored = self.data.copy()
+        for offset, before in reversed(self.undo):
+            stored[offset : offset + len(before)] = before
+        stored[self.durable_length :] = bytes(len(self.data) - self.durable_length)
+        for start in range(0, len(self.data), SECTOR):
+            if stored[start : start + SECTOR] != self.data[start : start + SECTOR]:
+                self.unwritten.setdefault(start, bytes(stored[start : start + SECTOR]))
+        self.undo.clear()
+        self.pending_undo = 0
+
+    def dirty(self, offset: int, end: int) -> None:
+        """Let the next sync write the sectors in this range, even if a failed sync has marked them clean."""
+        for start in range(offset - offset % SECTOR, end, SECTOR):
+            if start in self.unwritten:
+                self.undo.append((start, self.unwritten.pop(start)))
+
+    def truncate(self, length: int) -> None:
+        del self.data[length:]
+        self.durable_length = min(self.durable_length, length)
+        self.undo = [(at, before[: max(0, length - at)]) for at, before in self.undo]
+        self.unwritten = {at: stored[: length - at] for at, stored in self.unwritten.items() if at < length}
+
     def rewritten(self) -> None:
         """Mark the file's current content as durable, so that injected corruption survives a power loss."""
         self.durable_length = self.pending_length = len(self.data)
         self.undo.clear()
+        self.unwritten.clear()
         self.pending_undo = 0
 
     def lose_power(self, stream: Stream) -> int:
@@ -58,6 +88,10 @@ class SimFile:
                 self.data[offset : offset + len(before)] = before
                 lost += len(before)
         self.undo.clear()
+        for offset, stored in self.unwritten.items():
+            self.data[offset : offset + len(stored)] = stored
+            lost += len(stored)
+        self.unwritten.clear()
         length, durable = len(self.data), self.durable_length
         fate = stream.below(4) if length > durable else 3
         if fate == 0:  # all appended data are lost
@@ -117,6 +151,8 @@ class SimFiles:
         file = self._names.get(name)
         if file is None:
             file = self._names[name] = SimFile()
+        if file.unwritten:
+            file.dirty(len(file.data), len(file.data) + len(data))
         file.data += data
 
     def pwrite(self, name: str, offset: int, data: bytes) -> None:
@@ -124,17 +160,21 @@ class SimFiles:
         file = self._file(name)
         end = offset + len(data)
         assert end <= len(file.data), "overwrites stay within the file"
+        if file.unwritten:
+            file.dirty(offset, end)
         file.undo.append((offset, bytes(file.data[offset:end])))
         file.data[offset:end] = data
 
     def truncate(self, name: str, length: int) -> None:
         self._check_allowed("truncate")
-        file = self._file(name)
-        del file.data[length:]
-        file.durable_length = min(file.durable_length, length)
+        self._file(name).truncate(length)
 
     def fdatasync(self, name: str) -> None:
-        self._check_allowed("fdatasync")
+        try:
+            self._check_allowed("fdatasync")
+        except OSError:
+            self._file(name).fail_sync()
+            raise
         file = self._file(name)
         file.begin_sync()
         self._syncing.append(file)

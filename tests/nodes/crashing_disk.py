@@ -60,6 +60,8 @@ class CrashingDisk:
 
     def pwrite(self, name: str, offset: int, data: bytes) -> None:
         file = self._file(name)
+        if file[-1][offset : offset + len(data)] == data:
+            return
         assert offset + len(data) <= SECTOR, "only a write within one sector is atomic"
         self._change(name, (*file, file[-1][:offset] + data + file[-1][offset + len(data) :]))
 

@@ -174,7 +174,7 @@ def test_what_recovery_returns_is_durable_first() -> None:
     content, _ = image(SYNCED, UNSYNCED)
     files = Memory({"wal": content})
     Wal(files, Records).recover()
-    assert files.calls == [("fdatasync", "wal"), ("sync_directory",), ("pwrite", "wal")]
+    assert files.calls == [("pwrite", "wal"), ("fdatasync", "wal"), ("sync_directory",), ("pwrite", "wal")]
     content, _ = image(SYNCED, [])
     files = Memory({"wal": content})
     Wal(files, Records).recover()

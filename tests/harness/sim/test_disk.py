@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from harness.planning.random_streams import Streams
-from harness.sim.disk import SimFile, SimFiles
+from harness.sim.disk import SECTOR, SimFile, SimFiles
 from nodes.raft.messages import Entries, Entry, RaftRecord
 from nodes.wal import Wal
 
 STEPS = st.lists(
-    st.sampled_from(["append", "append", "append", "begin", "finish", "power", "kill", "summary", "whole"]),
+    st.sampled_from(
+        ["append", "append", "append", "begin", "finish", "power", "kill", "fail", "summary", "whole"]
+    ),
     min_size=1,
     max_size=60,
 )
@@ -65,6 +70,13 @@ class Host:
             self.wal.mark_synced()
             self.synced, self.syncing = self.syncing, None
 
+    def fail(self):
+        self.files.abandon_syncs()
+        self.files.refuses = "failed-sync"
+        with suppress(OSError):
+            self.wal.sync()
+        self.files.refuses = ""
+
 
 @settings(max_examples=300, deadline=None, derandomize=True)
 @given(steps=STEPS, seed=st.integers(0, 1000), size=st.sampled_from([0, 40, 700]))
@@ -79,6 +91,8 @@ def test_power_loss_never_loses_a_synced_record(steps, seed, size):
             (host.begin_summary if step == "summary" else host.finish_summary)()
         else:
             host.files.abandon_syncs()
+            if step == "fail":
+                host.fail()
             if step == "power":
                 host.files.lose_power(host.power)
             recovered = host.open()
@@ -90,6 +104,55 @@ def test_power_loss_never_loses_a_synced_record(steps, seed, size):
                 assert recovered == host.written, "the page cache survives a kill"
             host.written = list(recovered)
             host.synced = len(recovered)
+
+
+@pytest.mark.parametrize("written_again", [False, True])
+def test_a_sync_skips_the_sectors_of_a_failed_one_unless_they_are_written_again(written_again):
+    files, content = SimFiles(), b"a" * 100 + b"b" * 1000
+    files.append("wal", content[:100])
+    files.fdatasync("wal")
+    files.sync_directory()
+    files.append("wal", content[100:])
+    files.refuses = "failed-sync"
+    with pytest.raises(OSError, match="Input/output error"):
+        files.fdatasync("wal")
+    files.refuses = ""
+    assert files.read("wal") == content
+    if written_again:
+        files.pwrite("wal", 100, content[100:])
+    files.append("wal", b"c")  # which makes the last sector dirty
+    files.fdatasync("wal")
+    files.lose_power(Streams(1).stream("power"))
+    assert files.read("wal") == (content if written_again else content[:100] + bytes(924) + b"b" * 76) + b"c"
+
+
+@pytest.mark.parametrize("unsynced", ["records", "a new segment", "a snapshot", "two snapshots"])
+def test_what_is_recovered_after_a_failed_sync_survives_a_power_loss(unsynced):
+    host = Host(1)
+    for _ in range(2):
+        host.append(700)
+        host.wal.compact(host.written)
+        for _ in range(2):
+            host.begin()
+            host.finish()
+    if unsynced == "a new segment":
+        host.begin_summary()
+    host.append(2000)
+    for _ in range({"a snapshot": 1, "two snapshots": 2}.get(unsynced, 0)):
+        host.wal.compact(host.written)
+    host.files.refuses = "failed-sync"
+    for name in host.files.list():
+        with pytest.raises(OSError, match="Input/output error"):
+            host.files.fdatasync(name)
+    host.files.refuses = ""
+    assert host.open() == host.written
+    host.append(40)
+    host.begin()
+    host.finish()
+    cached = {name: host.files.read(name)[SECTOR:] for name in host.files.list()}
+    host.files.lose_power(host.power)
+    assert {name: host.files.read(name)[SECTOR:] for name in host.files.list()} == cached
+    assert host.open() == host.written
 
 
 def test_power_loss_does_lose_what_was_not_synced():
