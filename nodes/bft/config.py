@@ -32,6 +32,10 @@ class BftConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """a member refuses a request that would have to wait longer than this for its execution"""
     snapshot_heights: Count = 500
     """heights from one snapshot of the state to the next; decisions before the last two snapshots are deleted"""
+    chunk_chars: Annotated[int, msgspec.Meta(ge=1, le=1 << 20)] = 1 << 20
+    """the most characters of a snapshot in one message. The snapshot's digest depends on it"""
+    page_heights: Count = 16
+    """the most decisions that are sent at a time to a node that fell behind"""
 
 
 def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
@@ -55,7 +59,12 @@ def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
 
 def small(draws: Draws, _config: Mapping[str, Any]) -> dict[str, Any]:
     """Choose limits that a dozen requests reach."""
-    return {"batch_max": draws.choice((1, 2, 16)), "snapshot_heights": draws.choice((1, 1, 2, 3))}
+    return {
+        "batch_max": draws.choice((1, 2, 16)),
+        "snapshot_heights": draws.choice((1, 1, 2, 3)),
+        "chunk_chars": draws.choice((64, 200, 1 << 20, 1 << 20)),
+        "page_heights": draws.choice((1, 2, 4, 16)),
+    }
 
 
 def serves(config: Mapping[str, Any], broadcast_ms: int) -> float:

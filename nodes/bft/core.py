@@ -16,7 +16,7 @@ from nodes import kernel
 from nodes.bft.allowance import Allowance
 from nodes.bft.backlog import statement_of
 from nodes.bft.config import BftConfig
-from nodes.bft.ledger import CATCH_UP, recover
+from nodes.bft.ledger import recover
 from nodes.bft.messages import (
     NO_ROUND,
     PRECOMMIT,
@@ -109,7 +109,7 @@ class Tendermint(Rules):
 
     def _on_start(self, recovered: tuple[Any, ...]) -> None:
         """Recover from the write-ahead log, including this member's votes and lock at the undecided height."""
-        self.ledger, self.recovered = recover(recovered, self.config.snapshot_heights)
+        self.ledger, self.recovered = recover(recovered, self.config)
         self.pool = Pool(self.ledger.sessions)
         self._reset()
         self._resume()
@@ -184,8 +184,9 @@ class Tendermint(Rules):
     def _on_certificate(self, src: str, m: Certificate) -> bool:
         """Handle a quorum certificate of prevotes or precommits. ``Member`` has already verified its signatures."""
         # At the end of a page ask for the next one, even if another peer, maybe a Byzantine one, was faster.
-        ends_page = m.kind == PRECOMMIT and m.height % CATCH_UP == 0
-        if m.height > self.height or (ends_page and self.height - CATCH_UP <= m.height < self.height):
+        page = self.config.page_heights
+        ends_page = m.kind == PRECOMMIT and m.height % page == 0
+        if m.height > self.height or (ends_page and self.height - page <= m.height < self.height):
             self._ask(src)
         if (
             m.height != self.height

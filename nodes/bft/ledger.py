@@ -2,7 +2,7 @@
 
 Snapshots allow old decisions to be pruned. All honest members take a snapshot at the same height. A later proposal
 includes the snapshot's digest, which voters check, so deciding that proposal *certifies* the snapshot. The next
-snapshot is due ``interval`` heights later.
+snapshot is due ``snapshot_heights`` heights later.
 
 The ledger keeps the last two certified snapshots and all decisions since the older one.
 """
@@ -15,6 +15,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
+from nodes.bft.config import BftConfig
 from nodes.bft.messages import (
     Batch,
     BftRecord,
@@ -32,11 +33,6 @@ from nodes.bft.pool import fits
 from nodes.bft.sessions import REFUSED, Session, Sessions
 from nodes.kv import KeyValue
 
-CATCH_UP = 16
-"""the most decisions that are sent at a time to a member that fell behind"""
-CHUNK = 1 << 20
-"""the most characters of a snapshot in one message"""
-
 _encode = msgspec.json.Encoder().encode
 _decode = msgspec.json.Decoder(tuple[list[Any], dict[str, Session]]).decode
 
@@ -50,12 +46,12 @@ class Snapshot(msgspec.Struct, frozen=True, gc=False):
 
 
 class Ledger:
-    """The recent decisions up to ``height``, and the resulting state. ``interval``: heights between snapshots."""
+    """The recent decisions up to ``height``, and the resulting state."""
 
-    __slots__ = ("_offer", "certified", "decisions", "height", "interval", "machine", "pending", "sessions")
+    __slots__ = ("_offer", "certified", "config", "decisions", "height", "machine", "pending", "sessions")
 
-    def __init__(self, interval: int) -> None:
-        self.interval = interval
+    def __init__(self, config: BftConfig) -> None:
+        self.config = config
         self.height = 0
         self.decisions: list[Certificate] = []
         self.machine = KeyValue()
@@ -114,7 +110,7 @@ class Ledger:
             self.pending = None
             if len(self.certified) == 2:
                 del self.decisions[: self.certified[0].height - self._forgotten()]
-        if self.pending is None and self.height >= self._certified_at() + self.interval:
+        if self.pending is None and self.height >= self._certified_at() + self.config.snapshot_heights:
             self.pending = self._snapshot()
         return executed
 
@@ -133,7 +129,8 @@ class Ledger:
 
     def _snapshot(self) -> Snapshot:
         text = _encode((self.machine.dump(), self.sessions)).decode()
-        chunks = tuple(text[at : at + CHUNK] for at in range(0, len(text), CHUNK))
+        size = self.config.chunk_chars
+        chunks = tuple(text[at : at + size] for at in range(0, len(text), size))
         return Snapshot(self.height, chunks, digest_of(self.height, [*map(chunk_digest, chunks)]))
 
     def load(self, checkpoint: Checkpoint) -> None:
@@ -149,14 +146,11 @@ class Ledger:
     def since(self, height: int) -> list[Certificate]:
         """Return a page of decisions starting at ``height``, for a lagging peer; empty if that height was pruned.
 
-        The page ends at the next multiple of ``CATCH_UP``.
+        The page ends at the next multiple of ``page_heights``.
         """
         first = max(height, 1) - 1 - self._forgotten()
-        return (
-            self.decisions[first : (height // CATCH_UP + 1) * CATCH_UP - self._forgotten()]
-            if first >= 0
-            else []
-        )
+        page = self.config.page_heights
+        return self.decisions[first : (height // page + 1) * page - self._forgotten()] if first >= 0 else []
 
     def offer(self) -> Offer | None:
         """Return a message that advertises the latest certified snapshot to a lagging peer; None if there is none."""
@@ -181,13 +175,15 @@ class Ledger:
         return (latest, *(Decided(decided) for decided in after))
 
 
-def recover(records: Iterable[BftRecord], interval: int) -> tuple[Ledger, dict[int, list[Spoke | Locked]]]:
+def recover(
+    records: Iterable[BftRecord], config: BftConfig
+) -> tuple[Ledger, dict[int, list[Spoke | Locked]]]:
     """Replay the write-ahead log. Return the ledger, and this member's votes and locks by undecided height.
 
     The log has a gap if a fetched snapshot was torn or damaged while the records after it survived. Decisions beyond
     the gap are skipped, and fetched again. Votes beyond it are returned, because they may have been sent.
     """
-    ledger = Ledger(interval)
+    ledger = Ledger(config)
     own: dict[int, list[Spoke | Locked]] = {}
     for record in records:
         match record:

@@ -59,7 +59,7 @@ class Rules:
         self.members = tuple(sorted(node_ids))
         self.config = config
         self.liars_max = (len(node_ids) - 1) // 3
-        self.ledger = Ledger(config.snapshot_heights)
+        self.ledger = Ledger(config)
         self.pool = Pool(self.ledger.sessions)
         self.pace = Pace()
         self.backlog = Backlog()

@@ -12,10 +12,9 @@ from tests.nodes.bft.chain import Chain, write
 
 
 @pytest.fixture
-def chain(monkeypatch):
+def chain():
     """A chain that has pruned its first decisions, and is stuck in a height with a proposal and prevotes."""
-    monkeypatch.setattr(ledger, "CHUNK", 20)
-    made = Chain(snapshot_heights=2)
+    made = Chain(snapshot_heights=2, chunk_chars=20)
     for number in range(8):
         made.ask("c1", number, write(number))
     made.lost = lambda _, __, m: isinstance(m, Statement) and m.kind == "precommit"

@@ -9,6 +9,7 @@ import pytest
 from harness.planning.random_streams import Streams
 from harness.running.caller import DEFINITE
 from nodes.bft import pool, sessions
+from nodes.bft.config import BftConfig
 from nodes.bft.ledger import Ledger
 from nodes.bft.messages import Command, Requests
 from nodes.bft.pace import Pace
@@ -73,7 +74,7 @@ def test_what_would_wait_for_too_long_is_refused_and_the_rest_served(monkeypatch
         assert chain.replies[client, 1] == dict.fromkeys(chain.names, answer)
     assert sessions.REFUSED["code"] in DEFINITE
     assert chain.ask("c4", 1, write(4)) == dict.fromkeys(chain.names, sessions.REFUSED)
-    restarted = Ledger(chain.config.snapshot_heights)
+    restarted = Ledger(chain.config)
     for decided in chain.members["n0"].core.ledger.decisions:
         restarted.add(decided)
     assert restarted.machine.digest == chain.members["n0"].core.ledger.machine.digest
@@ -94,7 +95,7 @@ def test_nobody_loses_an_earlier_request_by_a_later_one():
 @pytest.mark.parametrize("seed", range(30))
 def test_a_full_members_proposal_is_valid(seed):
     draw = Streams(seed).stream("requests")
-    ledger = Ledger(500)
+    ledger = Ledger(BftConfig())
     waiting = pool.Pool(ledger.sessions)
     for _ in range(60):
         waiting.add(Command(f"c{draw.below(25)}", draw.below(6), write(1), ""))

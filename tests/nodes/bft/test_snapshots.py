@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from harness.planning.random_streams import Streams
-from nodes.bft import ledger, state_sync
+from nodes.bft import state_sync
 from nodes.bft.lies import FALSE_STATE
 from nodes.bft.messages import (
     PROPOSAL,
@@ -96,9 +96,8 @@ def test_a_member_restarts_from_its_snapshot_and_certifies_the_next_one_with_the
 
 
 @pytest.mark.parametrize("chunk", [1 << 20, 50])
-def test_who_was_away_for_long_takes_a_state_over_and_goes_on(monkeypatch, chunk):
-    monkeypatch.setattr(ledger, "CHUNK", chunk)
-    chain = grown(6 * EVERY, away={"n3"})
+def test_who_was_away_for_long_takes_a_state_over_and_goes_on(chunk):
+    chain = grown(6 * EVERY, away={"n3"}, chunk_chars=chunk)
     chain.away = set()
     chain.ask("c1", 1, write(0), "n3")  # overtaken long ago
     for _ in range(3):
@@ -316,9 +315,8 @@ def test_snapshots_are_certified_although_the_first_rounds_always_time_out(late_
 
 
 @pytest.mark.parametrize("ticks", [3, 20])
-def test_a_snapshot_arrives_although_each_chunk_takes_longer_than_the_timeout(monkeypatch, ticks):
-    monkeypatch.setattr(ledger, "CHUNK", 100)
-    chain = grown(3 * EVERY + 2, away={"n3"})
+def test_a_snapshot_arrives_although_each_chunk_takes_longer_than_the_timeout(ticks):
+    chain = grown(3 * EVERY + 2, away={"n3"}, chunk_chars=100)
     chunks = len(chain.members["n0"].core.ledger.offer().chunks)
     flight = {}
 
