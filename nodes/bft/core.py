@@ -61,12 +61,9 @@ class Tendermint(Rules):
         self.at_tick: tuple[int, int, str] | None = None
         self.resting = False
         """whether the next tick is far off, because there was nothing to do at the last one"""
-        self.sync = self._new_sync()
+        self.sync = self.state_sync(tuple(peer for peer in self.members if peer != self.id), self.liars_max)
         self.recovered: dict[int, list[Spoke | Locked]] = {}
         """height -> the votes and locks that the log had for it at the start, until this member gets there"""
-
-    def _new_sync(self) -> StateSync:
-        return self.state_sync(tuple(member for member in self.members if member != self.id))
 
     # --- events -------------------------------------------------------------------------------------------
 
@@ -268,7 +265,6 @@ class Tendermint(Rules):
         fetched = self.sync.fetched()
         if fetched is None:
             return False
-        self.sync = self._new_sync()
         if fetched.height >= self.height:
             self._restore(fetched)
             self._ask(src)
@@ -300,9 +296,7 @@ class Tendermint(Rules):
         if at == self.at_tick:
             self._send_to_peers(self._status())
         self.at_tick = at
-        if self.sync.is_overtaken(self.height):
-            self.sync = self._new_sync()
-        self._out += self.sync.tick()
+        self._out += self.sync.tick(self.height)
         late = self.pool.late(self.config.batch_max)
         if late:
             self._send_to_peers(Requests(late))

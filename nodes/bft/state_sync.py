@@ -1,87 +1,120 @@
-"""Snapshot download for a member that lags so far that its peers have pruned the decisions it needs.
+"""Snapshot download for a node that lags so far that its peers have pruned the decisions it needs.
 
-A peer sends an ``Offer`` with the chunk digests and a quorum certificate. The member then requests the chunks one at
-a time and checks each against its digest. After a corrupt chunk or a timeout it asks another peer. A late response
-still counts, and the timeout grows each time it expires, so the download ends however slow the links are.
+A peer sends an ``Offer`` with the chunk digests and a quorum certificate. The node then asks all peers for different
+chunks, one at a time each, and checks each chunk against its digest. Once all missing chunks have been requested,
+free peers are asked for them too. So the fastest peers set the pace, and a slow or Byzantine one holds up nothing.
+
+A late response still counts, and a peer's timeout grows each time it expires, so the download ends however slow the
+links are.
 """
 
 from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import islice
+
+import msgspec
 
 from nodes.bft.messages import PRECOMMIT, Checkpoint, Chunk, ChunkRequest, Offer, chunk_digest, digest_of
 from nodes.kernel import Effect, Send, Trace
 
 
+class _Source(msgspec.Struct, gc=False):
+    """A peer's part in a download."""
+
+    number: int | None = None
+    """the chunk that it was asked for and has not sent"""
+    waited: int = 0
+    """ticks since that request"""
+    patience: int = 1
+    """how many full ticks it has to respond"""
+    failing: bool = False
+    """whether it has timed out or sent a false chunk since its last true one"""
+
+
 class StateSync:
-    """Fetches a snapshot of the state from other members (``peers``), one snapshot at a time."""
+    """Fetches one snapshot at a time from ``peers``, of which ``liars_max`` may be Byzantine."""
 
-    __slots__ = ("_asked", "_chunks", "_offer", "_overdue", "_patience", "_peers", "_source", "_waited")
+    __slots__ = ("_chunks", "_liars_max", "_missing", "_newest", "_offer", "_peers", "_sources")
 
-    def __init__(self, peers: tuple[str, ...]) -> None:
+    def __init__(self, peers: tuple[str, ...], liars_max: int) -> None:
         self._peers = peers
+        self._liars_max = liars_max
+        self._newest: Offer | None = None
+        """the newest certified offer that any peer has made"""
         self._offer: Offer | None = None
-        self._chunks: list[str] = []
-        self._source = ""
-        self._asked: set[str] = set()
-        """the peers that were asked for the next chunk and have not sent it"""
-        self._waited = 0
-        """ticks since the last request"""
-        self._patience = 1
-        """how many full ticks a peer has to respond"""
-        self._overdue = False
-        """whether a request for the next chunk has timed out"""
+        """the offer of the snapshot that is being fetched"""
+        self._chunks: dict[int, str] = {}
+        self._missing: dict[int, None] = {}
+        self._sources: dict[str, _Source] = {}
 
     @property
     def fetches(self) -> bool:
         """Whether a snapshot is being fetched."""
         return self._offer is not None
 
-    def is_overtaken(self, height: int) -> bool:
-        """Return whether a member that has reached ``height`` by decisions no longer needs the snapshot."""
-        return self._offer is not None and self._offer.height < height
-
     def take_offer(self, src: str, offer: Offer, height: int, quorum: int) -> list[Effect]:
-        """Start downloading an offered snapshot if it is certified by a quorum and not older than ``height``.
+        """Start downloading the newest certified snapshot on offer, unless it is older than ``height``.
 
-        A download in progress is abandoned only if it has stalled and the offered snapshot is newer. The source
-        then stays the same, or a Byzantine peer could take its turn again with each offer.
+        A download in progress is abandoned for a newer snapshot once more peers fail to serve it than can be
+        Byzantine. Honest peers keep two snapshots, so a newer one alone is no reason to start again.
         """
-        if self._offer is not None and not (self._overdue and offer.height > self._offer.height):
+        is_newer = self._newest is None or offer.height > self._newest.height
+        if is_newer and offer.height >= height and self._is_certified(offer, quorum):
+            self._newest = offer
+        newest = self._newest
+        if newest is None or newest is self._offer or newest.height < height:
             return []
-        if offer.height < height or not self._is_certified(offer, quorum):
+        if self.fetches and sum(source.failing for source in self._sources.values()) <= self._liars_max:
             return []
-        self._offer, self._chunks, self._source = offer, [], self._source or src
-        return self._request_next()
+        self._offer, self._chunks, self._missing = newest, {}, dict.fromkeys(range(len(newest.chunks)))
+        self._sources = {
+            peer: _Source(patience=self._sources.get(peer, _Source()).patience) for peer in self._peers
+        }
+        return self._request(sorted(self._peers, key=lambda peer: peer != src)[: len(newest.chunks)])
 
     def take_chunk(self, src: str, chunk: Chunk) -> list[Effect]:
-        """Verify and store a snapshot chunk, then request the next one, if any."""
-        offer, number = self._offer, len(self._chunks)
-        if offer is None or (chunk.height, chunk.number) != (offer.height, number) or src not in self._asked:
+        """Verify and store a snapshot chunk, then ask its sender for another one, if any is missing."""
+        offer, source = self._offer, self._sources.get(src)
+        if offer is None or source is None or (chunk.height, chunk.number) != (offer.height, source.number):
             return []
-        self._asked.remove(src)
-        if not self._is_chunk(offer.chunks[number], chunk.text):
-            accusation = Trace("false_state", {"height": offer.height, "from": src})
-            return [accusation, *(self._turn() if src == self._source else ())]
-        self._chunks.append(chunk.text)
-        self._source = src
-        return [*self._request_next(), Trace("receiving", {"pieces": len(self._chunks)})]
+        source.number = None
+        source.failing = not self._is_chunk(offer.chunks[chunk.number], chunk.text)
+        if source.failing:
+            free = [peer for peer, s in self._sources.items() if s.number is None and not s.failing]
+            return [Trace("false_state", {"height": offer.height, "from": src}), *self._request(free)]
+        if chunk.number not in self._missing:
+            return self._request((src,))
+        del self._missing[chunk.number]
+        self._chunks[chunk.number] = chunk.text
+        return [*self._request((src,)), Trace("receiving", {"pieces": len(self._chunks)})]
 
     def fetched(self) -> Checkpoint | None:
-        """Return the whole snapshot once all its chunks have arrived; until then None."""
-        offer = self._offer
-        if offer is None or len(self._chunks) < len(offer.chunks):
+        """End the download and return the snapshot once all its chunks have arrived; until then return None."""
+        offer, chunks = self._offer, self._chunks
+        if offer is None or self._missing:
             return None
-        return Checkpoint(offer.height, tuple(self._chunks), offer.proof)
+        self._stop()
+        return Checkpoint(offer.height, tuple(chunks[number] for number in sorted(chunks)), offer.proof)
 
-    def tick(self) -> list[Effect]:
-        """Request the next chunk from another member if the last request has timed out."""
+    def tick(self, height: int) -> list[Effect]:
+        """Ask the peers that are free or have timed out. Stop if this node's ``height`` is past the snapshot."""
         if self._offer is None:
             return []
-        self._waited += 1
-        if self._waited <= self._patience:
-            return []
-        self._patience += 1
-        self._overdue = True
-        return self._turn()
+        if self._offer.height < height:
+            self._stop()
+        for source in self._sources.values():
+            source.waited += 1
+            if source.number is not None and source.waited > source.patience:
+                source.patience += 1
+                source.failing = True
+                source.waited = 0
+        return self._request(
+            [peer for peer, source in self._sources.items() if source.number is None or not source.waited]
+        )
+
+    def _stop(self) -> None:
+        self._offer, self._chunks, self._missing, self._sources = None, {}, {}, {}
 
     def _is_certified(self, offer: Offer, quorum: int) -> bool:
         """Return whether a quorum certified the offered snapshot. ``Member`` has verified the signatures before."""
@@ -95,19 +128,16 @@ class StateSync:
     def _is_chunk(self, digest: str, text: str) -> bool:
         return chunk_digest(text) == digest
 
-    def _turn(self) -> list[Effect]:
-        self._source = self._peers[(self._peers.index(self._source) + 1) % len(self._peers)]
-        return self._request()
-
-    def _request_next(self) -> list[Effect]:
-        self._asked.clear()
-        self._overdue = False
-        return self._request()
-
-    def _request(self) -> list[Effect]:
-        assert self._offer is not None
-        if len(self._chunks) == len(self._offer.chunks):
+    def _request(self, peers: Iterable[str]) -> list[Effect]:
+        """Ask each of ``peers`` for the chunk that it owes, or else for a missing one that the fewest others owe."""
+        if self._offer is None or not self._missing:
             return []
-        self._asked.add(self._source)
-        self._waited = 0
-        return [Send(self._source, ChunkRequest(self._offer.height, len(self._chunks)))]
+        out: list[Effect] = []
+        for peer in peers:
+            source = self._sources[peer]
+            if source.number is None:
+                owed = [other.number for other in self._sources.values()]
+                source.number = min(islice(self._missing, len(owed)), key=owed.count)
+            source.waited = 0
+            out.append(Send(peer, ChunkRequest(self._offer.height, source.number)))
+        return out

@@ -332,7 +332,7 @@ def test_a_snapshot_arrives_although_each_chunk_takes_longer_than_the_timeout(ti
         chain.pass_time("status", "n3")
     assert len(chain.told("n3", "restored")) == len(states(chain)) == 1
     requests = sum(isinstance(m, ChunkRequest) for _, _, m in chain.said)
-    assert requests < chunks + ticks, "the timeout adapts"
+    assert requests < chunks + 3 * ticks, "the timeout of each of the three peers adapts"
 
 
 def test_a_download_ends_when_decisions_have_overtaken_its_snapshot():
@@ -346,3 +346,70 @@ def test_a_download_ends_when_decisions_have_overtaken_its_snapshot():
     for _ in range(10):
         chain.pass_time("status")
     assert not any(isinstance(m, ChunkRequest) for _, _, m in chain.said)
+
+
+def serve_slowly(chain, snapshots):
+    """Cut n0 off from n3. Return a function by which it answers n3's last request for a chunk of ``snapshots``."""
+    requests = []
+
+    def lost(src, dst, m):
+        if (src, dst) == ("n3", "n0") and isinstance(m, ChunkRequest):
+            requests[:] = [m]
+        return {src, dst} == {"n0", "n3"}
+
+    def serve():
+        if requests and (m := requests.pop()).height in snapshots:
+            chain.give("n3", Receive("n0", Chunk(m.height, m.number, snapshots[m.height].chunks[m.number])))
+            chain.settle()
+
+    chain.away, chain.lost = set(), lost
+    return serve
+
+
+@pytest.mark.parametrize("stale", [False, True])
+def test_a_peer_that_sends_one_chunk_per_tick_does_not_hold_up_a_download(stale):
+    chain = grown(EVERY + 2, away={"n3"}, chunk_chars=10)
+    source = chain.members["n0"].core.ledger
+    first = source.offer(), source.certified[-1]
+    grow(chain, 4 * EVERY)
+    offer, snapshot = first if stale else (source.offer(), source.certified[-1])
+    assert len(offer.chunks) > 20
+    serve = serve_slowly(chain, {offer.height: snapshot})
+    chain.give("n3", Receive("n0", offer))
+    for _ in range(5):
+        chain.pass_time("status")
+        serve()
+    assert [told["height"] for told in chain.told("n3", "restored")] == [source.offer().height]
+    assert len(states(chain)) == 1
+
+
+def test_after_a_download_no_snapshot_is_fetched_that_is_older_than_one_on_offer():
+    chain = grown(0, away={"n3"})
+    source, offers = chain.members["n0"].core.ledger, []
+    for _ in range(3):
+        grow(chain, 2 * (EVERY + 1))
+        offers.append((source.offer(), source.certified[-1]))
+    (old, snapshot), (newer, _), (newest, _) = offers
+    chain.give("n3", Receive("n0", old))
+    chain.give("n3", Receive("n1", newest))
+    chain.give("n3", Receive("n0", Chunk(old.height, 0, snapshot.chunks[0])))
+    assert chain.heights()["n3"] == old.height + 1
+    chain.said.clear()
+    chain.give("n3", Receive("n0", newer))
+    assert {m.height for _, _, m in chain.said} == {newest.height}
+
+
+def test_a_new_snapshot_does_not_restart_a_download_that_gets_on():
+    chain = grown(3 * EVERY + 3, away={"n3"}, chunk_chars=50)
+    source = chain.members["n0"].core.ledger
+    offer = source.offer()
+    grow(chain, EVERY + 1)
+    assert source.offer().height > offer.height
+    chain.give("n3", Receive("n0", offer))
+    for name in ("n0", "n1", "n2"):
+        chain.give("n3", Receive(name, source.offer()))
+    chain.away = set()
+    chain.settle()
+    assert [told["height"] for told in chain.told("n3", "restored")] == [offer.height]
+    requests = sum(isinstance(m, ChunkRequest) for _, _, m in chain.said)
+    assert requests <= len(offer.chunks) + 2, "only the last chunks are requested from several peers"
