@@ -1,0 +1,48 @@
+"""Short runs of Tendermint in which the Byzantine nodes say anything that their keys allow."""
+
+from __future__ import annotations
+
+from itertools import islice
+
+import pytest
+
+from harness.hunting.short_draw import short_run
+from harness.hunting.short_runs import batch
+from harness.hunting.space import search_space
+from harness.planning.spec import RunSpec
+from nodes.bft.bugs import BUGS
+from tests.sample_size import sized
+
+SEEDS_MAX = 5000
+
+
+def improvised(bug=None, **stated):
+    """Execute those short runs that have the fault ``byzantine:improvise``, and yield their results."""
+    space = search_space(RunSpec(system="bft", bug=bug, **stated))
+    for seed in range(SEEDS_MAX):
+        if any(fault.shape == "improvise" for fault in short_run(space, seed, stated).faults):
+            yield batch(space, frozenset(stated), range(seed, seed + 1))
+
+
+@pytest.mark.parametrize(("nodes", "runs"), [(4, sized(12, 400)), (5, sized(2, 100)), (7, sized(2, 100))])
+def test_honest_nodes_agree_never_look_guilty_and_make_progress(nodes, runs):
+    made = list(islice(improvised(nodes=nodes), runs))
+    assert not [failure for one in made for failure in one.failed]
+    assert sum(one.totals.valid for one in made) >= runs / 2
+    assert any("byzantine:improvise" in one.totals.shapes for one in made)
+
+
+@pytest.mark.parametrize(
+    "bug",
+    [
+        "lock-ignored",
+        "votes-counted-twice",
+        "hidden-lock",
+        "stale-unlock",
+        "unproved-valid-round",
+        pytest.param("unverified-state", marks=pytest.mark.nightly),
+    ],
+)
+def test_short_runs_catch_a_weakened_rule(bug):
+    expected = {f"{checker}:{anomaly}" for checker, anomaly in BUGS[bug].caught_by}
+    assert any(sign in expected for made in improvised(bug) for _, sign in made.failed)
