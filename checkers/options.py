@@ -48,7 +48,7 @@ OPTIONS: dict[str, OptionType] = {
     **dict.fromkeys(("catch_up_s", "drift_ppm", "grace_ms", "lease_s", "skew_ms"), NUMBER),
     **dict.fromkeys(("max_convergence_s", "max_recovery_s", "patience_s", "settle_s", "startup_s"), NUMBER),
     **dict.fromkeys(("allowance_s", "may_lie", "standstill_s"), NUMBER),
-    **dict.fromkeys(("eventual", "half_connected", "simulated"), TRUTH),
+    **dict.fromkeys(("eventual", "half_connected", "monotonic_replicas", "simulated"), TRUTH),
     "may_fail": COUNTS,
     "read_operations": TEXTS,
     **dict.fromkeys(("false_positives_max", "leader_changes_max", "panics_max"), NUMBER),
@@ -96,7 +96,7 @@ READ: dict[str, tuple[str, ...]] = {
     "causal": ("initial", "level"),
     "causal-register": ("initial",),
     "convergence": ("max_convergence_s", "nodes", "ordered_reads"),
-    "crdt": ("crdt", "initial", "skew_ms"),
+    "crdt": ("crdt", "initial", "monotonic_replicas", "skew_ms"),
     "elections": (
         "allowance_s",
         "byzantine",

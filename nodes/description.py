@@ -255,6 +255,8 @@ class System(msgspec.Struct, frozen=True):
     """``(n)``: the most bytes (as msgpack) that one of n members keeps in memory and never stores, while there is no
     fault; for ``growth`` too. None: there is no such promise
     """
+    monotonic_replicas: bool = False
+    """whether each node serves reads from its own durable replica, so that it never goes back; for ``crdt``"""
 
     def core(
         self,

@@ -87,3 +87,27 @@
     - [1, invoke, read, x, null]
     - [1, ok, read, x, [1, 2], {node: n1}]
   twin: {3: [1, ok, write, x, {clock: {n0: 1, n1: 1}}]}
+- anomaly: vanished-update    # the final read is right, but n0 went back on the way; another node may lag
+  options: {crdt: lww-register, monotonic_replicas: true}
+  ops:
+    - [0, invoke, write, x, 1]
+    - [0, ok, write, x, 1, {node: n0}]
+    - [1, invoke, read, x, null]
+    - [1, ok, read, x, null, {node: n0}]
+    - [nemesis, info, phase, null, {name: final}]
+    - [1, invoke, read, x, null]
+    - [1, ok, read, x, 1, {node: n0}]
+  twin: {3: [1, ok, read, x, null, {node: n1}]}
+- anomaly: returned-value     # n0 had dropped the element; n1 may not have heard of that yet
+  options: {crdt: or-set, monotonic_replicas: true}
+  ops:
+    - [0, invoke, add, null, 1]
+    - [0, ok, add, null, 1, {node: n0}]
+    - [0, invoke, remove, null, 1]
+    - [0, ok, remove, null, 1, {node: n0}]
+    - [1, invoke, read, null, null]
+    - [1, ok, read, null, [1], {node: n0}]
+    - [nemesis, info, phase, null, {name: final}]
+    - [1, invoke, read, null, null]
+    - [1, ok, read, null, [], {node: n0}]
+  twin: {5: [1, ok, read, null, [1], {node: n1}]}

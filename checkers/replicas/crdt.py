@@ -15,6 +15,9 @@ pn-counter.
 | lost-update | shows a value that a node had already seen when it acknowledged a newer write |
 | superseded-value | shows two values as concurrent, although one had overwritten the other |
 
+With the option ``monotonic_replicas``, every read is also checked against earlier operations at its node
+(regressions.py): ``vanished-update`` and ``returned-value``.
+
 The "convergence" checker tests whether replicas agree, and how soon. This checker keeps all updates in memory,
 because the merge needs them.
 """
@@ -26,10 +29,11 @@ from typing import Any
 
 import msgspec
 
-from checkers.faults import FINAL, PHASE
+from checkers.faults import FINAL, PHASE, faults
 from checkers.history import Op
 from checkers.record import Record
-from checkers.replicas.crdt_merges import MERGES, Case, Shown, Update
+from checkers.replicas.crdt_merges import MERGES, Case, Shown, Update, listed
+from checkers.replicas.regressions import RETURNED, VANISHED, Regression, Regressions, Step
 from checkers.replicas.resurrections import explain_resurrections
 from checkers.result import Result
 from checkers.running import Findings, Running, conclude
@@ -58,6 +62,7 @@ class _Key(msgspec.Struct):
     open: dict[int | str, Update] = {}
     shown: Shown = {}
     final: dict[str, _Final] = {}
+    regressions: Regressions | None = None
 
 
 class Crdt(Running):
@@ -65,7 +70,8 @@ class Crdt(Running):
 
     Options: ``crdt``: g-set, or-set, g-counter, pn-counter, lww-register or mv-register. ``skew_ms`` (0): how far
     clocks may be apart, for an lww-register whose completions have no timestamps. ``initial``: the value of an
-    lww-register that nobody wrote (default: nil).
+    lww-register that nobody wrote (default: nil). ``monotonic_replicas`` (false): whether each node serves reads from
+    its own durable replica, and so must never go back. It needs ``crdt`` to name a set or a register.
     """
 
     name = "crdt"
@@ -78,6 +84,8 @@ class Crdt(Running):
         "lww-wrong-winner",
         "lost-update",
         "superseded-value",
+        VANISHED,
+        RETURNED,
     )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
@@ -90,8 +98,12 @@ class Crdt(Running):
         self._keys: dict[Hashable, _Key] = {}
         self._functions: set[str] = set()
         self._final: int | None = None
+        self._monotonic = self.flag("monotonic_replicas", False) and asked in (LWW, *SETS)
+        self._regressions: list[tuple[Any, Regression]] = []
+        self._nemesis: list[Op] = []
 
     def disturbed(self, op: Op, position: int) -> None:
+        self._nemesis.append(op)
         if (
             op.f == PHASE
             and isinstance(op.value, dict)
@@ -107,16 +119,25 @@ class Crdt(Running):
         self._functions.add(op.f)
         key.open[op.process] = update = Update(op, position)
         key.updates[position] = update
+        if self._asked == LWW and identity(op.value) == identity(self.options.get("initial")):
+            key.regressions = None  # a read of this value no longer shows that the register is empty
+        if key.regressions is not None:
+            key.regressions.began(op)
 
     def _of(self, key: Any) -> _Key:
         name = identity(key)
         found = self._keys.get(name)
         if found is None:
             found = self._keys[name] = _Key(key, {}, {}, {}, {})
+            if self._monotonic:
+                found.regressions = Regressions(register=self._asked in (LWW, "mv-register"))
         return found
 
     def ended(self, invoke: Op, begin: int, op: Op, end: int) -> None:
         key = self._of(invoke.key)
+        node = op.node if op.node is not None else invoke.node
+        if key.regressions is not None and op.type == "ok" and node is not None:
+            self._follow(key.regressions, Step(node, invoke, begin, op, end))
         if invoke.f != "read":
             update = key.open.pop(invoke.process)
             if op.type == "fail":
@@ -126,13 +147,23 @@ class Crdt(Running):
             return
         if op.type != "ok":
             return
-        node = op.node if op.node is not None else invoke.node
         if node is not None and (isinstance(op.value, list | tuple) or self._asked == LWW):
             shown = key.shown.setdefault(node, {})
             for element in op.value if self._asked != LWW else (op.value,):
                 shown.setdefault(identity(element), end)
         if node is not None and self._final is not None and begin > self._final:
             key.final[node] = _Final(invoke, op)
+
+    def _follow(self, regressions: Regressions, step: Step) -> None:
+        if step.invoke.f != "read":
+            regressions.acknowledged(step)
+            return
+        value = step.done.value
+        if self._asked != LWW:
+            values = listed(value)
+        else:
+            values = [] if identity(value) == identity(self.options.get("initial")) else [value]
+        self._regressions += ((step.invoke.key, found) for found in regressions.read(step, values))
 
     # --- computing the result -----------------------------------------------------------------------------
 
@@ -141,7 +172,7 @@ class Crdt(Running):
         return explain_resurrections(super().check(record), record.trace)
 
     def violated(self) -> bool:
-        """Return False: only each node's last read counts, so no violation is certain before the run ends."""
+        """Return False: a later read or the record of a disk fault can still change the verdict."""
         return False
 
     def _kind(self) -> str | None:
@@ -185,7 +216,20 @@ class Crdt(Running):
                 why = f"{', '.join(strange)} is no update of a {kind} ({', '.join(sorted(functions))})"
             else:
                 self._judge(kind, found)
+        self._report_regressions(found)
         return conclude(self.name, self.anomalies, found, coverage, why)
+
+    def _report_regressions(self, found: Findings) -> None:
+        injected = faults(self._nemesis)
+        for key, regression in self._regressions:
+            if not regression.is_excused(injected) and found.room(regression.kind):
+                found.keep(
+                    regression.kind,
+                    [op.index for step in regression.steps for op in (step.invoke, step.done)],
+                    ("" if key is None else f"key {canonical(key).decode()}: ") + regression.describe(),
+                    nodes=[regression.steps[0].node],
+                    **({} if key is None else {"key": key}),
+                )
 
     def _judge(self, kind: str, found: Findings) -> None:
         merge = MERGES[kind][0]

@@ -81,7 +81,7 @@ class Case(msgspec.Struct):
 Merge = Callable[[Case, Any], Iterator[Wrong]]
 
 
-def _listed(value: Any) -> list[Any]:
+def listed(value: Any) -> list[Any]:
     return list(value) if isinstance(value, list | tuple) else [] if value is None else [value]
 
 
@@ -112,7 +112,7 @@ def _set(case: Case, value: Any, *, removable: bool) -> Iterator[Wrong]:
     for update in case.updates:
         kind = removes if removable and update.invoke.f == "remove" else adds
         kind.setdefault(identity(update.invoke.value), []).append(update)
-    shown = {identity(element): element for element in _listed(value)}
+    shown = {identity(element): element for element in listed(value)}
     for element, tried in adds.items():
         taken = removes.get(element, [])
         if element not in shown:
@@ -279,7 +279,7 @@ def _timestamp(update: Update) -> list[Any] | None:
 
 
 def multi_value(case: Case, value: Any) -> Iterator[Wrong]:
-    shown = {identity(v): v for v in _listed(value)}
+    shown = {identity(v): v for v in listed(value)}
     for update in case.updates:
         if update.done is None:
             continue

@@ -68,6 +68,7 @@ def options_of(planned: Plan) -> dict[str, Any]:
         **({"lease_s": system.lease_s(planned.config)} if system is not None and system.lease_s else {}),
         **({"snapshot_entries": due(planned.config)} if system and (due := system.snapshot_entries) else {}),
         **({"cache_bytes": system.cache_bytes(spec.nodes)} if system and system.cache_bytes else {}),
+        **({"monotonic_replicas": True} if system is not None and system.monotonic_replicas else {}),
         **planned.workload.judging,
         **spec.options.get("checker", {}),
     }
