@@ -41,7 +41,9 @@ class MembershipClient:
         members = field(await call(node, {"type": "members"}), "members", dict[str, Member])
         states = {name: member.state for name, member in members.items()}
         if op.f == "force_leave":
-            others = sorted(states.keys() - {node}) or [node]
+            others = sorted(states.keys() - {node})
+            if not others:
+                return ok(op, node, None)  # a node that is alone has nobody to evict
             member = others[op.value % len(others)]
             await call(node, {"type": "force_leave", "member": member})
             return ok(op, node, member)
