@@ -1,12 +1,13 @@
 """Eventually consistent notes, replicated by gossip: both sides of a network partition accept writes.
 
 Locks and tasks are rejected, because both sides could grant the same one. Concurrent writes to a note are resolved
-by last-writer-wins, and a note's revision is the timestamp of its last write in microseconds.
+by last-writer-wins, and a note's revision is the timestamp of its last write in microseconds. Each node uses
+its own microseconds, so different writes of a note have different revisions.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import msgspec
@@ -17,7 +18,9 @@ from nodes import kernel
 from nodes.description import System, builder
 from nodes.gossip.config import GossipConfig
 from nodes.gossip.core import Gossip
-from nodes.gossip.messages import GossipMessage, GossipRecord
+from nodes.gossip.messages import GossipMessage, GossipRecord, Update
+from nodes.gossip.overlay import places
+from nodes.gossip.replica import Replica
 from nodes.gossip.validation import unstorable
 from nodes.kv import NESTED_MAX
 
@@ -26,8 +29,23 @@ REGISTER = "lww-register"
 NO_CONSENSUS = "members of a fleet without a leader each decide alone"
 
 
+def _revision(update: Update) -> int:
+    """Return the revision of a write. It is never 0, which stands for a note that does not exist."""
+    return max(1, update.stamp // 1000)
+
+
+class NotesReplica(Replica):
+    def _stamp(self, time_ns: int, seen: Sequence[Update]) -> int:
+        """Return the next microsecond that is this node's turn and later than the revisions of ``seen``."""
+        names = self._members.names
+        earliest = max([1, time_ns // 1000, *(_revision(update) + 1 for update in seen)])
+        return (earliest + (places(names)[self._me] - earliest) % len(names)) * 1000
+
+
 class Notes(Gossip):
     """A gossip node that serves the board's ``put``, ``get`` and ``list`` requests."""
+
+    replica_type = NotesReplica
 
     def _answer(self, body: Body) -> Body:
         kind = body.get("type")
@@ -72,9 +90,9 @@ class Notes(Gossip):
 
     def _note(self, key: str) -> Body:
         last = self.replica.data.last(REGISTER, key)
-        if last is None or last.value is None:
-            return {"value": None, "revision": 0 if last is None else last.stamp // 1000}
-        return {"value": last.value, "revision": last.stamp // 1000}
+        if last is None:
+            return {"value": None, "revision": 0}
+        return {"value": last.value, "revision": _revision(last)}
 
     def _list(self, request: List) -> Body:
         keys = [key for key in self._keys() if key.startswith(request.prefix)]

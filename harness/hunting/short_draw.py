@@ -122,7 +122,9 @@ def _settings(draws: Stream, spec: RunSpec, system: System) -> tuple[dict[str, A
     if not draws.below(16):
         options["malformed"] = 12
     config = tuned_config(spec, system, draws, trip_us, sync_us, small=True)
-    keys = {o.name: 1 for o in workloads.get(spec.workload).options if o.name in KEY_OPTIONS}
+    # Linearizability holds if it holds for each key. Weaker systems can go wrong between keys.
+    count = draws.between(1, 3) if "linearizability" in system.unpromised else 1
+    keys = {o.name: count for o in workloads.get(spec.workload).options if o.name in KEY_OPTIONS}
     options |= {**spec.options, "config": config, "workload": keys | spec.options.get("workload", {})}
     usual_s = system.recovery_s(config) if system.recovery_s is not None else 0.0
     answer_s = 8 * (trip_us * slower + sync_us) / 1e6

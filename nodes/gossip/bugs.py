@@ -53,7 +53,7 @@ class CollectsEarlyReplica(Replica):
     """
 
     def _new_log(self) -> Log:
-        return CollectsEarly()
+        return CollectsEarly(self._config)
 
     def _replaced(self, spans: Iterable[Span]) -> list[Update]:  # noqa: ARG002
         return []
@@ -80,7 +80,7 @@ class TrustingLog(Log):
 
 class TrustingReplica(Replica):
     def _new_log(self) -> Log:
-        return TrustingLog()
+        return TrustingLog(self._config)
 
 
 class TrustsAnswers(Gossip):

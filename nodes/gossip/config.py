@@ -10,8 +10,9 @@ import msgspec
 from nodes.description import Draws
 
 Count = Annotated[int, msgspec.Meta(ge=1, le=1000)]
+Limit = Annotated[int, msgspec.Meta(ge=1)]
 Millis = Annotated[int, msgspec.Meta(ge=1, le=3_600_000)]
-Bytes = Annotated[int, msgspec.Meta(ge=512, le=1 << 24)]
+Bytes = Annotated[int, msgspec.Meta(ge=1, le=1 << 24)]
 Overlay = Literal["mesh", "ring", "star", "hierarchy", "random"]
 
 
@@ -49,6 +50,16 @@ class GossipConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     message_bytes_max: Bytes = 1 << 14
     """the most bytes of gossip in one message; above memberlist's 1400, because messages need not fit a UDP
     datagram"""
+    early_updates_max: Limit = 1000
+    """how many updates of one writer may wait for earlier ones; the newest others are dropped and requested again"""
+    joined_updates_max: Count = 50
+    """how many updates may have to travel in one message so that an overwritten one can be dropped at once"""
+    repair_messages_max: Count = 500
+    """the most messages in one response to a member that lacks updates; its next comparison brings more"""
+    idle_records_max: Annotated[int, msgspec.Meta(ge=0)] = 1000
+    """the log is compacted once its useless records are more than this, plus twice the number of useful ones; 0:
+    whenever it may have any
+    """
     overlay: Overlay = "mesh"
     """which members are neighbours (overlay.py)"""
     aligned: bool = False
@@ -81,6 +92,26 @@ def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
         "reconnect_interval_ms": 3 * interval_ms,
         "push_pull_interval_ms": interval_ms * draws.choice((10, 30)),
         "message_bytes_max": draws.choice((512, 1 << 14)),
+    }
+
+
+def small(draws: Draws, config: Mapping[str, Any]) -> dict[str, Any]:
+    """Choose limits that a dozen requests reach, and timeouts that let a node be declared dead, miss a collection of
+    tombstones and return within one fault.
+    """
+    interval_ms = config["probe_interval_ms"]
+    return {
+        "suspicion_mult": 1,
+        "reconnect_interval_ms": interval_ms * draws.choice((2, 4, 5)),
+        "gossip_interval_ms": max(1, interval_ms // draws.choice((1, 2))),
+        "gossip_nodes": draws.choice((1, 3)),
+        "retransmit_mult": draws.choice((1, 2, 4)),
+        "overlay": {0: "ring", 1: "star"}.get(draws.choice(range(8)), "mesh"),
+        "message_bytes_max": draws.choice((1, 1, 200, 1 << 14)),
+        "early_updates_max": draws.choice((1, 2, 1000)),
+        "joined_updates_max": draws.choice((1, 3, 50)),
+        "repair_messages_max": draws.choice((1, 2, 500)),
+        "idle_records_max": draws.choice((0, 0, 1000)),
     }
 
 

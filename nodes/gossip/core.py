@@ -46,8 +46,6 @@ from nodes.gossip.youth import ASKED_MAX
 from nodes.kernel import Effect, Message, Now
 
 GOSSIP, PUSH_PULL, RECONNECT = "gossip", "push_pull", "reconnect"
-IDLE_RECORDS_MAX = 1000
-"""the log is compacted once its useless records are more than this, plus twice the number of useful ones"""
 PUSH_PULL_SCALE = 32
 """in clusters of more members than this, exchanges of the full state become rarer each time the size doubles"""
 
@@ -115,9 +113,8 @@ class Gossip:
         self._now = now
         match event:
             case kernel.Receive():
-                listens = not self.membership.left or isinstance(event.message, Compare)
-                if listens and is_well_formed(event.message):
-                    getattr(self, RECEIVERS[type(event.message)])(event.src, event.message)
+                if is_well_formed(event.message):
+                    self._receive(event.src, event.message)
             case kernel.Timer():
                 getattr(self, TIMERS[event.name])()
             case kernel.Request():
@@ -132,6 +129,13 @@ class Gossip:
             self._tick(GOSSIP, self.config.gossip_interval_ms * MS, first=True)
         return self.out.take()
 
+    def _receive(self, src: str, message: Message) -> None:
+        if not self.membership.left or isinstance(message, Compare):
+            getattr(self, RECEIVERS[type(message)])(src, message)
+        elif isinstance(message, Ping | Ack | News | PushPull):
+            own = [claim for claim in message.claims if claim.member == self.id]
+            self.membership.hear(own, self._now.monotonic_ns)
+
     # --- startup and timers -------------------------------------------------------------------------------
 
     def _on_start(self, event: kernel.Start) -> None:
@@ -139,8 +143,8 @@ class Gossip:
         config = self.config
         self.choices = event.choices
         self.detector = Detector(self.membership, config, self.out, self.choices, self._ping)
-        self.replica.recover(event.recovered)
         self.out.recorded = len(event.recovered)
+        self.replica.recover(event.recovered)
         self.restarted = self.given_up = bool(event.recovered)
         if not self.restarted:
             self._start_empty()
@@ -233,7 +237,7 @@ class Gossip:
 
     def _trace_status(self) -> None:
         """Write a ``status`` trace event (unreachable members, replication lag, clock offset) if it has changed."""
-        missing = sorted(c.member for c in self.members.differing() if c.state in ("suspect", "dead"))
+        missing = self.members.missing()
         status = {
             "incarnation": self.membership.incarnation,
             "alive": self.members.size - len(missing),
@@ -331,7 +335,8 @@ class Gossip:
 
     def _compact(self) -> None:
         """Rewrite the log on disk once most of its records are outdated."""
-        if self.out.recorded > 3 * self.replica.log.size + IDLE_RECORDS_MAX:
+        idle_max = self.config.idle_records_max
+        if self.out.recorded > idle_max + self.replica.log.size * (3 if idle_max else 1):
             self.out.compact([*self.replica.records(), *self.membership.records()])
 
     def _exchange(self, member: str, *, answer: bool) -> None:
@@ -343,13 +348,14 @@ class Gossip:
         self.replica.compare(member, answer=answer, ask_replaced=self.given_up)
 
     def _on_push_pull(self, src: str, message: PushPull) -> None:
+        joins = not message.answer and not self.joined
+        if joins:  # first, because the claims may show that this member was given up and must ask again
+            self.joined, self.given_up = True, False
         self.membership.hear_all(message.claims, self._now.monotonic_ns)
         if message.answer:
             self._exchange(src, answer=False)
-        elif not self.joined:
-            self.joined, self.given_up = True, False
-            if self.restarted and not self.membership.incarnation:
-                self.membership.renew(0)
+        elif joins and self.restarted and not self.membership.incarnation:
+            self.membership.renew(0)
 
     def _on_compare(self, src: str, message: Compare) -> None:
         if self.membership.left:
@@ -412,7 +418,6 @@ class Gossip:
         member = body["member"]
         if member == self.id or member not in self.members.names:
             return kernel.error(kernel.NODE_NOT_FOUND, f"no other member {member!r}")
-        known = self.members.claim(member)
-        removed = replace(known, state="left", incarnation=known.incarnation + 1, by=self.id)
-        self.membership.hear([removed], self._now.monotonic_ns)
+        unsure = not self.joined and (self.restarted or self.replica.young)
+        self.membership.remove(self.members.claim(member), self._now.monotonic_ns, unsure=unsure)
         return {"type": "force_leave_ok"}

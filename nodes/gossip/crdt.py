@@ -19,12 +19,15 @@ from typing import Any
 
 import msgspec
 
-from nodes.gossip.messages import Dot, Update
+from nodes.gossip.messages import Dot, Have, Update
 
 Slot = dict[Dot, Update]
 Cell = dict[Any, Slot]
 """the data of a key, for one type: name of a slot -> the updates whose values are in the slot"""
 Key = str | int | None
+Place = tuple[str, Key, Any]
+Tombstone = tuple[Update, tuple[Dot, ...]]
+"""an update without a value, and the ids of the updates that replaced it"""
 
 _canonical = msgspec.json.Encoder(order="sorted").encode
 
@@ -52,7 +55,7 @@ FORMS: dict[str, Form] = {
 }
 
 
-def place_of(update: Update) -> tuple[str, Key, Any]:
+def place_of(update: Update) -> Place:
     """Return the location that an update modifies: (CRDT type, key, slot within the key)."""
     form = FORMS[update.f]
     return form.crdt, update.key, form.slot(update.origin, update.value)
@@ -81,6 +84,29 @@ READS: dict[str, Callable[[Cell], Any]] = {
 """CRDT type -> function that computes what a read returns. A read without a type uses the key's first one of these"""
 
 
+class Overwritten:
+    """An index of ``over`` ids. Each covers its writer's earlier updates in the same place, too."""
+
+    __slots__ = ("_last",)
+
+    def __init__(self) -> None:
+        self._last: dict[tuple[Place, str], tuple[int, Dot]] = {}
+        """(place, origin) -> the highest number that is overwritten, and the update that overwrites it"""
+
+    def add(self, place: Place, over: Iterable[Dot], by: Dot) -> None:
+        for origin, seq in over:
+            if seq > self._last.get((place, origin), (0,))[0]:
+                self._last[place, origin] = seq, by
+
+    def successor(self, place: Place, dot: Dot) -> Dot | None:
+        """Return the id of an update that overwrites the update ``dot`` in ``place``, if there is one."""
+        found = self._last.get((place, dot[0]))
+        return found[1] if found is not None and dot[1] <= found[0] else None
+
+    def forget(self, has: Callable[[Dot], bool]) -> None:
+        self._last = {at: last for at, last in self._last.items() if not has((at[1], last[0]))}
+
+
 class Data:
     """The CRDT state of all keys. ``apply`` must get each update once, and each writer's updates in order."""
 
@@ -88,28 +114,32 @@ class Data:
 
     def __init__(self) -> None:
         self._cells: dict[tuple[str, Key], Cell] = {}
-        self._doomed: set[Dot] = set()
-        """names of updates that an applied update has replaced, but that have not arrived here yet"""
+        self._doomed = Overwritten()
+        """the updates that an applied update has replaced, but that have not arrived here yet"""
 
-    def apply(self, update: Update, has: Callable[[Dot], bool]) -> list[Update]:
+    def apply(self, update: Update, has: Callable[[Dot], bool]) -> list[Tombstone]:
         """Apply ``update``, and return the updates that become tombstones: those that it overwrites, and ``update``
         itself if it is a remove or has already been overwritten.
 
-        ``has`` reports whether the update with a given id has been received.
+        ``has`` reports whether the update with a given id has been received. A ``gone`` update overwrites nothing
+        here, because it has no value to put in place. The caller drops those values once the successor has arrived.
         """
-        form = FORMS[update.f]
-        cell = self._cells.setdefault((form.crdt, update.key), {})
-        name = form.slot(update.origin, update.value)
-        slot = cell.setdefault(name, {})
+        if update.gone:
+            return [(update, update.needs)]
+        place = crdt, key, name = place_of(update)
+        slot = self._cells.setdefault((crdt, key), {}).setdefault(name, {})
         over = dict(update.over)
-        replaced = [slot.pop(dot) for dot in list(slot) if dot[1] <= over.get(dot[0], 0)]
-        self._doomed.update(dot for dot in update.over if not has(dot))
-        if form.leaves and not update.gone and update.dot not in self._doomed:
-            slot[update.dot] = update
+        replaced: list[Tombstone] = [
+            (slot.pop(dot), (update.dot,)) for dot in list(slot) if dot[1] <= over.get(dot[0], 0)
+        ]
+        self._doomed.add(place, (dot for dot in update.over if not has(dot)), update.dot)
+        if not FORMS[update.f].leaves:
+            replaced.append((update, ()))
+        elif successor := self._doomed.successor(place, update.dot):
+            replaced.append((update, (successor,)))
         else:
-            self._doomed.discard(update.dot)
-            replaced.append(update)
-        self._prune((form.crdt, update.key), name)
+            slot[update.dot] = update
+        self._prune((crdt, key), name)
         return replaced
 
     def _prune(self, place: tuple[str, Key], name: Any) -> None:
@@ -125,7 +155,7 @@ class Data:
 
     def settle(self, has: Callable[[Dot], bool]) -> None:
         """Stop tracking updates that were overwritten before they arrived, once ``has`` reports them as received."""
-        self._doomed = {dot for dot in self._doomed if not has(dot)}
+        self._doomed.forget(has)
 
     def drop(self, update: Update) -> None:
         """Remove an update that another one has replaced."""
@@ -138,6 +168,19 @@ class Data:
         """Return the live updates that a new update with these fields would overwrite."""
         form = FORMS[f]
         return self._cells.get((form.crdt, key), {}).get(form.slot(origin, value), {}).values()
+
+    def rivals(self, update: Update) -> Iterable[Update]:
+        """Return the live updates in the place of ``update``."""
+        return self.seen(update.f, update.key, update.origin, update.value)
+
+    def inherited(self, update: Update) -> Have:
+        """Return all that the live updates in the place of ``update`` overwrite."""
+        return dict(sorted(dot for rival in self.rivals(update) for dot in rival.over))
+
+    def overwritten_by(self, update: Update) -> list[Update]:
+        """Return the live updates that ``update`` overwrites."""
+        over = dict(update.over)
+        return [rival for rival in self.rivals(update) if rival.seq <= over.get(rival.origin, 0)]
 
     def knows(self, crdt: str, key: Key) -> bool:
         """Return whether ``key`` holds a value of the CRDT type ``crdt``."""

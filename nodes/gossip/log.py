@@ -3,8 +3,8 @@
 Each writer (*origin*) numbers its updates; a member that loses its disk becomes a new origin. Updates are appended in
 order per origin. Early arrivals are buffered, and replica.py requests the missing ones.
 
-Removals and overwritten updates become *tombstones*. A tombstone is garbage-collected once every live member has it,
-so that no member keeps serving a deleted value. Special cases:
+Removals and overwritten updates become *tombstones*. A tombstone is garbage-collected once every live member has
+stored it and its *successor*, the update that replaced it. Special cases:
 
 - If B overwrote A and B is garbage-collected first, A is flagged ``gone``, so that a peer that receives A without B
   ignores A's value.
@@ -12,26 +12,30 @@ so that no member keeps serving a deleted value. Special cases:
   log.
 - A member that was presumed dead or lost its disk can miss a tombstone. Members therefore also exchange the ids of
   overwritten updates.
+
+A gap in the numbers and a ``gone`` flag both say that an update was replaced, without bringing its successor. So the
+update that carries the gap or the flag names the successor in ``needs``. A log that has all that its updates need is
+*complete*. Only a complete log may report updates as replaced, or delete a value on such a report or flag. No value
+therefore disappears before its successor has arrived.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import chain, pairwise
-from typing import Any
 
 import msgspec
 
-from nodes.gossip.crdt import place_of
+from nodes.gossip.config import GossipConfig
+from nodes.gossip.crdt import Overwritten, place_of
 from nodes.gossip.messages import Dot, Have, Span, Update, mark, text
 
-EARLY_MAX = 1000
-"""how many updates of one origin may wait for earlier ones; the newest others are dropped and requested again"""
 PART_MAX = 200
 """``replaced_next`` looks for replaced updates among this many at each call"""
-JOINED_MAX, JOINED_BYTES_MAX = 50, 8192
-"""how many updates may be *joined*, and their size: joined updates are always sent together, in one message"""
+JOINED_BYTES_MAX = 8192
+"""the greatest size of *joined* updates, which are always sent together, in one message"""
 PRIME = (1 << 61) - 1
+DEFAULTS = GossipConfig()
 
 _encode = msgspec.msgpack.Encoder().encode
 
@@ -63,6 +67,18 @@ def merge(have: Have, dots: Iterable[Dot]) -> None:
         have[origin] = max(seq, have.get(origin, 0))
 
 
+def covers(have: Have, dots: Iterable[Dot]) -> bool:
+    """Return whether the version vector ``have`` includes all of ``dots``."""
+    return all(have.get(origin, 0) >= seq for origin, seq in dots)
+
+
+def _needing(update: Update, more: Iterable[Dot]) -> tuple[Dot, ...]:
+    """Return the ``needs`` of ``update`` with ``more``, except those that every holder of ``update`` has."""
+    needs = dict(update.needs)
+    merge(needs, (dot for dot in more if dot[0] != update.origin or dot[1] > update.seq))
+    return tuple(needs.items())
+
+
 def joined(updates: Iterable[Update]) -> Iterator[list[Update]]:
     """Split ordered updates into groups that must be delivered atomically (see ``Update.joined``)."""
     together: list[Update] = []
@@ -78,9 +94,11 @@ class Log:
 
     __slots__ = (
         "_checksum",
+        "_config",
         "_early",
         "_kept",
         "_marks",
+        "_needed",
         "_partners",
         "_tombstones",
         "_turn",
@@ -88,7 +106,8 @@ class Log:
         "standing",
     )
 
-    def __init__(self) -> None:
+    def __init__(self, config: GossipConfig = DEFAULTS) -> None:
+        self._config = config
         self.have: Have = {}
         self._checksum = Checksum()
         self._kept: dict[str, dict[int, Update]] = {}
@@ -97,8 +116,10 @@ class Log:
         """origin -> number -> update that waits for earlier ones of its origin, or for those joined to it"""
         self._partners: dict[Dot, int] = {}
         """joined update -> the number of the origin's next update, with which it must be sent"""
-        self._tombstones: dict[Dot, None] = {}
-        """the names of all tombstones (updates without a value), in the order in which they lost their values"""
+        self._tombstones: dict[Dot, tuple[Dot, ...]] = {}
+        """tombstone (update without a value) -> its successors, in the order in which the values were lost"""
+        self._needed: Have = {}
+        """the ``needs`` of all updates added since the log was last complete"""
         self._marks: dict[str, int] = {}
         """origin -> the hash of its name, which ``_count`` uses"""
         self.standing = 0
@@ -123,22 +144,30 @@ class Log:
     def has(self, dot: Dot) -> bool:
         return self.have.get(dot[0], 0) >= dot[1]
 
-    def take(self, updates: Iterable[Update]) -> Iterator[Update]:
-        """Add received updates, buffering out-of-order ones. Yield each update that becomes ready to apply."""
-        for origin in dict.fromkeys([self._wait(update) for update in updates]):
-            yield from self._add_next(origin)
+    def take(self, updates: Iterable[Update], *, trim: bool = True) -> Iterator[Update]:
+        """Add received updates, buffering out-of-order ones. Yield each update that becomes ready to apply.
 
-    def _wait(self, update: Update) -> str:
-        """Buffer an update until ``_add_next`` can append it in order. Return its origin."""
-        early = self._early.setdefault(update.origin, {})
-        if not self.has(update.dot):
+        An older copy of a buffered update must not split its joined group. It replaces the joined copy only if it
+        comes with all its predecessors, so that the group is not needed.
+        """
+        reached: Have = {}
+        for update in updates:
+            origin = update.origin
+            early = self._early.setdefault(origin, {})
+            have = reached.setdefault(origin, self.have.get(origin, 0))
+            if update.after <= have < update.seq:
+                reached[origin] = update.seq
+            elif update.seq in early and early[update.seq].joined and not update.joined:
+                continue
             early[update.seq] = update
-        return update.origin
+        for origin in reached:
+            yield from self._add_next(origin, trim=trim)
 
-    def _add_next(self, origin: str) -> Iterator[Update]:
+    def _add_next(self, origin: str, *, trim: bool) -> Iterator[Update]:
         """Append the buffered updates that continue the log, then trim the buffer.
 
         Trimming comes last, so that a buffer full of later updates never keeps out the ones that they wait for.
+        It never leaves part of a joined group.
         """
         early, have = self._early[origin], self.have.get(origin, 0)
         for seq in [seq for seq in early if seq <= have]:
@@ -154,15 +183,19 @@ class Log:
                 whole = len(ready)
         for update in ready[:whole]:
             yield self._add(early.pop(update.seq))
-        for seq in sorted(early)[EARLY_MAX:]:
-            del early[seq]
+        waiting = sorted(early)
+        if trim and len(waiting) > self._config.early_updates_max:
+            while len(waiting) > self._config.early_updates_max or (waiting and early[waiting[-1]].joined):
+                del early[waiting.pop()]
         if not early:
             del self._early[origin]
 
     def _add(self, update: Update) -> Update:
         origin, have = update.origin, self.have.get(update.origin, 0)
         if update.after < have:  # the sender compacted away predecessors that this log still has
-            update = msgspec.structs.replace(update, after=have)
+            needs = update.needs if have + 1 < update.seq or update.gone else ()
+            update = msgspec.structs.replace(update, after=have, needs=needs)
+        merge(self._needed, update.needs)
         self.have[origin] = self._checksum.changed[origin] = update.seq
         kept = self._kept.setdefault(origin, {})
         kept[update.seq] = update
@@ -211,6 +244,23 @@ class Log:
         """Return whether the version vector ``have`` covers any update that is missing from this log."""
         return any(seq > self.have.get(origin, 0) for origin, seq in have.items())
 
+    @property
+    def complete(self) -> bool:
+        """Whether the log has the successors of all updates that it skipped or received as ``gone``."""
+        if self._needed and not self.lacks(self._needed):
+            self._needed.clear()
+        return not self._needed
+
+    def give_up_needs(self) -> None:
+        """Make the log complete without the successors that it lacks, because they are lost."""
+        self._needed.clear()
+        for kept in self._kept.values():
+            for update in [update for update in kept.values() if not covers(self.have, update.needs)]:
+                kept[update.seq] = msgspec.structs.replace(
+                    update, needs=tuple(filter(self.has, update.needs))
+                )
+        self._tombstones = {dot: tuple(filter(self.has, by)) for dot, by in self._tombstones.items()}
+
     def replaced(self) -> Iterator[Span]:
         """Yield the id ranges of all received updates that are no longer live (overwritten or removed)."""
         for origin, last in self.have.items():
@@ -231,7 +281,9 @@ class Log:
         return list(self._gaps((origin, first, last)))
 
     def _gaps(self, span: Span) -> Iterator[Span]:
-        """Yield the subranges of ``span`` that contain no live update."""
+        """Yield the subranges of ``span`` that contain no live update; none while the log is not complete."""
+        if not self.complete:
+            return
         origin, first, last = span
         for update in self.live_updates(span):
             if first < update.seq:
@@ -265,62 +317,84 @@ class Log:
         """
         return any(seq < self.have[origin] for origin, seq in self._tombstones)
 
-    def add_tombstone(self, update: Update) -> None:
-        """Turn an update into a tombstone."""
-        self._tombstones[update.dot] = None
+    def is_tombstone(self, dot: Dot) -> bool:
+        return dot in self._tombstones
+
+    def add_tombstone(self, update: Update, by: tuple[Dot, ...] = ()) -> None:
+        """Turn an update into a tombstone. ``by``: its successors; a remove has none."""
+        self._tombstones[update.dot] = by
         self._count(update.origin, update.seq, -1)
 
-    def mark_gone(self, dot: Dot) -> Update:
-        """Flag a tombstone as ``gone``, so that receivers treat it as deleted even if they never get the update
-        that overwrote it. Return the flagged update.
+    def mark_gone(self, dot: Dot, by: tuple[Dot, ...]) -> Update:
+        """Flag a tombstone as ``gone``, so that receivers treat it as deleted even if its successors ``by`` no
+        longer say so. Return the flagged update.
         """
         kept = self._kept[dot[0]]
         update = kept[dot[1]]
-        if not update.gone:
-            update = kept[dot[1]] = msgspec.structs.replace(update, over=(*update.over, dot))
-        return update
+        kept[dot[1]] = msgspec.structs.replace(update, over=(*update.over, dot), needs=_needing(update, by))
+        return kept[dot[1]]
 
-    def collect(self, others: list[Have], before: Mapping[str, int]) -> tuple[list[Update], Have]:
-        """Garbage-collect the tombstones that every member has received, provided that every member has also received
-        the updates they overwrote.
+    def collect(
+        self,
+        others: list[Have],
+        before: Mapping[str, int],
+        inherited: Callable[[Update], Have] = lambda _: {},
+    ) -> tuple[list[Update], Have]:
+        """Garbage-collect the tombstones that every member has received, with their successors and the updates that
+        they overwrote.
 
         ``others`` holds the peers' version vectors. Return the dropped tombstones and the minimum of all version
         vectors, which the caller passes as ``before`` next time. A tombstone is dropped only if ``before`` covers it
         too. This delay of one call leaves time to learn of a new member that still needs the tombstone. Each writer's
-        latest update is kept, because its successor will refer to it.
+        latest update is kept, because the next one will refer to it.
+
+        ``inherited(tombstone)`` is what the live updates in its place overwrite. Those ids need not have arrived,
+        and some never will.
         """
         frontier = self._everywhere(self.have, others)
         dropped = []
-        for dot in list(self._tombstones):
-            origin, seq = dot
-            if (
-                seq <= min(frontier[origin], before.get(origin, 0))
-                and seq < self.have[origin]
-                and all(frontier.get(o, 0) >= s for o, s in self._kept[origin][seq].over)
-            ):
-                dropped.append(self._drop(dot))
+        for (origin, seq), by in list(self._tombstones.items()):
+            if seq > min(frontier[origin], before.get(origin, 0)) or seq == self.have[origin]:
+                continue
+            update = self._kept[origin][seq]
+            awaited = [(o, s) for o, s in update.over if frontier.get(o, 0) < s]
+            if covers(frontier, by) and (not awaited or covers(inherited(update), awaited)):
+                dropped.append(self._drop(update.dot))
         self._mark_replaced_by(dropped)
         return dropped, frontier
+
+    def records(self) -> Iterator[Update]:
+        """Yield the updates from which a restart rebuilds this log.
+
+        A ``gone`` update deletes nothing while a log is not complete, so what it has deleted is flagged too.
+        """
+        flagged = [update for origin, seq in self._tombstones if (update := self._kept[origin][seq]).gone]
+        while flagged:
+            flagged = self._mark_replaced_by(flagged)
+        return self.missing({})
 
     def _drop(self, dot: Dot) -> Update:
         kept, seq = self._kept[dot[0]], dot[1]
         near = range(seq + 1, seq + 1 + len(kept))  # beyond that, searching the keys is faster than counting
         gone, following = kept[seq], next(n for n in chain(near, kept) if n > seq and n in kept)
-        self._forget(gone, following, joined=gone.joined)
+        self._forget(gone, following, self._tombstones[dot], joined=gone.joined)
         return gone
 
-    def _mark_replaced_by(self, dropped: list[Update]) -> None:
-        """Flag tombstones as ``gone`` if the update that overwrote them was just garbage-collected (``dropped``)."""
-        over: dict[Any, Have] = {}
-        for update in dropped:
-            merge(over.setdefault(place_of(update), {}), update.over)
-        for origin, seq in list(self._tombstones) if over else ():
-            if over.get(place_of(self._kept[origin][seq]), {}).get(origin, 0) >= seq:
-                self.mark_gone((origin, seq))
+    def _mark_replaced_by(self, successors: list[Update]) -> list[Update]:
+        """Flag the tombstones that ``successors`` overwrote as ``gone``. Return those that were not flagged yet."""
+        over = Overwritten()
+        for update in successors:
+            over.add(place_of(update), update.over, update.dot)
+        flagged = []
+        for origin, seq in self._tombstones if successors else ():
+            update = self._kept[origin][seq]
+            if not update.gone and (by := over.successor(place_of(update), update.dot)):
+                flagged.append(self.mark_gone(update.dot, (by,)))
+        return flagged
 
-    def _forget(self, gone: Update, following: int, *, joined: bool) -> None:
-        """Delete the tombstone ``gone``, and link its writer's next update (sequence number ``following``) to the
-        previous one.
+    def _forget(self, gone: Update, following: int, by: tuple[Dot, ...], *, joined: bool) -> None:
+        """Delete the tombstone ``gone``, whose successors are ``by``, and link its writer's next update (sequence
+        number ``following``) to the previous one.
 
         If the previous update had to travel in one message with ``gone``, ``joined`` says whether it must now travel
         with the next update.
@@ -328,7 +402,8 @@ class Log:
         origin, kept = gone.origin, self._kept[gone.origin]
         del self._tombstones[gone.dot], kept[gone.seq]
         self._partners.pop(gone.dot, None)
-        kept[following] = msgspec.structs.replace(kept[following], after=gone.after)
+        needs = _needing(kept[following], (*gone.needs, *by))
+        kept[following] = msgspec.structs.replace(kept[following], after=gone.after, needs=needs)
         if (origin, gone.after) in self._partners:
             self._join(origin, gone.after, following if joined else None)
 
@@ -357,11 +432,11 @@ class Log:
         old, over = kept[kept[between[-1]].after], dict(update.over)
         if (
             old.dot not in self._tombstones
-            or any(over.get(origin, 0) < seq for origin, seq in old.over)
+            or not covers(over, old.over)
             or not self._fits(update.origin, between, old)
         ):
             return None
-        self._forget(old, between[-1], joined=True)
+        self._forget(old, between[-1], (update.dot,), joined=True)
         for partner, seq in pairwise(between):
             self._join(update.origin, seq, partner)
         return old
@@ -369,13 +444,13 @@ class Log:
     def _back_to_replaced(self, update: Update) -> list[int]:
         """List the writer's sequence numbers from ``update`` back to, but excluding, the update that it overwrote.
 
-        Return [] if ``update`` overwrote none of that writer's updates, or if the list would exceed ``JOINED_MAX``.
+        Return [] if ``update`` overwrote none of that writer's updates, or if the list would be too long.
         """
         kept, last = self._kept[update.origin], dict(update.over).get(update.origin, 0)
         if not last or update.seq not in kept:
             return []
         place, between = place_of(update), [update.seq]
-        while len(between) <= JOINED_MAX:
+        while len(between) <= self._config.joined_updates_max:
             before = kept.get(kept[between[-1]].after)
             if before is None:
                 break
@@ -396,7 +471,8 @@ class Log:
             joined.append(before)
             before = kept[before].after
         return len(joined) == 1 or (
-            len(joined) <= JOINED_MAX and len(_encode([kept[seq] for seq in joined])) <= JOINED_BYTES_MAX
+            len(joined) <= self._config.joined_updates_max
+            and len(_encode([kept[seq] for seq in joined])) <= JOINED_BYTES_MAX
         )
 
     def whole(self, updates: Iterable[Update]) -> list[Update]:

@@ -21,12 +21,9 @@ TRIES = 8
 
 
 class Members:
-    """The membership view of the member ``me``.
+    """The membership view of the member ``me``."""
 
-    ``near`` lists its neighbours. In a full mesh, ``near`` is the whole member list, including ``me``.
-    """
-
-    __slots__ = ("_differing", "_places", "_start", "checksum", "me", "names", "near", "size")
+    __slots__ = ("_differing", "_near", "_overlay", "_places", "_start", "checksum", "me", "names", "size")
 
     def __init__(self, me: str, names: tuple[str, ...], config: GossipConfig) -> None:
         self.me = me
@@ -37,7 +34,8 @@ class Members:
         self._differing: dict[str, Claim] = {}
         self.checksum = 0
         """checksum of the membership view; equal on members with the same view"""
-        self.near = neighbours(config.overlay, names, me)
+        self._overlay = config.overlay
+        self._near: tuple[str, ...] | None = None
         self.size = len(self._start)
         """how many members the cluster has: all that are not believed to have left"""
 
@@ -62,6 +60,12 @@ class Members:
         """Return the claims about all members whose state has changed since the start."""
         return list(self._differing.values())
 
+    def missing(self) -> list[str]:
+        """Return the members that are suspect or dead."""
+        return sorted(
+            claim.member for claim in self._differing.values() if claim.state in ("suspect", "dead")
+        )
+
     def everybody(self) -> Iterator[Claim]:
         return map(self.claim, self.names)
 
@@ -81,6 +85,11 @@ class Members:
     def is_founder(self, name: str) -> bool:
         """Return whether the cluster started with this member."""
         return name in self._start
+
+    def was_removed_here(self, name: str) -> bool:
+        """Return whether the latest claim about a node is its removal by this member."""
+        claim = self._differing.get(name)
+        return claim is not None and claim.state == "left" and claim.by == self.me
 
     def has_left(self, name: str) -> bool:
         """Return whether a node has left, was removed, or is not known to have joined."""
@@ -104,13 +113,35 @@ class Members:
 
     def believe(self, claim: Claim) -> None:
         was = self.of(claim.member)[1]
+        if (was in GONE) != (claim.state in GONE):
+            self._near = None
+        initial = 0, "alive" if claim.member in self._start else "left"
         for known in (self._differing.get(claim.member), claim):
-            if known is not None:
+            if known is not None and (known.incarnation, known.state) != initial:
                 self.checksum ^= mark(f"{known.member} {known.state} {known.incarnation}")
         self.size += (was == "left") - (claim.state == "left")
         self._differing[claim.member] = claim
 
     # --- peer selection -----------------------------------------------------------------------------------
+
+    @property
+    def near(self) -> tuple[str, ...]:
+        """The neighbours; in a mesh, the whole member list, including ``me``.
+
+        The neighbours of one that is dead or has left count too. Otherwise nobody would probe a member whose
+        neighbours are all gone, and removing a member could split the cluster for good.
+        """
+        if self._overlay == "mesh":
+            return self.names
+        if self._near is None:
+            found, through = {self.me: None}, [self.me]
+            while through:
+                for name in neighbours(self._overlay, self.names, through.pop()):
+                    if name not in found and self.of(name)[1] in GONE:
+                        through.append(name)
+                    found[name] = None
+            self._near = tuple(found)[1:]
+        return self._near
 
     def may_reach(self, member: str, states: Sequence[State]) -> bool:
         return member != self.me and self.of(member)[1] in states
@@ -155,6 +186,6 @@ class Members:
         """
         gone = [name for name, claim in self._differing.items() if claim.state in GONE]
         gone += self._outsiders()
-        is_mesh = len(self.near) == len(self.names)
-        gone = [name for name in gone if name != self.me and (is_mesh or name in self.near)]
+        near = self._places if self._overlay == "mesh" else set(self.near)
+        gone = [name for name in gone if name != self.me and name in near]
         return gone[choices.below(len(gone))] if gone else None

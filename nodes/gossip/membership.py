@@ -34,6 +34,7 @@ class Membership:
         "_given_up",
         "_out",
         "_suspicions",
+        "_unsure",
         "health",
         "incarnation",
         "left",
@@ -52,6 +53,8 @@ class Membership:
         """heap of (time, member): when to check whether the suspicion of the member is over"""
         self._dead: dict[str, int] = {}
         """member that is believed dead -> since when, by this member's monotonic clock"""
+        self._unsure: set[str] = set()
+        """members that this one removed while it may not have known their latest incarnations"""
         self.members = members
         self.news: Queue[Claim] = Queue()
         self.incarnation = 0
@@ -111,12 +114,33 @@ class Membership:
         for claim in claims:
             if claim.member == self.members.me:
                 self._hear_of_itself(claim)
+            elif self._predates_removal(claim):
+                self.remove(claim, now_ns)
             elif claim.state == "dead" and self._is_lone_verdict(claim):
                 self.hear([replace(claim, state="suspect")], now_ns)
             elif self.members.is_news(claim):
                 self._believe(claim, now_ns)
             elif claim.state == "suspect":
                 self._confirm(claim, now_ns)
+
+    def remove(self, known: Claim, now_ns: int, *, unsure: bool = False) -> None:
+        """Remove the member of the claim ``known``. ``unsure``: whether others may know a later incarnation."""
+        self._believe(
+            replace(known, state="left", incarnation=known.incarnation + 1, by=self.members.me), now_ns
+        )
+        if unsure:
+            self._unsure.add(known.member)
+
+    def _predates_removal(self, claim: Claim) -> bool:
+        """Return whether a claim would undo a removal by this member, without showing that its target is back."""
+        return (
+            self.members.was_removed_here(claim.member)
+            and (
+                claim.state in ("suspect", "dead")
+                or (claim.state == "alive" and claim.member in self._unsure)
+            )
+            and self.members.is_news(claim)
+        )
 
     def _is_lone_verdict(self, claim: Claim) -> bool:
         """Return whether only the member that declared a death has accused the victim, as far as is known here.
@@ -133,13 +157,13 @@ class Membership:
     def hear_all(self, claims: Iterable[Claim], now_ns: int) -> None:
         """Merge a peer's full membership view.
 
-        If the peer lists a member as dead that is alive or suspect in the local view, that member is only suspected:
-        the peer may merely have been partitioned from it.
+        If the peer lists another member as dead that is alive or suspect in the local view, that member is only
+        suspected: the peer may merely have been partitioned from it.
         """
         self.hear(
             [
                 replace(claim, state="suspect")
-                if claim.state == "dead" and self.members.of(claim.member)[1] in ("alive", "suspect")
+                if claim.state == "dead" and self.members.may_reach(claim.member, ("alive", "suspect"))
                 else claim
                 for claim in claims
             ],
@@ -179,6 +203,7 @@ class Membership:
         if returns or claim.state == "left":
             self._out.persist((self._recorded(claim),))
         self._dead.pop(claim.member, None)
+        self._unsure.discard(claim.member)
         if claim.state == "dead":
             self._dead[claim.member] = now_ns
         if claim.state == "suspect":
@@ -215,6 +240,9 @@ class Membership:
 
     def _hear_of_itself(self, claim: Claim) -> None:
         if self.left:
+            if claim.state != "left" and claim.incarnation > self.incarnation:  # from before a restart
+                self.incarnation = claim.incarnation
+                self.announce("left")
             return
         if claim.incarnation < self.incarnation:
             if claim.state != "alive":  # the accuser has not heard the refutation yet: send it again

@@ -45,6 +45,7 @@ class Update(Record, frozen=True, tag="update", omit_defaults=True, gc=False):
       the same element or register. An update that lists its own id is a tombstone (see ``gone``).
     - ``after``: the sequence number of the writer's previous update, skipping garbage-collected ones.
     - ``joined``: whether this update must be delivered atomically with the writer's next one (see ``Log.supersede``).
+    - ``needs``: the ids of what replaced the updates that ``after`` skips, and this one if it is ``gone`` (log.py).
     """
 
     origin: str
@@ -57,6 +58,7 @@ class Update(Record, frozen=True, tag="update", omit_defaults=True, gc=False):
     value: Any
     over: tuple[Dot, ...] = ()
     joined: bool = False
+    needs: tuple[Dot, ...] = ()
 
     @property
     def dot(self) -> Dot:

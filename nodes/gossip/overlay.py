@@ -1,6 +1,7 @@
 """Overlay topologies, which determine each member's neighbours from the member list alone.
 
-In some topologies, one member's failure can disconnect the overlay. ``cuts`` lists such members.
+In some topologies, one member's failure disconnects the overlay until it is declared dead. ``cuts``
+lists such members.
 """
 
 from __future__ import annotations

@@ -18,9 +18,9 @@ from typing import Any
 from nodes.gossip.config import GossipConfig
 from nodes.gossip.crdt import Data, Key, order
 from nodes.gossip.dissemination import Queue, parts
-from nodes.gossip.log import Checksum, Log, joined, merge
+from nodes.gossip.log import Checksum, Log, covers, joined, merge
 from nodes.gossip.members import Members
-from nodes.gossip.messages import Born, Claim, Compare, GossipRecord, Have, Missing, Span, Update, text
+from nodes.gossip.messages import Born, Claim, Compare, Dot, GossipRecord, Have, Missing, Span, Update, text
 from nodes.gossip.outbox import Outbox
 from nodes.gossip.validation import is_valid
 from nodes.gossip.youth import Youth
@@ -29,8 +29,10 @@ AGREED = 3
 """after this many probes in a row from members with the same updates, a member stops sending news of updates: if some
 member still lacks an update, its probes will show that
 """
-MISSING_MAX = 500
-"""the most messages in one answer to a member that lacks many updates; the answer to its next comparison has more"""
+NAMES_BYTES_MIN = 512
+"""the room in a probe for the names of members with the same updates, however small messages are"""
+WAITING_MAX = 500
+"""how many reports of replaced updates may wait for this member to catch up, and are sent in one response"""
 
 
 class Replica:
@@ -40,6 +42,7 @@ class Replica:
         "_agreed",
         "_before",
         "_config",
+        "_gone",
         "_heard_of",
         "_held",
         "_me",
@@ -86,9 +89,11 @@ class Replica:
         self._agreed = 0
         """how many of the latest probes, in a row, came from members with the same updates as this one"""
         self._before: Have = {}
-        self._waiting: deque[tuple[Have, tuple[Span, ...]]] = deque(maxlen=MISSING_MAX)
+        self._waiting: deque[tuple[Have, tuple[Span, ...]]] = deque(maxlen=WAITING_MAX)
         """(version vector, replaced updates) from other members: used once this member has all updates in the vector
         """
+        self._gone: list[Update] = []
+        """updates that arrived flagged as ``gone``, and may still have values to delete"""
         self._heard_of: Have = {}
         """origin -> number of its newest update that any member is known to have"""
 
@@ -105,22 +110,23 @@ class Replica:
                 self._youth.end()
             elif isinstance(record, Update) and record.gone and self.log.has(record.dot):
                 for update in self.log.live_updates((record.origin, record.seq, record.seq)):
-                    self._replace(update)
+                    self._replace(update, record.needs)
             elif isinstance(record, Update):
-                for update in self.log.take([record]):
+                for update in self.log.take([record], trim=False):
                     self._apply(update)
                     self._supersede(update)
         self._all_stored()
+        self._settle()
 
     def records(self) -> Iterator[GossipRecord]:
         """Yield the records needed to rebuild this replica after a restart."""
         yield Born(self.origin, self.young)
-        yield from self.log.missing({})
+        yield from self.log.records()
 
     # --- protocol rules, which bugs.py overrides to plant bugs --------------------------------------------
 
     def _new_log(self) -> Log:
-        return Log()
+        return Log(self._config)
 
     def _stamp(self, time_ns: int, seen: Sequence[Update]) -> int:
         """Return a new update's timestamp: at least ``time_ns``, and later than every update it overwrites
@@ -178,6 +184,7 @@ class Replica:
             self._supersede(update)
             fresh.append(update)
         if fresh:
+            self._agreed = 0
             self._out.persist(fresh)
             self._settle()
             self._finish_initial_sync()
@@ -199,8 +206,10 @@ class Replica:
     def _apply(self, update: Update) -> None:
         self._unstored[update.origin] = update.seq
         self._same.clear()
-        for dead in self.data.apply(update, self.log.has):
-            self.log.add_tombstone(dead)
+        for dead, by in self.data.apply(update, self.log.has):
+            self.log.add_tombstone(dead, by)
+        if update.gone:
+            self._gone.append(update)
 
     def stored(self, token: int) -> None:
         """Handle the completion of all disk writes up to number ``token``: queue the local updates in them for
@@ -246,20 +255,38 @@ class Replica:
             self._settle()
 
     def _settle(self) -> None:
-        """Apply each waiting report that this replica has caught up to. It may never catch up to some, if their
-        senders have lost their disks.
+        """If the log is complete, delete what ``gone`` updates overwrote, and apply each waiting report that this
+        replica has caught up to. It may never catch up to some, if their senders have lost their disks.
         """
+        if not (self._gone or self._waiting) or not self.log.complete:
+            return
+        records = [
+            self._replace(update, (gone.dot,))
+            for gone in self._gone
+            for update in self.data.overwritten_by(gone)
+        ]
+        self._gone = [
+            gone
+            for gone in self._gone
+            if not covers(self.log.have, gone.over) and self.log.is_tombstone(gone.dot)
+        ]
         for _ in range(len(self._waiting)):
             have, spans = self._waiting.popleft()
             if self.log.lacks(have):
                 self._waiting.append((have, spans))
-            elif dead := self._replaced(spans):
-                self._out.persist([self._replace(update) for update in dead])
+                continue
+            dead = {update.dot: update for update in self._replaced(spans)}
+            for update in dead.values():
+                by = tuple(rival.dot for rival in self.data.rivals(update) if rival.dot not in dead)
+                records.append(self._replace(update, by))
+        if records:
+            self._out.persist(records)
 
-    def _replace(self, update: Update) -> Update:
+    def _replace(self, update: Update, by: tuple[Dot, ...]) -> Update:
+        """Delete the value of ``update``, whose successors are ``by``. Return the record to log."""
         self.data.drop(update)
-        self.log.add_tombstone(update)
-        return self.log.mark_gone(update.dot)
+        self.log.add_tombstone(update, by)
+        return self.log.mark_gone(update.dot, by)
 
     # --- anti-entropy -------------------------------------------------------------------------------------
 
@@ -304,7 +331,7 @@ class Replica:
         """
         if self._unstored or not self.log.collectable:
             return ()
-        return next(parts(sorted({*self._same, self._me}), self._room))
+        return next(parts(sorted({*self._same, self._me}), max(self._room, NAMES_BYTES_MIN)))
 
     def compare(self, to: str, *, answer: bool, ask_replaced: bool = False) -> None:
         others: tuple[tuple[str, Have], ...] = ()
@@ -327,7 +354,11 @@ class Replica:
             self._same.discard(src)
             for member, have in message.others:
                 merge(self._others.setdefault(member, {}), have.items())
-        answers = [*islice(parts(joined(self.log.missing(message.have)), self._room), MISSING_MAX)]
+        answers = [
+            *islice(
+                parts(joined(self.log.missing(message.have)), self._room), self._config.repair_messages_max
+            )
+        ]
         for part in answers:
             updates = tuple(chain.from_iterable(part))
             self._out.send_stored(src, Missing(updates, bulk=len(answers) > 1))
@@ -338,7 +369,7 @@ class Replica:
             self.compare(src, answer=False)
 
     def _tell_replaced(self, to: str) -> None:
-        for part in islice(parts(self.log.replaced(), self._room), MISSING_MAX):
+        for part in islice(parts(self.log.replaced(), self._room), WAITING_MAX):
             self._out.send_stored(to, Missing((), part, dict(self.log.have)))
 
     def behind(self) -> int:
@@ -351,15 +382,22 @@ class Replica:
     def collect(self, members: Iterable[str]) -> None:
         """Drop the tombstones that all of ``members`` have."""
         self.data.settle(self.log.has)
+        if not self.log.complete and self._nobody_has_more():
+            self.log.give_up_needs()
+            self._settle()
         if not self.log.has_tombstones:
             self._others = {}
             return
         have = [self.log.have if m in self._same else self._others.get(m, {}) for m in members]
         if self._unsent:  # this member's own disk must have them too, even if no other member is alive
             have.append({**self.log.have, self.origin: self._unsent[0][1].seq - 1})
-        dropped, self._before = self.log.collect(have, self._before)
+        dropped, self._before = self.log.collect(have, self._before, self.data.inherited)
         for update in dropped:
             self._tell_forgotten(update)
+
+    def _nobody_has_more(self) -> bool:
+        """Return whether no member is missing, and all have had time to show an update that this one lacks."""
+        return self._agreed >= AGREED * self._members.size and not self._members.missing()
 
     def _tell_forgotten(self, update: Update) -> None:
         if update.f == "remove":

@@ -49,6 +49,8 @@ SYSTEM = System(
         settings=lambda members: {"members": members},
     ),
     tuned=config.tuned,
+    small=config.small,
+    monotonic_replicas=True,
     recovery_s=config.recovery_s,
     cache_bytes=lambda n: 1_000_000 + 1000 * n,
     standstill_s=config.standstill_s,

@@ -80,7 +80,7 @@ def is_valid(update: Update) -> bool:
     return (
         update.f in FORMS
         and 0 <= update.after < update.seq
-        and _fit((update.seq, update.stamp, *(seq for _, seq in update.over)))
+        and _fit((update.seq, update.stamp, *(seq for _, seq in (*update.over, *update.needs))))
         and (update.f != "count" or (type(update.value) is int and _fit((update.value,))))
         and unstorable((update.key, update.value), PEER_NESTED_MAX) is None
     )

@@ -4,9 +4,9 @@ A waiting member is called *young*. It waits because it may have lost its disk, 
 that it has not fetched yet. The wait ends when it has caught up with a peer that is not young, or when the cluster
 turns out to be new: no live peer is known to have data, and either
 
-- a majority of the address book is young, or
-- a majority of the founders and of the current members is young, and the other nodes of the address book, which may
-  have joined and hold the data, have had a probe interval to respond.
+- the whole address book is young, or
+- the other nodes, which may hold the data, have had a probe interval to respond, and the young ones are a majority of
+  the address book, or of both the founders and the current members.
 
 Young members pass on the names of other young ones, so the count does not depend on the overlay.
 """
@@ -43,7 +43,7 @@ class Youth:
         self._source = ""
         """the peer that sent ``_aim``"""
         self._rounds = 1 + config.probe_interval_ms // config.gossip_interval_ms
-        """how many more rounds of asking pass before silent nodes outside the cluster count as not started"""
+        """how many more rounds of asking pass before silent nodes count as not started"""
 
     def others(self) -> tuple[str, ...]:
         """Return the other young nodes to tell a peer about."""
@@ -75,10 +75,10 @@ class Youth:
 
     def _is_new(self) -> bool:
         members, young = self._members, self._young
+        if self._rounds > 0:
+            return len(young) == len(members.names)
         if _is_majority(len(young), len(members.names)):
             return True
-        if self._rounds > 0:
-            return False
         current = [name for name in members.names if name in young or not members.has_left(name)]
         founders = [name for name in current if members.is_founder(name)]
         return all(

@@ -79,6 +79,8 @@ def test_founders_that_lost_their_disks_ask_the_nodes_that_may_have_joined(found
 def test_data_that_a_live_peer_is_known_to_have_count_for_more_than_an_empty_majority():
     one = One("n0", n=3)
     one.receive("n2", Compare({"n2/1": 1}, answer=False))
+    for _ in range(6):
+        one.timer("push_pull", 200)
     one.receive("n1", Compare({}, answer=False, young=True))
     assert one.ask(type="read")["code"] == 11
     one.receive("n1", news("n2", "dead", 0, "n1"))
@@ -95,3 +97,12 @@ def test_a_node_stops_waiting_for_founders_that_were_removed():
         few.ask("n0", type="force_leave", member=member)
     rounds(few, 1)
     assert reads(few) == [[]]
+
+
+def test_an_empty_majority_gives_the_other_nodes_time_to_respond():
+    one = One("n0", n=3)
+    one.receive("n1", Compare({}, answer=False, young=True))
+    assert one.ask(type="read")["code"] == 11
+    for _ in range(5):
+        one.timer("push_pull", 200)
+    assert one.ask(type="read")["value"] == []

@@ -5,8 +5,10 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from nodes.gossip.log import EARLY_MAX, Log
+from nodes.gossip.log import DEFAULTS, Log
 from nodes.gossip.messages import Update
+
+EARLY_MAX = DEFAULTS.early_updates_max
 
 
 def update(seq, origin="n0", after=None, f="add"):

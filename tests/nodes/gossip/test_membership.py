@@ -255,9 +255,9 @@ def test_who_was_away_drops_what_was_removed_meanwhile_though_nobody_remembers_i
 
 @pytest.mark.parametrize("overlay", ["mesh", "ring", "star", "hierarchy", "random"])
 @pytest.mark.parametrize("n", [2, 3, 40])
-def test_a_new_cluster_serves_at_once(overlay, n):
+def test_a_new_cluster_serves_at_once_or_if_large_after_a_probe_interval(overlay, n):
     few = Few(n, overlay=overlay)
-    for _ in range(3):
+    for _ in range(3 if n < 10 else 6):
         few.timer("push_pull", 200)
     assert [few.ask(node, type="read")["type"] for node in few.members] == n * ["read_ok"]
 
