@@ -37,7 +37,7 @@ from nodes.bft.messages import (
     Statement,
     Status,
 )
-from nodes.bft.pool import Pool
+from nodes.bft.pool import Pool, is_admissible
 from nodes.bft.rules import MS, PROPOSE, RULES, Rules
 from nodes.bft.state_sync import StateSync
 from nodes.bft.testimony import decision
@@ -147,7 +147,7 @@ class Tendermint(Rules):
     def _on_requests(self, src: str, m: Requests) -> bool:
         del src
         for command in m.batch:
-            if self.ledger.machine.refuse(command.body) is None:
+            if self.ledger.machine.refuse(command.body) is None and is_admissible(command):
                 self.pool.add(command)
         return True
 

@@ -29,7 +29,6 @@ from nodes.bft.messages import (
     chunk_digest,
     digest_of,
 )
-from nodes.bft.pool import fits
 from nodes.bft.sessions import REFUSED, Session, Sessions
 from nodes.kv import KeyValue
 
@@ -80,7 +79,7 @@ class Ledger:
             last[client] = msg_id
         executed = sum(not command.refused for command in batch)
         fits_in = executed == size_max or executed == len(batch) < size_max
-        return fits_in and fits(batch) and self._is_right(state)
+        return fits_in and self._is_right(state)
 
     def _is_right(self, state: str) -> bool:
         """Return whether ``state`` is an acceptable snapshot digest for the next decision.

@@ -8,9 +8,10 @@ from typing import Any, TypeAlias
 import msgspec
 
 from nodes import kernel
-from nodes.bft.messages import Batch, Command
+from nodes.bft.messages import REFUSAL, Batch, Command
 from nodes.bft.sessions import Sessions
 from nodes.kernel import Reply
+from nodes.request_limits import rejection
 
 POOL_MAX = 10_000
 BATCH_BYTES = 4 << 20
@@ -27,9 +28,20 @@ liar may do so although it has answered with this error.
 _encode = msgspec.json.Encoder().encode
 
 
+def is_admissible(command: Command) -> bool:
+    """Return whether a host would have passed this request to its core.
+
+    Hosts answer any other with a definite error, so a Byzantine node must not get it executed by passing it on.
+    """
+    body = command.body
+    sent = {**body, "signature": command.signature.removeprefix(REFUSAL)}
+    return "msg_id" not in body and "signature" not in body and rejection(command.client, sent) is None
+
+
 def fits(batch: Batch) -> bool:
-    """Return whether a batch respects the size limit: only its last request may take it past ``BATCH_BYTES``."""
-    return sum(len(_encode(command.body)) for command in batch[:-1]) < BATCH_BYTES
+    """Return whether a batch and its requests respect the limits. Only the last may take it past ``BATCH_BYTES``."""
+    size = sum(len(_encode(command.body)) for command in batch[:-1])
+    return size < BATCH_BYTES and all(map(is_admissible, batch))
 
 
 class Pool:

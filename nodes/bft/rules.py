@@ -38,7 +38,7 @@ from nodes.bft.messages import (
     value_of,
 )
 from nodes.bft.pace import Pace
-from nodes.bft.pool import POOL_MAX, Pool
+from nodes.bft.pool import POOL_MAX, Pool, fits
 from nodes.bft.tally import Tally
 from nodes.bft.testimony import lock
 from nodes.kernel import Compaction, Effect, Persist, Send, SetTimer, Trace
@@ -259,7 +259,10 @@ class Rules:
             self.speakers.add(said.by)
             if said.round not in self.proposals:
                 # An invalid batch is neither kept nor passed on: it may be huge, or impossible to encode.
-                valid = self._learn(said.value, m.batch, m.state)
+                # Only proposals must fit, not certificates: earlier releases had other limits.
+                valid = (said.value in self.values or fits(m.batch)) and self._learn(
+                    said.value, m.batch, m.state
+                )
                 self.proposals[said.round] = m if valid else Proposal(said, ())
             return True
         self.speakers.add(m.by)

@@ -6,8 +6,20 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from nodes.bft import ed25519, testimony
-from nodes.bft.messages import PREVOTE, PROPOSAL, Command, Proposal, Requests, Statement, value_of
+from nodes import request_limits
+from nodes.bft import ed25519, keys, testimony
+from nodes.bft.messages import (
+    PRECOMMIT,
+    PREVOTE,
+    PROPOSAL,
+    Certificate,
+    Command,
+    Proposal,
+    Requests,
+    Statement,
+    command_bytes,
+    value_of,
+)
 from nodes.bft.pool import BATCH_BYTES
 from nodes.bft.system import sign
 from nodes.kernel import Receive
@@ -80,6 +92,51 @@ def test_a_batch_that_is_too_large_to_be_passed_on_gets_no_vote():
         chain.give("n0", Receive("n1", Proposal(said, large)))
         (vote,) = {m.value for _, _, m in chain.said if isinstance(m, Statement) and m.by == "n0"}
         assert vote == (None if large is batch else value_of(large))
+
+
+def prevote_for(batch):
+    """Return whether an honest node prevotes this batch when n1 proposes it."""
+    chain = Chain()
+    said = chain.members["n1"]._sign_statement(Statement("n1", PROPOSAL, 1, 0, value_of(batch)))
+    chain.give("n0", Receive("n1", Proposal(said, batch)))
+    (vote,) = {m.value for _, _, m in chain.said if isinstance(m, Statement) and m.by == "n0"}
+    return vote is not None
+
+
+@pytest.mark.parametrize("excess", [0, 1])
+def test_a_request_that_hosts_reject_is_neither_queued_nor_voted_for(monkeypatch, excess):
+    """Its client has been told that it failed."""
+    body = sign({}, "c1", 1, write("v" * 1000))
+    monkeypatch.setattr(request_limits, "BYTES_MAX", len(msgspec.json.encode(("c1", body))) - excess)
+    assert bool(request_limits.rejection("c1", body)) == bool(excess)
+    batch, chain = (signed("c1", 1, write("v" * 1000)),), Chain()
+    chain.give("n0", Receive("n3", Requests(batch)))
+    assert len(chain.members["n0"].core.pool) == 1 - excess
+    assert prevote_for(batch) != bool(excess)
+
+
+@pytest.mark.parametrize("field", ["msg_id", "signature"])
+def test_a_request_whose_signature_fails_at_every_host_gets_no_vote(field):
+    """Hosts take these fields out of a body before its signature is checked."""
+    body = {**write(1), field: 1}
+    signature = ed25519.sign(
+        keys.derived_key("splitbrain", keys.CLIENTS), command_bytes("splitbrain", "c1", 1, body)
+    )
+    assert not prevote_for((Command("c1", 1, body, signature),))
+
+
+@pytest.mark.parametrize("kind", [PREVOTE, PRECOMMIT])
+def test_a_quorum_for_an_oversized_batch_is_followed(monkeypatch, kind):
+    """Earlier releases had other limits, and may have locked on such a batch or decided it."""
+    monkeypatch.setattr(request_limits, "BYTES_MAX", 500)
+    chain, batch = Chain(), (signed("c1", 1, write("v" * 1000)),)
+    signatures = {
+        by: chain.members[by]._sign_statement(Statement(by, kind, 1, 0, value_of(batch))).signature
+        for by in ("n1", "n2", "n3")
+    }
+    chain.give("n0", Receive("n1", Certificate(kind, 1, 0, value_of(batch), -1, signatures, batch)))
+    core = chain.members["n0"].core
+    assert (core.valid if kind == PREVOTE else core.ledger.decisions[0]).batch == batch
 
 
 def test_who_says_much_is_convicted_all_the_same():
