@@ -15,7 +15,9 @@ from nodes.request_limits import rejection
 
 POOL_MAX = 10_000
 BATCH_BYTES = 4 << 20
-"""a batch is full once its requests have this many bytes, as it must fit into a message"""
+"""a batch is full once its requests, with names and signatures, have this many bytes of JSON. With one more request
+and a quorum's signatures it still fits into a frame, although msgpack can take 9 bytes for 4 of JSON
+"""
 
 Identity: TypeAlias = tuple[str, int]
 """(client, ``msg_id``) of a request"""
@@ -40,7 +42,7 @@ def is_admissible(command: Command) -> bool:
 
 def fits(batch: Batch) -> bool:
     """Return whether a batch and its requests respect the limits. Only the last may take it past ``BATCH_BYTES``."""
-    size = sum(len(_encode(command.body)) for command in batch[:-1])
+    size = sum(len(_encode(command)) for command in batch[:-1])
     return size < BATCH_BYTES and all(map(is_admissible, batch))
 
 
@@ -134,8 +136,9 @@ class Pool:
                 waiting.add(command.client)
             elif room > 0 and command.client not in waiting:
                 waiting.add(command.client)
-                room -= len(_encode(command))
-                yield command.refuse()
+                refused = command.refuse()
+                room -= len(_encode(refused))
+                yield refused
 
     def late(self, size: int) -> Batch:
         """Return up to ``size`` of the oldest requests that are due to be forwarded to peers.

@@ -74,3 +74,16 @@ def test_a_batch_that_no_honest_node_would_send_is_rejected_unverified(monkeypat
     monkeypatch.setattr(chain.members["n0"], "_signed_by_client", lambda *request: checked.append(request))
     responses(chain, Proposal(said, batch) if proposed else Requests(batch))
     assert bool(checked) != bool(excess)
+
+
+def test_every_batch_of_an_honest_proposer_fits(monkeypatch):
+    waiting = pool.Pool(Sessions())
+    for number in range(8):
+        waiting.add(Command(f"c{number}", 1, write(1), "5" * 128))
+    lengths = set()
+    for limit in range(1, 1500):
+        monkeypatch.setattr(pool, "BATCH_BYTES", limit)
+        batch = waiting.next(2, waiting_max=2)
+        assert pool.fits(batch)
+        lengths.add(len(batch))
+    assert lengths == set(range(1, 9))

@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from nodes import request_limits
-from nodes.bft import ed25519, keys, testimony
+from nodes.bft import ed25519, keys, pool, testimony
 from nodes.bft.messages import (
     PRECOMMIT,
     PREVOTE,
@@ -137,6 +137,13 @@ def test_a_quorum_for_an_oversized_batch_is_followed(monkeypatch, kind):
     chain.give("n0", Receive("n1", Certificate(kind, 1, 0, value_of(batch), -1, signatures, batch)))
     core = chain.members["n0"].core
     assert (core.valid if kind == PREVOTE else core.ledger.decisions[0]).batch == batch
+
+
+@pytest.mark.parametrize(("length", "fits"), [(100, True), (400, False)])
+def test_client_names_and_signatures_count_towards_the_size_of_a_proposal(monkeypatch, length, fits):
+    """Otherwise a proposal could fill a frame, and the certificate of its decision would fit in none."""
+    monkeypatch.setattr(pool, "BATCH_BYTES", 1000)
+    assert prevote_for(tuple(signed(name * length, 1, write(1)) for name in "abc")) == fits
 
 
 def test_who_says_much_is_convicted_all_the_same():
