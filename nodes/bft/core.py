@@ -64,6 +64,8 @@ class Tendermint(Rules):
         self.sync = self.state_sync(tuple(peer for peer in self.members if peer != self.id), self.liars_max)
         self.recovered: dict[int, list[Spoke | Locked]] = {}
         """height -> the votes and locks that the log had for it at the start, until this member gets there"""
+        self.early: dict[int, tuple[Certificate, dict[str, None]]] = {}
+        """height -> its decision, which overtook an earlier one of the same page, and the peers that sent it"""
 
     # --- events -------------------------------------------------------------------------------------------
 
@@ -80,6 +82,10 @@ class Tendermint(Rules):
             unsettled |= self._take(event)
         while unsettled:
             unsettled = False
+            while self.height in self.early:
+                decided, senders = self.early.pop(self.height)
+                for src in senders:
+                    self._on_certificate(src, decided)
             for rule in RULES:
                 if rule(self):
                     unsettled = True
@@ -185,11 +191,11 @@ class Tendermint(Rules):
         ends_page = m.kind == PRECOMMIT and m.height % page == 0
         if m.height > self.height or (ends_page and self.height - page <= m.height < self.height):
             self._ask(src)
-        if (
-            m.height != self.height
-            or len(m.signatures) < self._quorum()
-            or not self._learn(m.value, m.batch, m.state)
-        ):
+        if len(m.signatures) < self._quorum():
+            return False
+        if m.kind == PRECOMMIT and self.height < m.height <= self.height + page:
+            self.early.setdefault(m.height, (m, {}))[1][src] = None
+        if m.height != self.height or not self._learn(m.value, m.batch, m.state):
             return False
         if m.kind == PRECOMMIT:
             self._decide(m)
@@ -341,6 +347,8 @@ class Tendermint(Rules):
         self._trace("apply", {"index": self.ledger.height, "state": self.ledger.machine.digest})
         self.asked.clear()
         self._reset()
+        if self.early:
+            self.early = {height: kept for height, kept in self.early.items() if height >= self.height}
         if self.height in self.recovered:
             self._resume()
         self._start_round(self.round)

@@ -413,3 +413,30 @@ def test_a_new_snapshot_does_not_restart_a_download_that_gets_on():
     assert [told["height"] for told in chain.told("n3", "restored")] == [offer.height]
     requests = sum(isinstance(m, ChunkRequest) for _, _, m in chain.said)
     assert requests <= len(offer.chunks) + 2, "only the last chunks are requested from several peers"
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_reordered_decisions_need_no_tick(seed):
+    chain, draw = Chain(page_heights=4), Streams(seed).stream("order")
+    chain.away = {"n3"}
+    grow(chain, 14)
+    chain.away = set()
+    chain.start("n3")
+    while chain.wire:
+        wave = draw.shuffle(list(chain.wire))
+        chain.wire.clear()
+        for src, dst, m in wave:
+            chain.give(dst, Receive(src, m))
+    assert chain.heights()["n3"] == 15
+
+
+def test_only_a_page_of_early_decisions_is_kept_and_only_with_their_quorums():
+    chain = Chain(page_heights=4)
+    chain.away = {"n3"}
+    grow(chain, 10)
+    decisions = chain.members["n0"].core.ledger.decisions
+    for decided in reversed(decisions):
+        chain.give("n3", Receive("n0", replace(decided, signatures=dict([*decided.signatures.items()][:2]))))
+    for decided in reversed(decisions):
+        chain.give("n3", Receive("n1", decided))
+    assert chain.members["n3"].core.ledger.decisions == decisions[:5]
