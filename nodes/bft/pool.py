@@ -14,6 +14,8 @@ from nodes.kernel import Reply
 from nodes.request_limits import rejection
 
 POOL_MAX = 10_000
+BACKOFF_MAX = 16
+"""the most ticks between two times that a request is forwarded"""
 BATCH_BYTES = 4 << 20
 """a batch is full once its requests, with names and signatures, have this many bytes of JSON. With one more request
 and a quorum's signatures it still fits into a frame, although msgpack can take 9 bytes for 4 of JSON
@@ -144,8 +146,13 @@ class Pool:
         """Return up to ``size`` of the oldest requests that are due to be forwarded to peers.
 
         Call this once per tick. Each request backs off exponentially, so that large ones do not flood the network.
+        The backoff is capped, or a long outage would be followed by an equally long wait.
         """
         self._ticks = {key: self._ticks.get(key, -1) + 1 for key in self._waiting}
-        due = {key for key, ticks in self._ticks.items() if ticks and not ticks & (ticks - 1)}
+        due = {
+            key
+            for key, ticks in self._ticks.items()
+            if ticks and (ticks.bit_count() == 1 or ticks % BACKOFF_MAX == 0)
+        }
         next_ = self.next(size) if due else ()
         return tuple(command for command in next_ if (command.client, command.msg_id) in due)

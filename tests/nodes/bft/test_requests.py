@@ -177,3 +177,10 @@ def test_every_request_is_answered_once_and_truly(seed):
             assert answer == sessions.OVERTAKEN
             assert f"{client}:{number}" not in executed
     assert Counter(chain.answered) <= Counter(asked)
+
+
+def test_a_waiting_request_is_forwarded_soon_after_an_outage_of_any_length():
+    waiting = pool.Pool(Sessions())
+    waiting.add(Command("c1", 1, write(1), ""))
+    forwarded = [tick for tick in range(200) if waiting.late(1)]
+    assert forwarded == [1, 2, 4, 8, *range(16, 200, 16)]
