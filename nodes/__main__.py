@@ -23,6 +23,7 @@ from typing import Any, NamedTuple, NoReturn
 import msgspec
 
 from nodes.channel import Channel
+from nodes.description import one
 from nodes.maelstrom import FAILED, MaelstromNode
 from nodes.sampling import Sampler
 from nodes.startup import Settings
@@ -86,6 +87,7 @@ def parse(arguments: list[str] | None) -> Options:
             lies=system.lies,
             roles=system.roles,
             gauges=system.gauges,
+            asked_together=system.answers is not one,
         )
         tcp = config_of(given, os.environ)
         address = None

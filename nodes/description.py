@@ -192,7 +192,7 @@ class System(msgspec.Struct, frozen=True):
     """``(n)``: how many of n members may lie while the protocol still keeps its guarantees"""
     answers: Callable[[int], int] = one
     """``(n)``: how many of n members must give a client the same answer before it accepts that. Equal errors count,
-    too. So a member that cannot serve at present (error 11) puts its name into the error: such errors are never equal
+    too, and a Byzantine member can repeat any. So a member that cannot serve at present gives an indefinite error (0)
     """
     sign: Callable[[dict[str, Any], str, int, dict[str, Any]], dict[str, Any]] | None = None
     """``(config, client, msg_id, body)``: the body with the client's signature; None: requests are not signed"""

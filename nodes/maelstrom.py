@@ -23,7 +23,7 @@ from nodes.channel import Channel
 from nodes.clock import Clock
 from nodes.control import Init, set_clock, set_disk, set_lie
 from nodes.host import Host
-from nodes.kernel import ABORT, MALFORMED_REQUEST, Receive, Reply, Request, Send, error, is_msg_id
+from nodes.kernel import ABORT, MALFORMED_REQUEST, TIMEOUT, Receive, Reply, Request, Send, error, is_msg_id
 from nodes.request_limits import NESTED_MAX, is_deeper, rejection
 from nodes.startup import CannotOpenError, Settings, open_host
 from nodes.tracing import Tracer
@@ -124,7 +124,8 @@ class MaelstromNode:
         elif kind == "splitbrain_lie":
             self._answer(client, msg_id, set_lie(self._settings, self._id, raw, self.host))
         elif self.host is None:
-            self._answer(client, msg_id, error(ABORT, "the node has not been initialised"))
+            code = TIMEOUT if self._settings.asked_together else ABORT
+            self._answer(client, msg_id, error(code, "the node has not been initialised"))
         else:
             self.host.handle(Request(client, msg_id, body))
 

@@ -41,6 +41,10 @@ class Settings(msgspec.Struct, frozen=True):
     """ways to lie that are specific to the protocol, by name"""
     roles: Roles = LED
     gauges: Mapping[str, tuple[str, str]] = {}
+    asked_together: bool = False
+    """whether clients send each request to all nodes. One that cannot serve it then gives an indefinite error:
+    the others may execute it, and a Byzantine node may repeat the error
+    """
 
     def directory(self, node_id: str) -> Path:
         return Path(self.data.replace("{node}", node_id))

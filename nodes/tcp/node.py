@@ -22,6 +22,7 @@ from nodes.host import Host
 from nodes.kernel import (
     MALFORMED_REQUEST,
     TEMPORARILY_UNAVAILABLE,
+    TIMEOUT,
     Event,
     Receive,
     Reply,
@@ -308,7 +309,8 @@ class Node:
         if own is not None:
             own(self, client, msg_id, body, connection)
         elif self._draining:
-            refusal = error(TEMPORARILY_UNAVAILABLE, f"{self.config.node} is draining")
+            code = TIMEOUT if self._settings.asked_together else TEMPORARILY_UNAVAILABLE
+            refusal = error(code, f"{self.config.node} is draining")
             connection.answer(client, msg_id, refusal)
         else:
             self._under_way[client, msg_id] = connection
