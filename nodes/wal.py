@@ -21,6 +21,7 @@ one sector for a new log.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Any, NamedTuple
 
 import msgspec
@@ -470,7 +471,7 @@ class Wal:
         first = segments.get(0)
         self._first_is_empty = first is not None and len(first.data) == SECTOR and first.header.followed
         summaries = self._numbers(SUMMARY)
-        self._kept = [*[n for n in summaries if n < base][-1:], base] if found.summary_data else []
+        self._kept = [*self._fallback(summaries, base, segments), base] if found.summary_data else []
         if last.torn:
             self._cut(last)
         self._write_again(found, segments)
@@ -493,6 +494,20 @@ class Wal:
         ]
         if self._closed or last.end != last.header.synced:
             self.mark_synced()
+
+    def _fallback(self, summaries: list[int], base: int, segments: dict[int, _Segment]) -> list[int]:
+        """Return the number of the latest complete and intact snapshot before ``base``, if there is any.
+
+        The oldest one is returned unread, since there is no other choice. Usually it is the only one.
+        """
+        earlier = [number for number in summaries if number < base]
+        for number in reversed(earlier[1:]):
+            with suppress(WalCorruptError):
+                log = self._read_log(number, segments.get(number) or self._missing(number))
+                if log.summary:
+                    self._read_summary(number, log.summary)
+                    return [number]
+        return earlier[:1]
 
     def _write_again(self, found: _Found, segments: dict[int, _Segment]) -> None:
         """Overwrite the kept bytes that no header shows to be durable with themselves, so that a sync covers them.

@@ -8,7 +8,7 @@ from itertools import product
 import pytest
 
 from nodes.kernel import Record
-from nodes.wal import Wal
+from nodes.wal import SECTOR, Wal
 from tests.nodes.crashing_disk import CrashingDisk, State, power_losses
 
 
@@ -82,6 +82,16 @@ def test_a_node_that_filled_its_disk_restarts_without_free_space(history: str) -
     life.disk.free = 100
     acknowledge(wal, 100)
     assert after_power_loss(life.disk) == {(*life.log, 100)}
+
+
+def test_recovery_keeps_the_complete_snapshot_as_the_fallback_and_not_an_abandoned_one() -> None:
+    life = Life((), ((),))
+    life.follow("wswssbsw")
+    disk, wal, log = opened(life.disk.state)
+    acknowledge(wal, 5)
+    assert [name for name in disk.list() if name.startswith("summary")] == ["summary.2", "summary.4"]
+    disk.truncate("summary.4", SECTOR + 1)
+    assert (log, opened(disk.state)[2]) == ((4,), (2, 3, 5))
 
 
 Allowed = tuple[tuple[int, ...], ...]
