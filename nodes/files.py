@@ -70,9 +70,7 @@ class RealFiles:
 
     def __init__(self, path: Path | str) -> None:
         self.path = Path(path)
-        self.path.mkdir(parents=True, exist_ok=True)
-        if not any(self.path.iterdir()):  # created just now, or by a process that was killed
-            _sync_ancestors(self.path.resolve())
+        make_directory(self.path)
         self._files: dict[str, int] = {}
         self._directory = os.open(self.path, os.O_RDONLY | os.O_DIRECTORY)
         try:
@@ -139,9 +137,18 @@ class RealFiles:
             os.close(fd)
 
 
-def write_atomically(path: Path, data: bytes) -> None:
+def make_directory(path: Path) -> None:
+    """Create a directory and its parents durably, unless it exists."""
+    path.mkdir(parents=True, exist_ok=True)
+    if not any(path.iterdir()):  # created just now, or by a process that was killed
+        _sync_ancestors(path.resolve())
+
+
+def write_atomically(path: Path, data: bytes, mode: int = 0o666) -> None:
     """Create or replace a small file durably. After a crash it has its old content or the new one."""
     temporary = path.with_suffix(".tmp")
+    temporary.unlink(missing_ok=True)
+    temporary.touch(mode, exist_ok=False)
     with temporary.open("wb") as file:
         file.write(data)
         file.flush()

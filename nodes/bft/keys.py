@@ -13,6 +13,7 @@ cluster each member has a key directory that only it can read, and all clients s
 
 from __future__ import annotations
 
+import errno
 import os
 import sys
 from collections.abc import Iterable, Mapping, Sequence
@@ -22,7 +23,7 @@ from pathlib import Path
 import msgspec
 
 from nodes.bft.ed25519 import new_key, public_key
-from nodes.files import write_atomically
+from nodes.files import make_directory, write_atomically
 
 CLIENTS = "clients"
 PUBLIC = "public.json"
@@ -71,12 +72,21 @@ def read(folder: Path) -> tuple[Public, str]:
 
 
 def write(folder: Path, public: Public, private: str) -> None:
-    """Write a key directory. Raises OSError; FileExistsError if it already contains a private key."""
-    folder.mkdir(parents=True, exist_ok=True)
-    descriptor = os.open(folder / PRIVATE, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
-    os.write(descriptor, f"{private}\n".encode())
-    os.close(descriptor)
-    (folder / PUBLIC).write_bytes(msgspec.json.format(msgspec.json.encode(public)) + b"\n")
+    """Write a key directory durably. Raises OSError; FileExistsError if it already contains a private key."""
+    make_directory(folder)
+    if _has_content(folder / PRIVATE):
+        raise FileExistsError(errno.EEXIST, os.strerror(errno.EEXIST), str(folder / PRIVATE))
+    # The private key comes last, so that a crash leaves a complete directory or one that can be written again.
+    _write_public(folder, public)
+    write_atomically(folder / PRIVATE, f"{private}\n".encode(), 0o600)
+
+
+def _write_public(folder: Path, public: Public) -> None:
+    write_atomically(folder / PUBLIC, msgspec.json.format(msgspec.json.encode(public)) + b"\n")
+
+
+def _has_content(path: Path) -> bool:
+    return path.exists() and path.stat().st_size > 0
 
 
 def make(folders: Mapping[str, Path], chain: str) -> None:
@@ -98,8 +108,11 @@ def exchange(shared: Path, folder: Path, member: str, members: Sequence[str], ch
     complete; until then call this again. Every member can write to ``shared``, so a complete ``folder`` is never
     changed. Raises OSError or ValueError.
     """
-    if not (folder / PRIVATE).exists():
-        write(folder, Public(chain, {}, ""), new_key())
+    if not (folder / PRIVATE).exists() or not _has_content(folder / PUBLIC):
+        if _has_content(folder / PRIVATE):  # earlier releases wrote it first
+            _write_public(folder, Public(chain, {}, ""))
+        else:
+            write(folder, Public(chain, {}, ""), new_key())
     known, private = read(folder)
     shared.joinpath(f"{member}.public").write_text(public_key(private))
     if known.members:
@@ -108,8 +121,7 @@ def exchange(shared: Path, folder: Path, member: str, members: Sequence[str], ch
     keys = {name: path.read_text() for name, path in found.items() if path.exists()}
     if len(keys) < len(members) or not all(keys.values()):
         return False
-    public = Public(chain, keys, public_key(derived_key(chain, CLIENTS)))
-    write_atomically(folder / PUBLIC, msgspec.json.encode(public))
+    _write_public(folder, Public(chain, keys, public_key(derived_key(chain, CLIENTS))))
     return True
 
 
