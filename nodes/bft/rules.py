@@ -260,9 +260,8 @@ class Rules:
             if said.round not in self.proposals:
                 # An invalid batch is neither kept nor passed on: it may be huge, or impossible to encode.
                 # Only proposals must fit, not certificates: earlier releases had other limits.
-                valid = (said.value in self.values or fits(m.batch)) and self._learn(
-                    said.value, m.batch, m.state
-                )
+                small = said.value in self.values or fits(m.batch)
+                valid = small and self._learn(said.value, m.batch, m.state)
                 self.proposals[said.round] = m if valid else Proposal(said, ())
             return True
         self.speakers.add(m.by)
