@@ -69,6 +69,16 @@ def impossible(change: Change, members: Configuration) -> str:
 # --- steps: each returns the next configuration -------------------------------------------------------------
 
 
+def reject(members: Configuration, change: Change, why: str) -> Configuration:
+    """Return the same members, with an error for the client.
+
+    A rejection is committed like a change. That confirms the configuration on which it rests, and puts it into the
+    client's session, so that no later copy of the request is executed.
+    """
+    reply = kernel.error(kernel.PRECONDITION_FAILED, why)
+    return Configuration(members.voters, {}, replace(change, reply=reply))
+
+
 def add_learner(members: Configuration, change: Change, address: str) -> Configuration:
     return Configuration(members.voters, {change.joins: address}, change)
 

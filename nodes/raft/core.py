@@ -21,7 +21,7 @@ from nodes.machine import Machine
 from nodes.raft import changes, service
 from nodes.raft.changes import CatchUp
 from nodes.raft.config import LONG_AGO, MS, RaftConfig
-from nodes.raft.configurations import Configuration, Configurations
+from nodes.raft.configurations import Change, Configuration, Configurations
 from nodes.raft.log import Log, recover
 from nodes.raft.messages import (
     EDITION,
@@ -732,25 +732,29 @@ class Raft:
         """Start the membership change that a client requested, or reply with an error."""
         at, members = self.configurations.latest
         last = members.change if members.under_way or at > self.commit else None
-        change, book = changes.requested(client, msg_id, body), self.configurations.book
-        address = body.get("address") or book.get(change.joins, "")
+        change = changes.requested(client, msg_id, body)
         if self._is_duplicate(client, msg_id):
             self._answer(client, msg_id, self.sessions.reply(client, msg_id), origin)
         elif last is not None and (last.client, last.msg_id) == (client, msg_id):
             self.pending[client, msg_id] = origin
         elif why := self._not_now(at, members):
             self._decline(client, msg_id, why, origin)
-        elif why := changes.impossible(change, members):
-            self._answer(client, msg_id, kernel.error(kernel.PRECONDITION_FAILED, why), origin)
-        elif change.joins and book and not address:
-            why = f"expected the address of {change.joins}: {self.id} does not know it"
-            self._answer(client, msg_id, kernel.error(kernel.PRECONDITION_FAILED, why), origin)
         else:
             self.pending[client, msg_id] = origin
-            if change.joins:
-                self._propose(changes.add_learner(members, change, address))
-            else:
-                self._propose(changes.remove(members, change))
+            self._propose(self._first_step(members, change, body.get("address")))
+
+    def _first_step(self, members: Configuration, change: Change, address: str | None) -> Configuration:
+        """Return the configuration that begins a change, or rejects it."""
+        book = self.configurations.book
+        address = address or book.get(change.joins, "")
+        if why := changes.impossible(change, members):
+            return changes.reject(members, change, why)
+        if not change.joins:
+            return changes.remove(members, change)
+        if book and not address:
+            why = f"expected the address of {change.joins}: {self.id} does not know it"
+            return changes.reject(members, change, why)
+        return changes.add_learner(members, change, address)
 
     def _not_now(self, at: int, members: Configuration) -> str:
         """Return why a membership change cannot start right now, or "" if it can."""

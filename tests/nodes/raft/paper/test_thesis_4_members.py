@@ -239,3 +239,26 @@ def test_4_2_1_a_learner_with_the_best_log_campaigns_and_finishes_its_own_promot
     assert cluster.leaders() == ["n3"]
     assert sorted(cluster.core("n0").members.voters) == ["n0", "n1", "n2", "n3"]
     assert cluster.core("n3").commit == cluster.core("n3").log.last_index
+
+
+def test_4_1_a_late_copy_of_a_rejected_change_is_not_executed():
+    cluster = Timed(3).boot()
+    cluster.script("spare n3", "request n1 c1:1 remove_member member=n3")
+    (late,) = cluster.flight
+    cluster.script("settle", "request n0 c2:1 add_member member=n3")
+    cluster.run(200)
+    cluster.arrive(*late)
+    cluster.run(200)
+    assert (cluster.answers("c1"), cluster.answers("c2")) == ([22], ["add_member_ok"])
+    assert "n3" in cluster.core("n0").members
+
+
+def test_4_1_a_deposed_leader_rejects_no_change_by_its_outdated_configuration():
+    cluster = Timed(3).boot()
+    cluster.do("spare n3")
+    del cluster.due["n0", "heartbeat"]  # n0 is paused
+    cluster.run(800, "n1", "n2", "n3")
+    cluster.do("request n1 c1:1 add_member member=n3")
+    cluster.run(300, "n1", "n2", "n3")
+    cluster.script("request n0 c1:2 remove_member member=n3", "settle")
+    assert cluster.answers("c1") == ["add_member_ok", 0]
