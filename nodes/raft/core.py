@@ -674,7 +674,7 @@ class Raft:
         able = {
             name: (progress.match, progress.answered_ns)
             for name, progress in voters.items()
-            if self.now_ns - progress.answered_ns <= self._timeout_ns and progress.transfer is None
+            if self._is_active(name) and progress.transfer is None
         }
         if self.edition < 1 or not able:
             return kernel.error(kernel.TEMPORARILY_UNAVAILABLE, "no other member can be asked to lead")
@@ -737,7 +737,7 @@ class Raft:
             self._answer(client, msg_id, self.sessions.reply(client, msg_id), origin)
         elif last is not None and (last.client, last.msg_id) == (client, msg_id):
             self.pending[client, msg_id] = origin
-        elif why := self._not_now(at, members):
+        elif why := self._not_now(at, members) or self._endangers_quorum(members, change):
             self._decline(client, msg_id, why, origin)
         else:
             self.pending[client, msg_id] = origin
@@ -796,7 +796,8 @@ class Raft:
         elif self.successor:
             return
         elif change.joins not in members.learners:
-            self._propose(changes.remove(members, change))
+            if self._has_quorum_without(members, change.leaves):
+                self._propose(changes.remove(members, change))
         elif (caught_up := self._has_caught_up(at, change.joins)) is not None:
             self._propose((changes.promote if caught_up else changes.drop_learner)(members, change))
 
@@ -829,6 +830,26 @@ class Raft:
             progress = self.followers[name]
             has = progress.match, 0 if progress.transfer is None else progress.transfer.bytes
         return self.catch_up.judge(has, self.log.last_index, self.now_ns, self._timeout_ns)
+
+    def _endangers_quorum(self, members: Configuration, change: Change) -> str:
+        """Return why a removal would stop the cluster, or "" (etcd's strict reconfiguration check)."""
+        if (
+            change.joins
+            or changes.impossible(change, members)
+            or self._has_quorum_without(members, change.leaves)
+        ):
+            return ""
+        return f"without {change.leaves}, no majority of the voters responds"
+
+    def _has_quorum_without(self, members: Configuration, leaves: str) -> bool:
+        """Return whether a majority of the voters other than ``leaves`` responds."""
+        rest = [name for name in members.voters if name != leaves]
+        return 2 * sum(name == self.id or self._is_active(name) for name in rest) > len(rest)
+
+    def _is_active(self, peer: str) -> bool:
+        """Return whether the peer responded to a heartbeat, or voted for this leader, within an election timeout."""
+        voted_ns = self.followers.since_ns if peer in self.votes else LONG_AGO
+        return self.now_ns - max(self.followers[peer].answered_ns, voted_ns) <= self._timeout_ns
 
     def _leave_as_leader(self) -> None:
         """Transfer leadership and step down, now that this leader's own removal is committed (4.2.2)."""

@@ -262,3 +262,29 @@ def test_4_1_a_deposed_leader_rejects_no_change_by_its_outdated_configuration():
     cluster.run(300, "n1", "n2", "n3")
     cluster.script("request n0 c1:2 remove_member member=n3", "settle")
     assert cluster.answers("c1") == ["add_member_ok", 0]
+
+
+@pytest.mark.parametrize("healthy", ["n0", "n1"])
+def test_4_2_a_removal_that_would_leave_no_quorum_is_rejected(healthy):
+    cluster = Timed(3).boot()
+    cluster.do("kill n2")
+    cluster.run(400)
+    cluster.script(f"request n0 c1:1 remove_member member={healthy}", "settle")
+    cluster.script("request n0 c1:2 remove_member member=n2", "settle")
+    assert cluster.answers("c1") == [11, "remove_member_ok"]
+
+
+def test_4_2_a_replacement_keeps_the_old_member_while_the_quorum_needs_it():
+    cluster = Timed(2).boot()
+    cluster.script("spare n2", "request n0 c1:1 replace_member member=n1 by=n2")
+    while "n2" not in cluster.core("n0").members.voters:
+        cluster.hop()
+    cluster.do("kill n2")
+    for _ in range(8):  # the promotion commits late, because the disk of n1 is slow
+        cluster.advance(50)
+        cluster.script("stored n0", "deliver *>*", "deliver *>*")
+    cluster.run(1000)
+    cluster.script("request n0 c2:1 write key=x value=1", "settle", "restart n2")
+    assert (cluster.answers("c1"), cluster.answers("c2")) == ([], ["write_ok"])
+    cluster.run(200)
+    assert cluster.answers("c1") == ["replace_member_ok"]
