@@ -665,8 +665,16 @@ class Raft:
         """The target of the leadership transfer in progress; "" if there is none."""
         return self.hand_over.successor
 
-    def _hand_over(self) -> dict[str, Any]:
-        """Start transferring leadership to the most up-to-date voter, and return the reply for the client.
+    def _transfer(self, client: str, msg_id: int, origin: str | None) -> None:
+        """Serve a request for a transfer. The reply goes first, as the successor may have forwarded the request."""
+        if self._hand_over():
+            self._answer(client, msg_id, {"type": "transfer_leadership_ok", "to": self.successor}, origin)
+            self._send_take_over()
+        else:
+            self._decline(client, msg_id, "no other member can be asked to lead", origin)
+
+    def _hand_over(self) -> bool:
+        """Choose the most up-to-date voter as the successor. Return False if there is none.
 
         Only a voter that has responded within an election timeout, and is not waiting for a snapshot, can take over.
         """
@@ -677,10 +685,9 @@ class Raft:
             if self._is_active(name) and progress.transfer is None
         }
         if self.edition < 1 or not able:
-            return kernel.error(kernel.TEMPORARILY_UNAVAILABLE, "no other member can be asked to lead")
+            return False
         self.hand_over.begin(max(able, key=able.__getitem__), self.now_ns + self._timeout_ns)
-        self._send_take_over()
-        return {"type": "transfer_leadership_ok", "to": self.successor}
+        return True
 
     def _send_take_over(self) -> None:
         successor = self.hand_over.successor
@@ -853,8 +860,8 @@ class Raft:
 
     def _leave_as_leader(self) -> None:
         """Transfer leadership and step down, now that this leader's own removal is committed (4.2.2)."""
-        if not self.successor:
-            self._hand_over()
+        if not self.successor and self._hand_over():
+            self._send_take_over()
         if self.hand_over.asked:
             self._follow(self.term, None)
 
@@ -1055,7 +1062,7 @@ class Raft:
 
     def _serve(self, client: str, msg_id: int, body: dict[str, Any], origin: str | None) -> None:
         if body["type"] == TRANSFER:
-            self._answer(client, msg_id, self._hand_over(), origin)
+            self._transfer(client, msg_id, origin)
         elif self._is_read(body):
             self.reads.queued.append(PendingRead(client, msg_id, body, origin))
         elif body["type"] in changes.FIELDS:
@@ -1116,7 +1123,7 @@ class Raft:
     def _fail_clients(self) -> None:
         """Fail all pending client requests after a leader change.
 
-        Reads get a definite error. Writes get an "outcome unknown" error, since they may still commit.
+        Reads get a definite error. All others get an "outcome unknown" error, since they may take effect.
         """
         unknown = kernel.error(kernel.TIMEOUT, f"{self.leader} leads no more; the outcome is unknown")
         for (client, msg_id), origin in self.pending.items():
@@ -1126,7 +1133,7 @@ class Raft:
         for read in self.reads.take_confirming() + self.reads.take_queued():
             self._answer(read.client, read.msg_id, undone, read.origin)
         for (client, msg_id), (body, _) in self.forwarded.items():
-            known = body["type"] == TRANSFER or self._is_read(body)
+            known = body["type"] != TRANSFER and self._is_read(body)
             self._answer(client, msg_id, undone if known else unknown, None)
         self.forwarded.clear()
 

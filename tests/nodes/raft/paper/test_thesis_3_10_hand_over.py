@@ -49,3 +49,22 @@ def test_3_10_a_transfer_is_rejected_if_no_member_responds():
     cluster = Timed(3).boot()
     cluster.script("pass 400", "request n0 c1:1 transfer_leadership")
     assert cluster.answers("c1") == [11]
+
+
+@pytest.mark.parametrize("via", ["n1", "n2"])
+def test_3_10_a_transfer_that_a_follower_forwards_is_acknowledged(via):
+    cluster = Timed(3).boot()
+    cluster.script(f"request {via} c1:1 transfer_leadership", "settle")
+    assert (cluster.answers("c1"), cluster.leaders()) == (["transfer_leadership_ok"], ["n1"])
+
+
+def test_3_10_the_outcome_of_a_forwarded_transfer_whose_reply_is_lost_is_unknown():
+    cluster = Timed(3).boot()
+    cluster.script("request n2 c1:1 transfer_leadership", "deliver n2>n0", "drop n0>n2", "settle")
+    assert (cluster.answers("c1"), cluster.leaders()) == ([0], ["n1"])
+
+
+def test_3_10_a_forwarded_transfer_is_not_reported_as_failed_while_a_copy_may_take_effect():
+    cluster = Timed(3).boot()
+    cluster.script("pass 400", "request n1 c1:1 transfer_leadership", "settle")
+    assert cluster.answers("c1") == [0]
