@@ -200,6 +200,7 @@ class KeyValue(Machine):
         return {"type": "write_ok"}
 
     def _cas(self, body: Body) -> Body:
+        """Compare as Python does, so ``true`` equals ``1``. Stored logs must replay with the same outcomes."""
         key = body["key"]
         if key not in self._values:
             if not body.get("create_if_not_exists"):

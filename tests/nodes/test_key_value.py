@@ -272,3 +272,10 @@ def test_a_transaction_cannot_multiply_a_large_value_by_reading_it():
     assert machine.read({"type": "txn", "txn": reads[:16]})["type"] == "txn_ok"
     assert machine.apply({"type": "txn", "txn": [["w", "j", 1], *reads]}).get("code") == 22
     assert machine.read({"type": "read", "key": "j"})["code"] == 20
+
+
+@pytest.mark.parametrize(("held", "expected"), [(1, True), (False, 0), ([1], [True]), (1, 1.0)])
+def test_a_logged_cas_keeps_the_outcome_that_earlier_releases_gave_it(held, expected):
+    machine = KeyValue()
+    machine.apply({"type": "write", "key": "k", "value": held})
+    assert machine.apply({"type": "cas", "key": "k", "from": expected, "to": 2}) == {"type": "cas_ok"}
