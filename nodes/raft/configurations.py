@@ -77,8 +77,11 @@ class Configurations:
         return next((found for found in reversed(self._known) if found[0] <= index), self._known[0])
 
     def rebuild(self, index: int, members: Configuration | None, log: Log) -> None:
-        """Start over from the configuration at ``index`` and the later ones in ``log``. None means the founders."""
-        if members is None:
+        """Start over from the configuration at ``index`` and the later ones in ``log``.
+
+        None means the founders. So does a configuration without voters, which spares of earlier releases wrote.
+        """
+        if members is None or not members.voters:
             index, members = 0, Configuration({name: self.book.get(name, "") for name in self._founders})
         self._known = [(index, members)]
         first = max(index, log.start) + 1

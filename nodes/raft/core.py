@@ -924,8 +924,12 @@ class Raft:
         return self.commit
 
     def _members_at(self, index: int) -> Configuration | None:
-        """Return the configuration to store in a snapshot that ends at ``index``."""
-        return self.configurations.at(index)[1]
+        """Return the configuration to store in a snapshot that ends at ``index``.
+
+        None stands for the initial one on a node that joined later, and so does not know the founders.
+        """
+        members = self.configurations.at(index)[1]
+        return members if members.voters else None
 
     def _outgoing(self) -> Outgoing:
         index = self._snapshot_index()
@@ -1034,7 +1038,7 @@ class Raft:
         self.configurations.rebuild(state.index, state.members, self.log)
         self._reconfigure()
         self._restore(state)
-        self._persist((Beginning(state.index, state.term, state.members),), compacts="ends")
+        self._persist((Beginning(state.index, state.term, self._members_at(state.index)),), compacts="ends")
 
     # --- 6.2 clients: routing requests to the leader --------------------------------------------------------
 

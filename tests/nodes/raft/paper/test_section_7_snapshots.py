@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
-from nodes.raft.messages import Heartbeat, InstallSnapshot, Snapshot, SnapshotArrived
+from nodes.raft.configurations import Configuration
+from nodes.raft.messages import Append, Heartbeat, InstallSnapshot, Snapshot, SnapshotArrived
 from tests.nodes.raft.paper.members import Cluster, Timed
 
 
@@ -153,3 +155,27 @@ def test_7_a_removed_member_that_asks_for_a_state_gets_none():
     cluster.script("request n0 c1:1 remove_member member=n2", "settle n0 n1")
     cluster.arrive("n2", "n0", SnapshotArrived(1, 0, 0))
     assert cluster.flight == [], "nobody would finish or abort this transfer"
+
+
+def test_7_a_new_member_stores_no_empty_configuration_for_the_time_before_it_joined():
+    cluster = Timed(3, log_entries_max=2).boot()
+    cluster.do("spare n3")
+    entries = (cluster.core("n0").log[1],) * 3
+    cluster.arrive("n0", "n3", Heartbeat(1, 1, commit=0, edition=1))
+    cluster.arrive("n0", "n3", Append(1, 0, 0, entries, commit=3))
+    cluster.do("settle n3")
+    records = [record for node, effect in cluster.writes if node == "n3" for record in effect.records]
+    assert any(isinstance(record, Snapshot) for record in records)
+    assert [record for record in records if getattr(record, "members", None) is not None] == []
+
+
+def test_7_an_empty_configuration_from_an_earlier_release_stands_for_the_founders():
+    cluster = behind()
+    src, dst, first = item = chunk(cluster, 1)
+    cluster.flight.remove(item)
+    cluster.arrive(src, dst, replace(first, piece=replace(first.piece, members=Configuration({}))))
+    cluster.run(200)
+    assert state(cluster, "n2") == state(cluster, "n0")
+    assert list(cluster.core("n2").members.voters) == ["n0", "n1", "n2"]
+    cluster.script("kill n2", "restart n2")
+    assert list(cluster.core("n2").members.voters) == ["n0", "n1", "n2"]
