@@ -899,11 +899,15 @@ class Raft:
         log, config = self.log, self.config
         if self.snapshots.is_due(self.commit, log.bytes_at(self.commit), config):
             self._begin_saving()
-        upto = max(self.commit - config.log_entries_max, log.first_within(config.log_bytes_max, self.commit))
-        # ``log.drop`` copies the log, so wait until many entries can be dropped at once.
-        least = log.start + config.log_entries_max // 16
-        if upto > least and (upto := min([upto, *self._needed()])) > least:
-            log.drop(upto)
+        entries_max, bytes_max = config.log_entries_max, config.log_bytes_max
+        # ``log.drop`` copies the log, so wait until a sixteenth of either limit can be dropped at once.
+        entries, size = entries_max // 16, bytes_max // 16
+        if log.exceeds(self.commit, entries_max + entries, bytes_max + size):
+            upto = min(
+                [max(self.commit - entries_max, log.first_within(bytes_max, self.commit)), *self._needed()]
+            )
+            if log.exceeds(upto, entries, size):
+                log.drop(upto)
 
     def _needed(self) -> Iterator[int]:
         """Yield, for each follower, the index beyond which the leader must retain log entries.

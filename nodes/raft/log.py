@@ -47,6 +47,11 @@ class Log:
         """Return the size of the entries after ``first``, up to and including ``last``."""
         return self._ends[last - self.start] - self._ends[first - self.start]
 
+    def exceeds(self, last: int, entries: int, size: int) -> bool:
+        """Return whether the log up to ``last`` has more than so many entries, or more than ``size`` bytes."""
+        at = last - self.start
+        return at > entries or (at > 0 and self._ends[at] - self._ends[0] > size)
+
     def first_within(self, size: int, last: int) -> int:
         """Return the lowest index i such that entries i+1 to ``last`` fit into ``size`` bytes."""
         at = last - self.start

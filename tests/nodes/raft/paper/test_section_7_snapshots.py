@@ -179,3 +179,10 @@ def test_7_an_empty_configuration_from_an_earlier_release_stands_for_the_founder
     assert list(cluster.core("n2").members.voters) == ["n0", "n1", "n2"]
     cluster.script("kill n2", "restart n2")
     assert list(cluster.core("n2").members.voters) == ["n0", "n1", "n2"]
+
+
+def test_7_the_limit_in_bytes_holds_however_many_entries_are_allowed():
+    cluster = Timed(1, log_bytes_max=800).boot()
+    write(cluster, 100)
+    log = cluster.core("n0").log
+    assert 700 < log.bytes_between(log.start, log.last_index) <= 850
