@@ -915,13 +915,17 @@ class Raft:
         This is the follower's match index, or the index of the snapshot that it is receiving. Followers are skipped
         if they are unresponsive, or so far behind that a snapshot would be cheaper.
         """
-        first = self.log.first_within(self.config.log_bytes_max + self.snapshots.bytes, self.commit)
+        first = self._worth_keeping()
         for peer in self.peers if self.role is LEADER else ():
             progress = self.followers[peer]
             if progress.transfer is not None:
                 yield progress.transfer.index
             elif progress.match >= first and self._answers(peer):
                 yield progress.match
+
+    def _worth_keeping(self) -> int:
+        """Return the index after which entries are worth keeping for a follower, rather than sending a snapshot."""
+        return self.log.first_within(self.config.log_bytes_max + self.snapshots.bytes, self.commit)
 
     def _snapshot_index(self) -> int:
         """Return the last log index that a snapshot taken now includes."""
@@ -980,11 +984,17 @@ class Raft:
         progress = self.followers[peer]
         if not self._answers(peer):
             progress.stop_transfer()  # its copy-on-write snapshot would keep growing
-        elif progress.transfer is None:
+        elif progress.transfer is None or self._pins_log(progress.transfer):
+            progress.stop_transfer()
             progress.transfer = Transfer(self._outgoing(), self.config.snapshot_piece_bytes)
             self._out.append(Send(peer, progress.transfer.advance(self.term, self.now_ns)))
         elif self.now_ns - progress.transfer.sent_ns >= self._timeout_ns:
             self._out.append(Send(peer, progress.transfer.repeat(self.term, self.now_ns)))
+
+    def _pins_log(self, transfer: Transfer) -> bool:
+        """Return whether a transfer has stalled, as on a hung disk, and holds back more log than it is worth."""
+        stalled = self.now_ns - transfer.advanced_ns >= PATIENCE * self._timeout_ns
+        return stalled and transfer.index < self._worth_keeping()
 
     def _on_snapshot_arrived(self, src: str, m: SnapshotArrived) -> None:
         """Handle a chunk's acknowledgement: send the next chunk, or start over if the follower lost some."""

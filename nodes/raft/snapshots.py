@@ -101,13 +101,13 @@ class Incoming:
 class Transfer:
     """A snapshot on its way from a leader to one follower. One chunk is in flight at a time."""
 
-    __slots__ = ("_number", "_outgoing", "_repeated", "_size", "index", "sent_ns")
+    __slots__ = ("_number", "_outgoing", "_repeated", "_size", "advanced_ns", "index", "sent_ns")
 
     def __init__(self, outgoing: Outgoing, size: int) -> None:
         self._outgoing, self._size = outgoing, size
         self.index = outgoing.index
-        self.sent_ns = self._number = 0
-        """when the chunk in flight was last sent, and its number"""
+        self.advanced_ns = self.sent_ns = self._number = 0
+        """when the chunk in flight was first and last sent, and its number"""
         self._repeated = False
 
     @property
@@ -117,7 +117,8 @@ class Transfer:
     def advance(self, term: int, now_ns: int) -> InstallSnapshot:
         """Return the message with the next chunk."""
         piece = self._outgoing.take(self._size)
-        self.sent_ns, self._number, self._repeated = now_ns, piece.number, False
+        self.advanced_ns = self.sent_ns = now_ns
+        self._number, self._repeated = piece.number, False
         return InstallSnapshot(term, piece, self._outgoing.done)
 
     def repeat(self, term: int, now_ns: int) -> InstallSnapshot:

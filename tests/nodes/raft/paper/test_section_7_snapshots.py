@@ -41,9 +41,9 @@ def write(cluster, count, *group):
         cluster.run(10, *group)
 
 
-def behind():
+def behind(**settings):
     """Return a cluster in which n2 has just restarted, and needs a snapshot of many chunks."""
-    cluster = Timed(3, log_entries_max=4, snapshot_piece_bytes=100).boot()
+    cluster = Timed(3, log_entries_max=4, snapshot_piece_bytes=100, **settings).boot()
     cluster.do("kill n2")
     cluster.run(3100)
     write(cluster, 20)
@@ -186,3 +186,16 @@ def test_7_the_limit_in_bytes_holds_however_many_entries_are_allowed():
     write(cluster, 100)
     log = cluster.core("n0").log
     assert 700 < log.bytes_between(log.start, log.last_index) <= 850
+
+
+@pytest.mark.parametrize(("log_bytes_max", "starts_over"), [(100, True), (1_000_000, False)])
+def test_7_a_follower_whose_disk_hangs_pins_no_more_log_than_the_limit(log_bytes_max, starts_over):
+    cluster = behind(log_bytes_max=log_bytes_max)
+    _, _, first = chunk(cluster, 1)
+    for n in range(70):
+        cluster.advance(50)
+        cluster.do(f"request n0 c1:{n} write key=x value={n}")
+        cluster.script("deliver *>*", "stored n0", "stored n1", "deliver *>*")
+    assert (cluster.core("n0").log.start > first.piece.index) == starts_over
+    cluster.run(1000)
+    assert state(cluster, "n2") == state(cluster, "n0")
