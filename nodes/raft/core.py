@@ -385,8 +385,8 @@ class Raft:
         self.hand_over.expire(self.now_ns)
         followers = self.followers
         for peer in self.peers:
-            if followers[peer].tick(followers.last_at_tick, self.term_start):
-                self._replicate(peer)
+            if followers[peer].tick(followers.last_at_tick):
+                self._resend(peer)
             if followers[peer].transfer is not None:
                 self._send_snapshot(peer)
         self._keep_time()
@@ -477,6 +477,21 @@ class Raft:
         entries = log.slice(prev + 1, self.config.append_entries_max, self.config.append_bytes_max)
         self._out.append(Send(peer, Append(self.term, prev, log.term_at(prev), entries, self.commit)))
         progress.next += len(entries)
+
+    def _resend(self, peer: str) -> None:
+        """Send a stalled follower its unacknowledged entries again or, if they are large, ask what it lacks.
+
+        Large entries may still be on their way, and copies would hold up the heartbeats on a slow link. An empty
+        ``Append`` after them is acknowledged if they arrive, and rejected if they were lost.
+        """
+        log, progress = self.log, self.followers[peer]
+        first, last = progress.first_unacknowledged(self.term_start), progress.next - 1
+        if first > log.start and log.bytes_between(first - 1, last) > self.config.append_bytes_max // 16:
+            progress.probed = True
+            self._out.append(Send(peer, Append(self.term, last, log.term_at(last), (), self.commit)))
+        else:
+            progress.next = first
+            self._replicate(peer)
 
     def _on_appended(self, src: str, m: Appended) -> None:
         if m.term > self.term:
@@ -988,7 +1003,8 @@ class Raft:
             progress.stop_transfer()
             progress.transfer = Transfer(self._outgoing(), self.config.snapshot_piece_bytes)
             self._out.append(Send(peer, progress.transfer.advance(self.term, self.now_ns)))
-        elif self.now_ns - progress.transfer.sent_ns >= self._timeout_ns:
+        elif progress.answered_ns - progress.transfer.sent_ns >= self._timeout_ns:
+            # Heartbeats queue behind the chunk, so a follower that responds to none may still be receiving it.
             self._out.append(Send(peer, progress.transfer.repeat(self.term, self.now_ns)))
 
     def _pins_log(self, transfer: Transfer) -> bool:

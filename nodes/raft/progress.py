@@ -12,7 +12,7 @@ from nodes.raft.snapshots import Transfer
 class Progress:
     """What a leader knows about one follower."""
 
-    __slots__ = ("_match_at_tick", "answered_ns", "edition", "fresh", "match", "next", "transfer")
+    __slots__ = ("_match_at_tick", "answered_ns", "edition", "fresh", "match", "next", "probed", "transfer")
 
     def __init__(self, next_index: int) -> None:
         self.next = next_index
@@ -20,6 +20,8 @@ class Progress:
         self.match = 0
         """the last entry that is known to be durable on the follower; 0 until it has acknowledged one"""
         self._match_at_tick = -1  # so that a new leader's first tick sees progress, and resends nothing
+        self.probed = False
+        """whether the follower was asked what it lacks, and has rejected nothing since"""
         self.transfer: Transfer | None = None
         """the snapshot that is being sent to the follower"""
         self.answered_ns = LONG_AGO
@@ -45,21 +47,24 @@ class Progress:
         """Rewind after a failed consistency check at index ``rejected``. Return False if the rejection is stale.
 
         It is stale if the follower has acknowledged that entry since. The follower's ``hint`` skips a whole term, so
-        it can be below the match index even if the rejection is not stale (etcd's ``MaybeDecrTo``).
+        it can be below the match index even if the rejection is not stale (etcd's ``MaybeDecrTo``). Earlier
+        releases do not say what they rejected, so the first rejection after a probe always counts.
         """
         resume = max(hint, self.match) + 1
-        if (rejected <= self.match and hint < self.match) or resume >= self.next:
+        if (rejected <= self.match and hint < self.match and not self.probed) or resume >= self.next:
             return False
-        self.next = resume
+        self.next, self.probed = resume, False
         return True
 
-    def tick(self, sent: int, term_start: int) -> bool:
-        """Rewind and return True if the follower lacks entries up to ``sent`` and got none since the last tick."""
+    def tick(self, sent: int) -> bool:
+        """Return True if the follower lacks entries up to ``sent`` and got none since the last tick."""
         stalled = self.match == self._match_at_tick and self.match < sent
         self._match_at_tick = self.match
-        if stalled:
-            self.next = self.match + 1 if self.match else min(self.next, term_start)
         return stalled
+
+    def first_unacknowledged(self, term_start: int) -> int:
+        """Return the first entry that may have been lost on its way to the follower."""
+        return self.match + 1 if self.match else min(self.next, term_start)
 
     def stop_transfer(self) -> None:
         if self.transfer is not None:

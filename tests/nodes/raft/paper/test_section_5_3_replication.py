@@ -260,9 +260,9 @@ def test_5_3_a_message_holds_so_many_bytes_and_one_entry_at_least():
     assert second.entries == (one.core.log[3], one.core.log[4])
 
 
-def repairing():
+def repairing(**settings):
     """Return a leader whose follower n1 has a long tail of an old term, and matches the log up to index 2."""
-    one = One(3, term=2, terms=(1,) * 4 + (2,) * 6, config={"append_entries_max": 2})
+    one = One(3, term=2, terms=(1,) * 4 + (2,) * 6, config={"append_entries_max": 2, **settings})
     one.elect()
     one.receive("n1", Appended(3, ok=False, index=0))
     assert [m.prev_index for m in messages(one.receive("n1", Appended(3, ok=True, index=2)), Append)] == [
@@ -288,4 +288,26 @@ def test_5_3_a_follower_that_stalls_is_sent_the_entries_after_those_that_it_ackn
     one = repairing()
     one.timer("heartbeat")
     appends = [e.message for e in sent(one.timer("heartbeat"), Append) if e.to == "n1"]
+    assert [m.prev_index for m in appends] == [2]
+
+
+@pytest.mark.parametrize("lost", [False, True])
+def test_5_3_large_entries_are_sent_again_only_if_they_were_lost(lost):
+    cluster = Timed(2, append_bytes_max=1600).boot()
+    cluster.do(f"request n0 c1:1 write key=x value={'v' * 200}")
+    if lost:
+        cluster.do("drop n0>n1")
+    for _ in range(4):
+        cluster.advance(50)
+    assert sum(bool(getattr(f[2], "entries", ())) for f in cluster.flight) == (not lost)
+    cluster.do("settle")
+    assert cluster.answers("c1") == ["write_ok"]
+
+
+def test_5_3_a_follower_of_an_earlier_release_that_rejects_a_probe_gets_its_entries():
+    one = repairing(append_bytes_max=160)
+    one.timer("heartbeat")
+    (probe,) = [e.message for e in sent(one.timer("heartbeat"), Append) if e.to == "n1"]
+    assert probe.entries == ()
+    appends = messages(one.receive("n1", Appended(3, ok=False, index=0)), Append)
     assert [m.prev_index for m in appends] == [2]

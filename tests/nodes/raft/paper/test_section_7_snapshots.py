@@ -199,3 +199,12 @@ def test_7_a_follower_whose_disk_hangs_pins_no_more_log_than_the_limit(log_bytes
     assert (cluster.core("n0").log.start > first.piece.index) == starts_over
     cluster.run(1000)
     assert state(cluster, "n2") == state(cluster, "n0")
+
+
+def test_7_a_chunk_is_not_repeated_while_the_heartbeats_behind_it_are_on_their_way():
+    cluster = behind()
+    chunk(cluster, 2)
+    for _ in range(20):
+        cluster.advance(50)
+        cluster.script("deliver n0>n1", "deliver n1>n0")
+    assert sum(isinstance(message, InstallSnapshot) for _, _, message in cluster.flight) == 1
