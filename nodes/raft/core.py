@@ -41,7 +41,6 @@ from nodes.raft.messages import (
     RaftRecord,
     RequestPreVote,
     RequestVote,
-    Snapshot,
     SnapshotArrived,
     TakeOver,
     Vote,
@@ -1024,7 +1023,7 @@ class Raft:
         elif m.index > transfer.index:
             progress.stop_transfer()  # the snapshot is too old for the follower, which will ask again
         elif transfer.has_arrived(m):
-            self._out.append(Send(src, transfer.advance(self.term, self.now_ns)))
+            self._out.append(Send(src, transfer.advance(self.term, self.now_ns, may_cut=m.joins)))
         elif transfer.is_lost(m):
             progress.stop_transfer()
             self._send_snapshot(src)
@@ -1041,19 +1040,24 @@ class Raft:
         elif piece.index < self.log.start:
             # Ask for a later snapshot. A new leader can send this one while its commit index is still behind.
             self._out.append(Send(src, SnapshotArrived(m.term, self.log.start, 0)))
-        elif self._add_piece(piece) and m.last:
+        elif self._add_piece(m) and m.last:
             self._install(self.snapshots.received())
             self._acknowledge(src, piece.index)
         else:
-            arrived = SnapshotArrived(m.term, piece.index, self.snapshots.chunks_of(m.term, piece.index))
+            arrived = SnapshotArrived(
+                m.term, piece.index, self.snapshots.chunks_of(m.term, piece.index), joins=True
+            )
             self._out.append(Send(src, arrived, self._durable(self.token)))
 
-    def _add_piece(self, piece: Snapshot) -> bool:
+    def _add_piece(self, m: InstallSnapshot) -> bool:
         """Add a chunk to the incoming snapshot and persist it. Return False if the chunk is out of sequence."""
+        piece = m.piece
         if self.snapshots.begins_with(piece, self.term):
             self._persist(self._essentials(), compacts="begins")
             self.snapshots.receive(Incoming(piece, self.machine_type(), self.config.session_ms), self.term)
-        elif not self.snapshots.add(piece, self.term):
+        elif (record := self.snapshots.add(m)) is not None:
+            piece = record
+        else:
             return False
         self._persist((piece,), compacts="goes on")
         self._trace("receiving", {"pieces": piece.number})

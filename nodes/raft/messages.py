@@ -114,12 +114,14 @@ class Snapshot(Record, frozen=True, tag="snapshot", gc=False):
     number: int = 0
 
 
-class InstallSnapshot(Message, frozen=True, tag="install_snapshot", gc=False):
+class InstallSnapshot(Message, frozen=True, tag="install_snapshot", gc=False, omit_defaults=True):
     """A piece of a snapshot, for a follower that lacks entries which the leader has deleted."""
 
     term: int
     piece: Snapshot
     last: bool
+    cut: bool = False
+    """whether the piece ends within an item, which the next piece continues"""
 
 
 class SnapshotArrived(Message, frozen=True, tag="install_snapshot_ok", gc=False):
@@ -131,6 +133,8 @@ class SnapshotArrived(Message, frozen=True, tag="install_snapshot_ok", gc=False)
     term: int
     index: int
     number: int
+    joins: bool = False
+    """whether the follower can join pieces that are ``cut``; earlier releases cannot"""
 
 
 class Heartbeat(Message, frozen=True, tag="heartbeat", gc=False, omit_defaults=True):

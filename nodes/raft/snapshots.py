@@ -3,6 +3,8 @@
 Chunks are ``Snapshot`` records numbered from 1. The first holds the scalar fields, the rest hold the tables. The
 same format is written to disk and sent to lagging followers, one chunk at a time, so the node keeps serving. Waiting
 for each chunk to become durable provides backpressure. A follower gets a fresh snapshot, not the one on disk.
+
+A chunk on disk holds whole items. One that is too large for a message is cut into several for the transfer.
 """
 
 from __future__ import annotations
@@ -10,6 +12,7 @@ from __future__ import annotations
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
 from nodes.kv import KeyValue
 from nodes.machine import Machine
@@ -22,12 +25,16 @@ from nodes.tables import Image, read
 _encode = msgspec.msgpack.Encoder().encode
 _decode_figures = msgspec.msgpack.Decoder(tuple[int | None, ...]).decode
 _decode_text = msgspec.json.Decoder(tuple[list[Any], dict[str, tuple[int, dict[str, Any]]]]).decode
+_NO_ITEMS = _encode([])
+
+CUT_BYTES_MAX = 8_000_000
+"""the largest size to which a chunk is cut. Twice as much fits into a frame, in either encoding"""
 
 
 class Outgoing:
     """A point-in-time snapshot that is encoded chunk by chunk while the state machine keeps running."""
 
-    __slots__ = ("_figures", "_image", "_members", "bytes", "index", "piece", "term")
+    __slots__ = ("_figures", "_image", "_members", "_rest", "bytes", "index", "piece", "term")
 
     def __init__(
         self, index: int, term: int, members: Configuration | None, machine: Machine, sessions: Sessions
@@ -37,6 +44,8 @@ class Outgoing:
         self._members = members
         self._figures = _encode((*machine.figures, sessions.now))
         self._image = Image((*machine.tables, sessions))
+        self._rest = memoryview(b"")
+        """what is left of a chunk that was cut"""
         self.piece: Snapshot | None = None
         """the piece that was made last; None before the first one"""
         self.bytes = 0
@@ -44,14 +53,21 @@ class Outgoing:
     @property
     def done(self) -> bool:
         """Whether the last chunk has been produced."""
-        return self.piece is not None and self._image.done
+        return self.piece is not None and self._image.done and not self._rest
 
-    def take(self, size: int) -> Snapshot:
-        """Encode the next snapshot chunk, of about ``size`` bytes."""
+    @property
+    def is_cut(self) -> bool:
+        """Whether the chunk that was made last ends within an item."""
+        return bool(self._rest)
+
+    def take(self, size: int, *, may_cut: bool = False) -> Snapshot:
+        """Encode the next chunk, of about ``size`` bytes. Unless ``may_cut``, a large item makes it any size."""
         if self.piece is None:
             self.piece = Snapshot(self.index, self.term, self._figures, self._members, 1)
         else:
-            state = self._image.take(size)
+            rest, most = self._rest or memoryview(self._image.take(size)), min(size, CUT_BYTES_MAX)
+            end = most if may_cut and len(rest) > 2 * most else len(rest)
+            state, self._rest = bytes(rest[:end]), rest[end:]
             self.piece = Snapshot(self.index, self.term, state, number=self.piece.number + 1)
         self.bytes += len(self.piece.state)
         return self.piece
@@ -66,7 +82,7 @@ class Incoming:
     The chunks are loaded into ``machine``, which must be empty. ``number`` identifies the last chunk loaded.
     """
 
-    __slots__ = ("bytes", "index", "machine", "members", "number", "sessions", "term")
+    __slots__ = ("_parts", "bytes", "index", "machine", "members", "number", "sessions", "term")
 
     def __init__(self, first: Snapshot, machine: Machine, session_ms: int) -> None:
         self.index, self.term, self.number, self.members = (
@@ -78,6 +94,7 @@ class Incoming:
         self.machine = machine
         self.sessions = Sessions(session_ms)
         self.bytes = len(first.state)
+        self._parts: list[bytes] = []
         if first.number:
             *figures, now = _decode_figures(first.state)
             machine.figures, self.sessions.now = tuple(figures), now or 0
@@ -88,14 +105,21 @@ class Incoming:
             for client, (msg_id, reply) in sessions.items():
                 self.sessions.note(client, msg_id, reply)
 
-    def take(self, piece: Snapshot) -> bool:
-        """Load a snapshot chunk. Return False if it is out of sequence or belongs to another snapshot."""
+    def take(self, piece: Snapshot, *, cut: bool = False) -> Snapshot | None:
+        """Load a chunk, and return the record to store. None if it is out of sequence or of another snapshot.
+
+        The record of a ``cut`` chunk is empty. Its bytes go into the record of the chunk that completes it.
+        """
         if (piece.index, piece.term, piece.number) != (self.index, self.term, self.number + 1):
-            return False
-        read(piece.state, (*self.machine.tables, self.sessions))
+            return None
         self.number += 1
         self.bytes += len(piece.state)
-        return True
+        self._parts.append(piece.state)
+        if cut:
+            return replace(piece, state=_NO_ITEMS)
+        state, self._parts = b"".join(self._parts), []
+        read(state, (*self.machine.tables, self.sessions))
+        return replace(piece, state=state)
 
 
 class Transfer:
@@ -114,18 +138,18 @@ class Transfer:
     def bytes(self) -> int:
         return self._outgoing.bytes
 
-    def advance(self, term: int, now_ns: int) -> InstallSnapshot:
+    def advance(self, term: int, now_ns: int, *, may_cut: bool = False) -> InstallSnapshot:
         """Return the message with the next chunk."""
-        piece = self._outgoing.take(self._size)
+        piece = self._outgoing.take(self._size, may_cut=may_cut)
         self.advanced_ns = self.sent_ns = now_ns
         self._number, self._repeated = piece.number, False
-        return InstallSnapshot(term, piece, self._outgoing.done)
+        return InstallSnapshot(term, piece, self._outgoing.done, self._outgoing.is_cut)
 
     def repeat(self, term: int, now_ns: int) -> InstallSnapshot:
         """Return the message with the chunk in flight again."""
         assert self._outgoing.piece is not None
         self.sent_ns, self._repeated = now_ns, True
-        return InstallSnapshot(term, self._outgoing.piece, self._outgoing.done)
+        return InstallSnapshot(term, self._outgoing.piece, self._outgoing.done, self._outgoing.is_cut)
 
     def has_arrived(self, m: SnapshotArrived) -> bool:
         """Return whether the follower has the chunk in flight, and waits for another."""
@@ -188,10 +212,10 @@ class Snapshots:
             self.saving.close()
         self.saving, self.incoming, self._leader_term = None, incoming, term
 
-    def add(self, piece: Snapshot, term: int) -> bool:
-        """Load a later chunk. Return False if it is out of sequence."""
-        held = self._from(term)
-        return held is not None and held.take(piece)
+    def add(self, m: InstallSnapshot) -> Snapshot | None:
+        """Load a later chunk, and return the record to store. None if the chunk is out of sequence."""
+        held = self._from(m.term)
+        return None if held is None else held.take(m.piece, cut=m.cut)
 
     def chunks_of(self, term: int, index: int) -> int:
         """Return how many chunks of the snapshot at ``index`` have arrived from the leader of ``term``."""
