@@ -84,7 +84,9 @@ class Member(Raft):
 
     def _apply(self, client: str, msg_id: int, body: dict[str, Any]) -> None:
         super()._apply(client, msg_id, body)
-        self.waiting.pop((client, msg_id), None)
+        waiting = self.waiting.pop((client, msg_id), None)
+        if waiting is not None and not waiting.in_log:  # an earlier leader had appended a copy
+            self._answer(client, msg_id, self.sessions.reply(client, msg_id), waiting.origin)
 
     def _commit_to(self, index: int) -> None:
         super()._commit_to(index)

@@ -65,3 +65,14 @@ def test_a_claim_that_is_sent_again_while_it_waits_is_answered_where_it_was_sent
     assert replies(conversation.do("settle"))[1:] == [
         "n2 => ann:1 claim_ok name=api token=2 until=1000 tries=1 what="
     ]
+
+
+def test_a_waiting_claim_is_answered_when_a_copy_from_an_earlier_leader_commits():
+    claim = "ann:1 claim name=lock holder=ann lease_ms=1000 wait_ms=5000"
+    conversation = cluster(f"request n0 {claim}", "deliver n0>n1", "stored n1", "kill n0", "drop *>*")
+    conversation.do("timer n1 election")
+    while conversation.members["n1"].core.role != "leader":
+        for command in ("stored n1", "stored n2", "deliver *>*"):
+            conversation.do(command)
+    conversation.do(f"request n1 {claim}")
+    assert replies(conversation.do("settle")) == ["n1 => ann:1 claim_ok name=lock token=1 until=1000 tries=1"]
