@@ -61,8 +61,7 @@ class AnswersClaimsAlone(Member):
                 continue
             reply = expected.apply(entry.body)
             if entry.body["type"] == "claim" and reply["type"] != "error":
-                origin = self.pending.pop((entry.client, entry.msg_id), "")
-                if origin != "":
+                for origin in self.pending.pop((entry.client, entry.msg_id), ()):
                     self._answer(entry.client, entry.msg_id, reply, origin)
 
 

@@ -21,10 +21,9 @@ class Waiting(msgspec.Struct):
     """A request that waits at the leader until it can be served, or until ``until_ns`` by the leader's clock."""
 
     body: dict[str, Any]
-    origin: str | None
+    origins: list[str | None]
+    """Where its copies came from. Each gets the response."""
     until_ns: int
-    in_log: bool = False
-    """Whether the request has already been appended to the Raft log."""
 
 
 class Member(Raft):
@@ -49,16 +48,18 @@ class Member(Raft):
 
     def _serve(self, client: str, msg_id: int, body: dict[str, Any], origin: str | None) -> None:
         wait_ms, request = body.get("wait_ms"), (client, msg_id)
-        if not wait_ms or body["type"] not in TYPES or self._is_duplicate(client, msg_id):
+        if (
+            not wait_ms
+            or body["type"] not in TYPES
+            or request in self.pending
+            or self._is_duplicate(*request)
+        ):
             super()._serve(client, msg_id, body, origin)
-        elif request in self.waiting:
-            self.waiting[request].origin = origin
-            if request in self.pending:
-                self.pending[request] = origin
-        else:
-            until_ns = self.now_ns + wait_ms * MS
-            self.waiting[request] = Waiting(body, origin, until_ns)
+        elif request not in self.waiting:
+            self.waiting[request] = Waiting(body, [origin], self.now_ns + wait_ms * MS)
             self._serve_waiting()
+        elif origin not in self.waiting[request].origins:
+            self.waiting[request].origins.append(origin)
 
     def _serve_waiting(self) -> None:
         """Serve, in arrival order, the long-polling requests that can now be answered or have timed out."""
@@ -67,15 +68,14 @@ class Member(Raft):
         ahead = self._uncommitted_claims()
         for (client, msg_id), waiting in list(self.waiting.items()):
             timed_out = self.now_ns >= waiting.until_ns
-            if waiting.in_log or not (timed_out or self.machine.can_serve(waiting.body, ahead)):
+            if not (timed_out or self.machine.can_serve(waiting.body, ahead)):
                 continue
             body = {**waiting.body, "wait_ms": 0} if timed_out else waiting.body
-            super()._serve(client, msg_id, body, waiting.origin)
-            waiting.in_log = (client, msg_id) in self.pending
-            if waiting.in_log:
+            del self.waiting[client, msg_id]
+            for origin in waiting.origins:
+                super()._serve(client, msg_id, body, origin)
+            if (client, msg_id) in self.pending:
                 ahead.append(body.get("name"))
-            else:  # reads and rejected requests have already been answered
-                del self.waiting[client, msg_id]
 
     def _uncommitted_claims(self) -> list[str | None]:
         """Return the lock or task name of each uncommitted claim in the log (None for "next ready task")."""
@@ -85,8 +85,9 @@ class Member(Raft):
     def _apply(self, client: str, msg_id: int, body: dict[str, Any]) -> None:
         super()._apply(client, msg_id, body)
         waiting = self.waiting.pop((client, msg_id), None)
-        if waiting is not None and not waiting.in_log:  # an earlier leader had appended a copy
-            self._answer(client, msg_id, self.sessions.reply(client, msg_id), waiting.origin)
+        if waiting is not None:  # an earlier leader had appended a copy
+            for origin in waiting.origins:
+                self._answer(client, msg_id, self.sessions.reply(client, msg_id), origin)
 
     def _commit_to(self, index: int) -> None:
         super()._commit_to(index)
@@ -103,8 +104,8 @@ class Member(Raft):
         self._fail_waiting()
 
     def _fail_waiting(self) -> None:
-        """Reject pending long-polling requests, except those already in the Raft log, which may still commit."""
+        """Reject the long-polling requests that have not reached the Raft log."""
         waiting, self.waiting = self.waiting, {}
         for (client, msg_id), request in waiting.items():
-            if not request.in_log:
-                self._decline(client, msg_id, f"{self.id} leads no more", request.origin)
+            for origin in request.origins:
+                self._decline(client, msg_id, f"{self.id} leads no more", origin)

@@ -115,8 +115,8 @@ class Raft:
         self.catch_up: CatchUp | None = None
         self.rounds = Rounds()
         self.reads = Reads()
-        self.pending: dict[tuple[str, int], str | None] = {}
-        """(client, msg_id) of a request that waits for its commit -> the member that forwarded it, if any"""
+        self.pending: dict[tuple[str, int], tuple[str | None, ...]] = {}
+        """(client, msg_id) of a request that waits for its commit -> the ``origin`` of each of its copies"""
         self.term_start = 0
         """the index of this leader's first entry"""
         self.ahead_ns = 0
@@ -610,8 +610,7 @@ class Raft:
     def _apply(self, client: str, msg_id: int, body: dict[str, Any]) -> None:
         if not self._is_duplicate(client, msg_id):
             self.sessions.note(client, msg_id, self.machine.apply(body))
-        if (client, msg_id) in self.pending:
-            origin = self.pending.pop((client, msg_id))
+        for origin in self.pending.pop((client, msg_id), ()):
             self._answer(client, msg_id, self.sessions.reply(client, msg_id), origin)
 
     # --- 3.6 safety -----------------------------------------------------------------------------------------
@@ -757,11 +756,11 @@ class Raft:
         if self._is_duplicate(client, msg_id):
             self._answer(client, msg_id, self.sessions.reply(client, msg_id), origin)
         elif last is not None and (last.client, last.msg_id) == (client, msg_id):
-            self.pending[client, msg_id] = origin
+            self._await_commit(client, msg_id, origin)
         elif why := self._not_now(at, members) or self._endangers_quorum(members, change):
             self._decline(client, msg_id, why, origin)
         else:
-            self.pending[client, msg_id] = origin
+            self.pending[client, msg_id] = (origin,)
             self._propose(self._first_step(members, change, body.get("address")))
 
     def _first_step(self, members: Configuration, change: Change, address: str | None) -> Configuration:
@@ -831,8 +830,7 @@ class Raft:
             return
         if not self._is_duplicate(change.client, change.msg_id):
             self.sessions.note(change.client, change.msg_id, change.reply)
-        if (change.client, change.msg_id) in self.pending:
-            origin = self.pending.pop((change.client, change.msg_id))
+        for origin in self.pending.pop((change.client, change.msg_id), ()):
             self._answer(change.client, change.msg_id, change.reply, origin)
 
     # --- 4.2 membership: availability -----------------------------------------------------------------------
@@ -1108,15 +1106,24 @@ class Raft:
         elif self._is_duplicate(client, msg_id):
             self._answer(client, msg_id, self.sessions.reply(client, msg_id), origin)
         elif (client, msg_id) in self.pending:
-            self.pending[client, msg_id] = origin
+            self._await_commit(client, msg_id, origin)
         elif self.hand_over.successor:
             self._decline(client, msg_id, f"{self.id} hands over to {self.successor}", origin)
         elif not self._has_capacity():
             why = f"too much waits for a majority to store what {self.id} has"
             self._decline(client, msg_id, why, origin)
         else:
-            self.pending[client, msg_id] = origin
+            self.pending[client, msg_id] = (origin,)
             self._append_own(client, msg_id, body)
+
+    def _await_commit(self, client: str, msg_id: int, origin: str | None) -> None:
+        """Let a copy of a request that is in the log wait for the response too.
+
+        The client need not be where the last copy came from: a follower that it has left keeps repeating its own.
+        """
+        origins = self.pending.get((client, msg_id), ())
+        if origin not in origins:
+            self.pending[client, msg_id] = (*origins, origin)
 
     def _has_capacity(self) -> bool:
         """Return whether the leader's uncommitted bytes are below ``waiting_bytes_max``."""
@@ -1164,8 +1171,9 @@ class Raft:
         Reads get a definite error. All others get an "outcome unknown" error, since they may take effect.
         """
         unknown = kernel.error(kernel.TIMEOUT, f"{self.leader} leads no more; the outcome is unknown")
-        for (client, msg_id), origin in self.pending.items():
-            self._answer(client, msg_id, unknown, origin)
+        for (client, msg_id), origins in self.pending.items():
+            for origin in origins:
+                self._answer(client, msg_id, unknown, origin)
         self.pending = {}
         undone = kernel.error(kernel.TEMPORARILY_UNAVAILABLE, f"{self.leader} leads no more")
         for read in self.reads.take_confirming() + self.reads.take_queued():

@@ -58,12 +58,12 @@ def test_a_lease_given_in_the_moment_of_a_snapshot_is_the_same_after_a_restart()
     assert member.core.machine.digest == before
 
 
-def test_a_claim_that_is_sent_again_while_it_waits_is_answered_where_it_was_sent_last():
+def test_a_claim_that_is_sent_again_while_it_waits_is_answered_wherever_it_was_sent():
     claim = "ann:1 claim holder=ann lease_ms=1000 wait_ms=5000"
     conversation = cluster(f"request n1 {claim}", "settle", f"request n2 {claim}", "settle")
     conversation.do("request n0 eve:1 add name=api")
     assert replies(conversation.do("settle"))[1:] == [
-        "n2 => ann:1 claim_ok name=api token=2 until=1000 tries=1 what="
+        f"{node} => ann:1 claim_ok name=api token=2 until=1000 tries=1 what=" for node in ("n1", "n2")
     ]
 
 

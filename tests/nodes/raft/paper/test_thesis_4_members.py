@@ -288,3 +288,12 @@ def test_4_2_a_replacement_keeps_the_old_member_while_the_quorum_needs_it():
     assert (cluster.answers("c1"), cluster.answers("c2")) == ([], ["write_ok"])
     cluster.run(200)
     assert cluster.answers("c1") == ["replace_member_ok"]
+
+
+def test_a_follower_that_repeats_a_request_does_not_take_the_response_from_the_client_that_moved_on():
+    cluster = Timed(3).boot()
+    cluster.script("request n1 c1:1 add_member member=n3", "settle", "request n0 c1:1 add_member member=n3")
+    cluster.run(500)
+    cluster.do("spare n3")
+    lines = cluster.script(*("timer n0 heartbeat", "settle") * 3)
+    assert {"n0 => c1:1 add_member_ok", "n1 => c1:1 add_member_ok"} <= set(lines)
