@@ -8,7 +8,7 @@ otherwise a plain lock. Leases expire according to the timestamps in the Raft lo
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from heapq import heapify, heappop, heappush
 from typing import Any
 from zlib import crc32
@@ -150,12 +150,26 @@ class Board(Machine):
         """
         if body["type"] == "since":
             return bool(body["revision"] < self._revision)
-        name = body.get("name")
+        name, unnamed, tasks = body.get("name"), ahead.count(None), self._tasks
+        taken = {other for other in ahead if other and other in tasks and tasks[other].state == "ready"}
         if name is None:
-            return self._counts["ready"] > len(ahead)
-        task = self._tasks.get(name)
-        free = name not in self._claims and name not in ahead and (task is None or None not in ahead)
-        return free and (task is None or task.state != "waiting")
+            return self._counts["ready"] > unnamed + len(taken)
+        task = tasks.get(name)
+        if task is None:
+            return name not in self._claims and name not in ahead
+        if task.state != "ready":
+            return task.state in ("done", "failed")
+        return name not in taken and self._has_older_ready(task, unnamed, taken)
+
+    def _has_older_ready(self, task: Task, count: int, taken: Container[str]) -> bool:
+        """Return whether ``count`` claims for the next ready task will all get tasks that were added before this."""
+        older: set[str] = set()
+        for added, name in self._ready:
+            if len(older) == count:
+                break
+            if added < task.added and self._tasks[name].state == "ready" and name not in taken:
+                older.add(name)
+        return len(older) == count
 
     # --- notes ----------------------------------------------------------------------------------------------
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from fleet.system import SYSTEM
 from tests.nodes.raft.interaction.driver import Conversation
 
@@ -76,3 +78,24 @@ def test_a_waiting_claim_is_answered_when_a_copy_from_an_earlier_leader_commits(
             conversation.do(command)
     conversation.do(f"request n1 {claim}")
     assert replies(conversation.do("settle")) == ["n1 => ann:1 claim_ok name=lock token=1 until=1000 tries=1"]
+
+
+@pytest.mark.parametrize(
+    ("ahead", "wanted", "waits"),
+    [
+        (["name=lock", "name=lock"], "", False),
+        (["name=old", "name=old"], "", False),
+        (["name=old", ""], "", True),
+        ([""], "name=new", False),
+        ([""], "name=old", True),
+        (["name=old", ""], "name=new", True),
+        (["name=lock"], "name=lock", True),
+    ],
+)
+def test_a_claim_waits_only_for_uncommitted_claims_that_can_take_what_it_wants(ahead, wanted, waits):
+    conversation = cluster("request n0 eve:1 add name=old", "request n0 eve:2 add name=new", "settle")
+    for number, name in enumerate(ahead):
+        conversation.do(f"request n0 bob{number}:1 claim holder=bob lease_ms=1000 {name}")
+    conversation.do(f"request n0 ann:1 claim holder=ann lease_ms=1000 wait_ms=5000 {wanted}")
+    assert bool(conversation.members["n0"].core.waiting) == waits
+    assert any("ann:1 claim_ok" in line for line in conversation.do("settle")) != waits
