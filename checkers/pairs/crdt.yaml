@@ -87,17 +87,17 @@
     - [1, invoke, read, x, null]
     - [1, ok, read, x, [1, 2], {node: n1}]
   twin: {3: [1, ok, write, x, {clock: {n0: 1, n1: 1}}]}
-- anomaly: vanished-update    # the final read is right, but n0 went back on the way; another node may lag
+- anomaly: vanished-update    # n1 may lag, but n0 must not go back, even if its final read is right
   options: {crdt: lww-register, monotonic_replicas: true}
   ops:
     - [0, invoke, write, x, 1]
     - [0, ok, write, x, 1, {node: n0}]
     - [1, invoke, read, x, null]
-    - [1, ok, read, x, null, {node: n0}]
+    - [1, ok, read, x, null, {node: n1}]
     - [nemesis, info, phase, null, {name: final}]
     - [1, invoke, read, x, null]
     - [1, ok, read, x, 1, {node: n0}]
-  twin: {3: [1, ok, read, x, null, {node: n1}]}
+  twin: {3: [1, ok, read, x, null, {node: n0}]}
 - anomaly: returned-value     # n0 had dropped the element; n1 may not have heard of that yet
   options: {crdt: or-set, monotonic_replicas: true}
   ops:
@@ -106,8 +106,8 @@
     - [0, invoke, remove, null, 1]
     - [0, ok, remove, null, 1, {node: n0}]
     - [1, invoke, read, null, null]
-    - [1, ok, read, null, [1], {node: n0}]
+    - [1, ok, read, null, [1], {node: n1}]
     - [nemesis, info, phase, null, {name: final}]
     - [1, invoke, read, null, null]
     - [1, ok, read, null, [], {node: n0}]
-  twin: {5: [1, ok, read, null, [1], {node: n1}]}
+  twin: {5: [1, ok, read, null, [1], {node: n0}]}
