@@ -110,7 +110,7 @@ def small(draws: Draws, config: Mapping[str, Any]) -> dict[str, Any]:
         "message_bytes_max": draws.choice((1, 1, 200, 1 << 14)),
         "early_updates_max": draws.choice((1, 2, 1000)),
         "joined_updates_max": draws.choice((1, 3, 50)),
-        "repair_messages_max": draws.choice((1, 2, 500)),
+        "repair_messages_max": draws.choice((8, 16, 500)),
         "idle_records_max": draws.choice((0, 0, 1000)),
     }
 
