@@ -352,3 +352,11 @@
     - ["n1", "synced", {"events": 6}]
     - ["n0", "commit", {"index": 1, "term": 1, "entry_term": 1}]
   twin_trace: {7: null}
+- anomaly: LeaderCampaigned   # n0 steps down before it stands again, or does not
+  ops: []
+  trace:
+    - ["n0", "started", {"term": 0, "vote": null, "last_index": 0, "last_term": 0, "incarnation": 1}]
+    - ["n0", "role", {"role": "leader", "term": 1}]
+    - ["n0", "role", {"role": "follower", "term": 1}]
+    - ["n0", "role", {"role": "candidate", "term": 2}]
+  twin_trace: {2: null}

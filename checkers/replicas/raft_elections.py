@@ -79,6 +79,15 @@ class ElectionRules(Stepwise):
         if n.owed:
             self._settle(n)
         term = data["term"]
+        if n.lead_term and data.get("role") == "candidate":
+            self._note(
+                "LeaderCampaigned",
+                [index],
+                f"{n.name}, the leader of term {n.lead_term}, became a candidate at {seconds(time)} without stepping "
+                "down: it campaigns against itself",
+                term=term,
+                node=n.name,
+            )
         if term != n.term:
             self._raise_term(n, term, index, time)
         if data.get("role") != "leader":

@@ -143,6 +143,7 @@ _MEANINGS: dict[str, str] = {
     "leftbehind": "a member did not catch up with the others",
     "olderincarnation": "a member was held for gone again, by news older than its return",
     "impossiblevalue": "a counter shows a value that no order of the updates gives",
+    "LeaderCampaigned": "a leader campaigned against itself",
     "invariant-violated": "an invariant of the protocol did not hold",
     "storm": "nodes answered one another without pause",
     "wrongecho": "a reply differs from what was sent",

@@ -10,6 +10,7 @@ from harness.hunting.space import SearchSpace, runnable
 from harness.planning.random_settings import varied
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import RunSpec
+from harness.planning.system_registry import described
 from nemeses import registry as nemeses
 from nemeses.draws import weighted
 from nemeses.family import LIFE, MESSAGES, MOTION
@@ -18,6 +19,11 @@ FAMILIES = ((1, 3), (2, 5), (3, 2), (9, 1))
 """pairs: the most families of faults that one run may mix, and the weight with which this number is drawn"""
 UNHEALED_PPM = 200_000
 """the share of the runs in which only a quorum is healed"""
+FLOOD_PPM = 40_000
+FLOOD, FLOOD_CLIENTS, FLOOD_NODES = 6_000, 120, 3
+"""the share of the simulated runs that are one burst of requests; its requests, clients and nodes"""
+SLOWER = (4, 8)
+"""how many times slower than the timeouts assume the network may be, if the protocol's timeouts grow"""
 ABSENCE = frozenset({LIFE, MOTION, MESSAGES})
 """the fault effects that make a node unavailable: crash, pause and partition"""
 
@@ -39,8 +45,47 @@ def drawn(space: SearchSpace, seed: int, stated: Container[str] = (), number: in
         nemesis=first or _nemesis(draws, lasting),
     )
     spec = varied(spec, stated)
+    system = described(spec) if spec.simulated and spec.recovery_s is not None else None
+    if system is not None and system.serves is None and draws.chance(FLOOD_PPM):
+        return _flooded(spec, stated)
+    if (
+        system is not None
+        and system.timeouts_grow
+        and "latency" not in space.base.options
+        and not draws.below(6)
+    ):
+        spec = _slowed(spec, draws.choice(SLOWER))
     unhealed = msgspec.structs.replace(spec, heal="quorum")
     return unhealed if not first and draws.chance(UNHEALED_PPM) and runnable(unhealed) else spec
+
+
+def _flooded(spec: RunSpec, stated: Container[str]) -> RunSpec:
+    """Return the run without faults, but with thousands of requests at once, which fill queues and buffers."""
+    assert spec.recovery_s is not None
+    return msgspec.structs.replace(
+        spec,
+        nemesis=[],
+        nodes=spec.nodes if "nodes" in stated else min(spec.nodes, FLOOD_NODES),
+        time_limit=spec.recovery_s / 2,
+        rate=min(1e6, round(2 * FLOOD / spec.recovery_s)),
+        concurrency=FLOOD_CLIENTS,
+        op_timeout=min(600.0, 3 * spec.recovery_s),
+    )
+
+
+def _slowed(spec: RunSpec, times: int) -> RunSpec:
+    """Return the run on a network that is ``times`` slower than the nodes' timeouts assume."""
+    assert spec.recovery_s is not None
+    latency = spec.options.get("latency", {})
+    slower = {name: latency[name] * times for name in ("mean_us", "min_us") if name in latency}
+    return msgspec.structs.replace(
+        spec,
+        recovery_s=min(3600.0, spec.recovery_s * times),
+        time_limit=spec.time_limit * times,
+        rate=spec.rate / times,
+        op_timeout=min(600.0, spec.op_timeout * times),
+        options={**spec.options, "latency": latency | slower},
+    )
 
 
 def _nemesis(draws: Stream, faults: dict[str, list[str]]) -> list[str]:

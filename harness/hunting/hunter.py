@@ -25,7 +25,6 @@ from harness.errors import HarnessError
 from harness.hunting import code_coverage, short_runs
 from harness.hunting.display import HuntProgress
 from harness.hunting.draw import drawn
-from harness.hunting.short_draw import short_run
 from harness.hunting.space import SearchSpace, tried
 from harness.planning.spec import RunSpec
 from harness.storage.store import Store
@@ -82,8 +81,8 @@ class Hunter(Conductor):
             self._short_max = SHORT_PER_LONG * bounds.runs
         self._short_begun = 0
         self.short = ShortRuns()
-        self._repeats: deque[int] = deque()
-        """seeds of the failed short runs that wait to be repeated with files"""
+        self._repeats: deque[RunSpec] = deque()
+        """the failed short runs that wait to be repeated with files"""
         self._kept: Counter[str] = Counter()
         self._arcs: code_coverage.Arcs = {}
         self._measured = 0
@@ -109,7 +108,7 @@ class Hunter(Conductor):
     def more(self) -> Planned | Batch | None:
         """Generate the next run or batch, or return None if the hunt has reached a limit."""
         if self._repeats:
-            return self._planned(SHORT, short_run(self._space, self._repeats.popleft(), self._stated))
+            return self._planned(SHORT, self._repeats.popleft())
         if (self._bounds.first and self._failed) or time.monotonic() > self._until:
             return None
         left = BATCH if self._short_max is None else min(BATCH, self._short_max - self._short_begun)
@@ -160,11 +159,11 @@ class Hunter(Conductor):
         self._measured += made.measured
         for name, arcs in made.arcs.items():
             self._arcs.setdefault(name, set()).update(arcs)
-        for seed, sign in made.failed:
+        for spec, sign in made.failed:
             self._failed = True
             self._kept[sign] += 1
             if self._kept[sign] <= (1 if self._bounds.first else KEPT):
-                self._repeats.append(seed)
+                self._repeats.append(spec)
         self._display.counted(self.short)
 
     def _write(self, state: Literal["running", "finished"]) -> Judgement:

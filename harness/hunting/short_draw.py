@@ -11,6 +11,7 @@ from typing import Any, get_args
 
 from msgspec.structs import replace
 
+from harness.hunting.draw import SLOWER
 from harness.hunting.space import SearchSpace
 from harness.planning.random_settings import tuned_config
 from harness.planning.random_streams import Stream, Streams
@@ -30,15 +31,13 @@ NODES_MIN, NODES_MAX = 3, 10
 TRIPS_US = (2_000, 10_000, 20_000)
 SYNCS_US = ((200, 1_500), (2_000, 10_000), (5_000, 30_000))
 """mean link latencies and ranges of sync times. They put most recovery times between 0.1 and 3 s"""
-SLOWER = (4, 8)
-"""how many times slower than the timeouts assume the network may be, if the protocol's timeouts grow"""
 LENGTHS = ((2, 5), (3, 4), (5, 1))
 """pairs: the length of the main phase in recovery times, and its weight"""
 OPERATIONS = ((24, 4), (36, 4), (80, 1))
 """pairs: the number of requests times the number of nodes, as a request costs more in a larger cluster; its weight"""
-LASTING = ((0, 1), (1, 5), (2, 5), (3, 3), (5, 1))
+LASTING = ((0, 1), (1, 8), (2, 6), (3, 2), (5, 1))
 """pairs: the number of faults that last a while, such as partitions and crashes, and its weight"""
-TRAPS = ((0, 2), (1, 2), (3, 3), (6, 2))
+TRAPS = ((0, 4), (1, 2), (3, 2))
 """the same for faults at single steps. Many wait for a step that never comes"""
 FAMILIES = {
     "byzantine": 8,
@@ -50,7 +49,7 @@ FAMILIES = {
     "resource": 1,
 }
 """weights of the families of lasting faults; any other has 2"""
-PERMANENT_PPM = 400_000
+PERMANENT_PPM = 300_000
 KEY_OPTIONS = ("keys", "key_count")
 """workload options that count keys"""
 
@@ -131,6 +130,12 @@ def _settings(draws: Stream, spec: RunSpec, system: System) -> tuple[dict[str, A
     return options, max(usual_s, spec.recovery_s or 0.0) * slower or 1.0, answer_s
 
 
+def span_ms(draws: Stream, recovery_ms: int) -> int:
+    """Draw a duration between a 32nd of the recovery time and twice that time, the longer ones more often."""
+    longest = 2 * recovery_ms >> weighted(draws, ((0, 3), (1, 4), (2, 2), (3, 1), (5, 1)))
+    return max(1, draws.between(longest // 2, longest))
+
+
 @cache
 def _message_types(messages: Any) -> tuple[str, ...]:
     """Return the tags of a protocol's messages."""
@@ -166,9 +171,7 @@ class _Schedule:
         return sorted(faults, key=lambda fault: fault.start_ms)
 
     def _span(self) -> int:
-        """Draw a duration between a 32nd of the recovery time and twice that time, the longer ones more often."""
-        longest = 2 * self._recovery_ms >> weighted(self._draws, ((0, 3), (1, 4), (2, 2), (3, 1), (5, 1)))
-        return max(1, self._draws.between(longest // 2, longest))
+        return span_ms(self._draws, self._recovery_ms)
 
     def _lasting(self) -> Iterator[Fault]:
         """Draw faults that last a while. Each begins with, during or just after the one before."""

@@ -1,4 +1,4 @@
-"""Executes a batch of short runs in memory, and returns their totals and the seeds of those that failed.
+"""Executes a batch of short runs in memory, and returns their totals and those that failed.
 
 A short run is an ordinary run of the simulator that writes no files. The hunt repeats a failed one with files.
 """
@@ -12,29 +12,33 @@ from contextlib import contextmanager, nullcontext, suppress
 
 import msgspec
 
+from checkers.faults import PHASE
 from checkers.result import Result
 from harness.campaigns.limits import Limits, SpentError, within
 from harness.campaigns.tried import Reason, ShortRuns, add_counts
 from harness.diagnosis.severity import signs
 from harness.hunting import code_coverage
+from harness.hunting.aiming import Aim, Moments
 from harness.hunting.draw import drawn
 from harness.hunting.short_draw import short_run
 from harness.hunting.space import SearchSpace
-from harness.planning.plan import make_plan
+from harness.planning.plan import Plan, make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording, bite_counts
 from nemeses import request
 
 LIMITS = Limits(real_s=60)
+DERIVED_PPM = 750_000
+"""how often the next run is derived from the one before"""
 BROKEN = ""
 """in place of an anomaly: the harness raised an error"""
 
 
 class Made(msgspec.Struct):
-    """The result of a batch. ``failed`` has pairs of a seed and its worst anomaly, as ``checker:type``."""
+    """The result of a batch. ``failed`` has pairs of a run and its worst anomaly, as ``checker:type``."""
 
     totals: ShortRuns
-    failed: list[tuple[int, str]] = []
+    failed: list[tuple[RunSpec, str]] = []
     arcs: code_coverage.Arcs = {}
     measured: int = 0
     """the number of runs that ``arcs`` comes from"""
@@ -43,7 +47,9 @@ class Made(msgspec.Struct):
 def batch(
     space: SearchSpace, stated: frozenset[str], seeds: range, *, first: bool = False, measure: bool = False
 ) -> Made:
-    """Execute the short runs of ``seeds``, or with ``first`` those up to the first failure.
+    """Execute as many short runs as there are ``seeds``, or with ``first`` those up to the first failure.
+
+    A run is either drawn from its seed, or derived from the one before (aiming.py), whose seed it then keeps.
 
     With ``measure``, code coverage is measured. One long run is then added to the sample, for the code that only a
     burst or a large state reaches.
@@ -51,13 +57,23 @@ def batch(
     made, began = Made(ShortRuns()), time.process_time()
     files = code_coverage.sources(space.base) if measure else {}
     with _seldom_collecting(), code_coverage.measuring(files, made.arcs) if files else nullcontext():
+        aim, derived = Aim(space), None
         for seed in seeds:
+            spec, moments = derived or short_run(space, seed, stated), Moments()
+            # A derived run's next fault comes after its last one, which has changed what happens from there on.
+            after_ms, derived = spec.faults[-1].start_ms if derived else 0, None
             try:
-                sign = _counted(short_run(space, seed, stated), made.totals)
+                planned = make_plan(spec)
+                planned.on_message = moments.sent
+                recording = Recording(planned, None)
+                sign = _counted(planned, recording, moments, made.totals)
+                if sign is None and planned.streams.stream("derive", str(seed)).chance(DERIVED_PPM):
+                    origin_ns = next((op.time for op in recording.history if op.f == PHASE), 0)
+                    derived = aim.next_run(planned, moments, origin_ns, after_ms)
             except Exception:  # noqa: BLE001  the error shows again, and is reported, when the run is repeated
                 sign = BROKEN
             if sign is not None:
-                made.failed.append((seed, sign))
+                made.failed.append((spec, sign))
                 if first:
                     break
         made.totals.cpu_s = time.process_time() - began
@@ -79,13 +95,12 @@ def _seldom_collecting() -> Iterator[None]:
         gc.set_threshold(*before)
 
 
-def _counted(spec: RunSpec, totals: ShortRuns) -> str | None:
+def _counted(planned: Plan, recording: Recording, moments: Moments, totals: ShortRuns) -> str | None:
     """Execute a short run and add it to ``totals``. Return its worst anomaly if it is invalid."""
-    planned = make_plan(spec)
-    recording = Recording(planned, None)
+    spec = planned.spec
     try:
         with within(LIMITS):
-            recording.make(None)
+            recording.make(None, moments.observe)
             results = recording.results()
     except SpentError as e:
         totals.count_unknown("limits", Reason(1, spec.seed, str(e)))

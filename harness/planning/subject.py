@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 import msgspec
@@ -35,6 +35,8 @@ class Subject(msgspec.Struct, kw_only=True):
     """how to run and call members of a foreign system; None for the project's own nodes and for a binary"""
     families: Mapping[str, Family] | None = None
     """the families of faults that the run's schedule may have, by name; None before faults are planned"""
+    on_message: Callable[[int, str, Any], None] | None = None
+    """in simulation, called with the time, the sender and each message between nodes"""
 
     @property
     def config(self) -> dict[str, Any]:

@@ -28,6 +28,7 @@ from checkers.words import seconds
 from harness.diagnosis import leader_changes
 from harness.diagnosis.run_summary import convergence
 from harness.errors import OwnCodeError
+from harness.planning.environment import Observer
 from harness.planning.plan import Plan, check_spec, make_plan  # noqa: F401 (programs import check_spec from here)
 from harness.planning.spec import MS, SECOND, RunSpec
 from harness.running import phases
@@ -127,15 +128,15 @@ class Recording:
         self._cut_short = ""
         """why the run ended early; empty if it did not"""
 
-    def make(self, on_progress: phases.OnProgress | None) -> None:
-        """Execute the run and record its history and trace.
+    def make(self, on_progress: phases.OnProgress | None, *others: Observer) -> None:
+        """Execute the run and record its history and trace. ``others`` see every trace event, too.
 
         An error in user code ends the run early, and is re-raised only if no operation has succeeded yet. Raises
         HarnessError if the recorded history fails a self-check.
         """
         planned, recorder = self._planned, self._recorder
         ledger, triggers = Ledger(self._guard), Triggers(planned.roles)
-        observers = [self._tally.observe, self._elections.observe, self._monitors.observe]
+        observers = [self._tally.observe, self._elections.observe, self._monitors.observe, *others]
         main = partial(phases.take, planned, ledger, self._guard, triggers, on_progress)
         folder = self._folder
         trace = BytesIO() if folder is None else (folder / "trace.jsonl").open("wb")

@@ -94,6 +94,7 @@ class SimCluster:
         streams: Streams,
         trace: BinaryIO | None = None,
         observers: Sequence[Observer] = (),
+        on_message: Callable[[int, str, Any], None] | None = None,
     ) -> None:
         self.nodes = spec.node_names()
         self.capabilities = CAPABILITIES | ({MEMBERSHIP} if system.membership is not None else frozenset())
@@ -146,7 +147,13 @@ class SimCluster:
                 self.world,
                 name,
                 Program(
-                    partial(build, name), system.records, system.log(spec.bug), system.lies, book, stepped
+                    partial(build, name),
+                    system.records,
+                    system.log(spec.bug),
+                    system.lies,
+                    book,
+                    stepped,
+                    on_message,
                 ),
                 OutgoingLinks(partial(link, name)),
                 self._in_force,

@@ -36,7 +36,9 @@ def drive(
     """Run ``main`` in a simulated cluster (``Drive``). Observers see events as they happen."""
     del folder
     assert subject.system is not None
-    cluster = SimCluster(subject.spec, subject.system, subject.streams, trace, [*observers, early])
+    cluster = SimCluster(
+        subject.spec, subject.system, subject.streams, trace, [*observers, early], subject.on_message
+    )
 
     async def whole() -> None:
         await main(cluster)

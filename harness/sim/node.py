@@ -21,7 +21,7 @@ from harness.sim.processor import Processor
 from harness.sim.skew import SimClock
 from harness.sim.storage import DiskLatency, MakeWal, Storage
 from harness.sim.timers import Timers
-from harness.sim.traps import Crash, Traps, tag
+from harness.sim.traps import Crash, Traps, tag_of
 from harness.sim.world import World
 from nemeses.disk import LOST
 from nemeses.port import Damage, DiskTrouble, NodeState
@@ -56,6 +56,8 @@ class Program(NamedTuple):
     """
     stepped: Callable[[str], None] | None = None
     """called with the name of the node after each step of its core"""
+    on_message: Callable[[int, str, Any], None] | None = None
+    """called with the time, the name of the node and each message that it sends"""
 
 
 class SimNode:
@@ -418,10 +420,12 @@ class SimNode:
             return  # no node has that name: a client may have asked to add an unknown member
         self.sent_bytes += len(_encode(message))
         self.sent += 1
+        if self._program.on_message is not None:
+            self._program.on_message(self._world.time, self.name, message)
         if not (traps.on_message and traps.intercept(link, message)):
             link.send(message)
         if traps.after_send:
-            traps.sent(self.name, tag(message), effect.to)
+            traps.sent(self.name, tag_of(type(message)), effect.to)
 
     def _learned(self, peer: str) -> bool:
         """Return whether the core knows the address of a peer that is not in the node's address book."""

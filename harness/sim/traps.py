@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from functools import cache
 from typing import Any
 
 from harness.sim.network import SimLink
@@ -31,10 +32,11 @@ class Armed:
         """the node that this trap has crashed and not yet restarted"""
 
 
-def tag(message: Any) -> str:
-    """Return the name of a message's type, as it is on the wire."""
-    config = getattr(message, "__struct_config__", None)
-    return str(config.tag) if config is not None and config.tag is not None else type(message).__name__
+@cache
+def tag_of(kind: type) -> str:
+    """Return the name of a type of messages, as it is on the wire."""
+    config = getattr(kind, "__struct_config__", None)
+    return str(config.tag) if config is not None and config.tag is not None else kind.__name__
 
 
 class Traps:
@@ -67,7 +69,7 @@ class Traps:
 
     def intercept(self, link: SimLink, message: Any) -> bool:
         """Drop, delay or duplicate a message if a trap waits for it. Return whether the link must not send it."""
-        kind = tag(message)
+        kind = tag_of(type(message))
         for armed in self._sprung(self.on_message, link.src, "message", kind, f"{kind} to {link.dst}"):
             shape = armed.trap.shape
             link.misdeliver(

@@ -1,0 +1,201 @@
+"""Derives a short run from the previous one by adding a fault at a moment that occurred in it.
+
+The simulation is deterministic, so the new run repeats the old one up to that moment, and the fault is sure to meet
+it. A moment is a message or a trace event. Each kind is chosen about equally often, however rarely it occurs. Several
+such steps in a row reach states that need several coincidences, which independent random faults seldom produce.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import Any, NamedTuple
+
+from msgspec.structs import replace
+
+from harness.hunting.short_draw import span_ms
+from harness.hunting.space import SearchSpace
+from harness.planning.plan import Plan
+from harness.planning.random_streams import Stream
+from harness.planning.spec import MS, RunSpec
+from harness.planning.subject import MEMBERSHIP
+from harness.sim.traps import tag_of
+from nemeses import registry as nemeses
+from nemeses import request, step
+from nemeses.draws import weighted
+from nemeses.family import Slot
+from nemeses.fault import Fault
+
+ROUTINE = frozenset({"synced", "killed", "power_lost", "paused", "clock"})
+"""kinds of trace events that are no moments: they come with others, or say that the node cannot act"""
+RECOVERIES_MAX = 7
+"""how many recovery times the main phase may grow to"""
+ACTIONS = (
+    ("message", 8),
+    ("crash", 4),
+    ("isolate", 4),
+    ("vanish", 3),
+    ("stay down", 3),
+    ("write", 3),
+    ("stall", 2),
+    ("pause", 1),
+    ("operator", 3),
+)
+"""what is done at a moment, with weights. To *vanish* is to crash and lose the messages that are still in flight"""
+
+
+class Moment(NamedTuple):
+    time_ns: int
+    node: str
+
+
+class Moments:
+    """The moments of one run by kind: ``(False, kind of trace event)`` or ``(True, type of message)``."""
+
+    def __init__(self) -> None:
+        self.kinds: dict[tuple[bool, Any], list[Moment]] = {}
+
+    def observe(self, _index: int, time: int, node: str, kind: str, data: dict[str, Any]) -> None:
+        if kind not in ROUTINE:
+            name = f"{kind} {data.get(kind)}" if kind == "role" else kind
+            self.kinds.setdefault((False, name), []).append(Moment(time, node))
+
+    def sent(self, time: int, node: str, message: Any) -> None:
+        self.kinds.setdefault((True, type(message)), []).append(Moment(time, node))
+
+
+class Aim:
+    """Chooses moments and faults for a batch of runs. It prefers the kinds of moments that it has used least."""
+
+    def __init__(self, space: SearchSpace) -> None:
+        self._space = space
+        self._used: Counter[tuple[bool, Any]] = Counter()
+
+    def next_run(self, planned: Plan, moments: Moments, origin_ns: int, after_ms: int) -> RunSpec | None:
+        """Return the run ``planned`` with more faults, which start at one of its moments from ``after_ms`` on.
+
+        ``origin_ns`` is when its main phase began. Returns None if no moment is left.
+        """
+        spec = planned.spec
+        draws, recovery_ms = planned.streams.stream("aim", str(len(spec.faults))), spec.short_ns // MS
+        first, last = origin_ns + after_ms * MS, origin_ns + RECOVERIES_MAX * spec.short_ns
+        late = {
+            kind: found
+            for kind, all_ in moments.kinds.items()
+            if (found := [moment for moment in all_ if first <= moment.time_ns < last])
+        }
+        if not late:
+            return None
+        kind = weighted(draws, [(kind, 720 // (1 + self._used[kind]) ** 2 + 1) for kind in late])
+        self._used[kind] += 1
+        moment = draws.choice(late[kind])
+        at = _At(planned, draws, (moment.time_ns - origin_ns) // MS, moment.node)
+        message = tag_of(kind[1]) if kind[0] else ""
+        choices = (self._faults(at, weighted(draws, ACTIONS), message) for _ in ACTIONS)
+        faults = next((faults for faults in choices if faults and self._supported(faults)), None)
+        if faults is None:
+            return None
+        limit_ms = max(round(spec.time_limit * 1000), at.ms + recovery_ms // 2)
+        return replace(spec, faults=[*spec.faults, *faults], time_limit=limit_ms / 1000)
+
+    def _supported(self, faults: list[Fault]) -> bool:
+        return all(fault.family in self._space.faults for fault in faults)
+
+    def _faults(self, at: _At, action: str, message: str) -> list[Fault]:
+        """Return the faults of an action; none if it does not fit this moment or this system."""
+        draws, planned = at.draws, at.planned
+        how = draws.choice((step.KILL, step.POWER_LOSS))
+        match action:
+            case "message" if message:
+                shape = draws.choice(
+                    (step.DROP, step.DELAY, step.DUPLICATE, step.DUPLICATE, step.CRASH_ON_SEND)
+                )
+                return [at.trap(shape, message=message, nth=1 + (draws.below(4) == 0))]
+            case "crash":
+                return [at.lasting(how, at.whom(), shorter=4)]
+            case "isolate" if len(at.nodes) > 1:
+                return [at.lasting("partition", (at.node,) if draws.below(3) else (draws.choice(at.nodes),))]
+            case "vanish" if len(at.nodes) > 1:
+                crash = at.lasting(how, (at.node,), shorter=4)
+                return [
+                    replace(crash, family="partition", stop_ms=crash.stop_ms + at.recovery_ms // 8),
+                    crash,
+                ]
+            case "stay down" if at.may_stay_down():
+                return [replace(at.lasting("kill", (draws.choice((at.node, *at.nodes)),)), permanent=True)]
+            case "write":
+                return [at.trap(step.CRASH_ON_WRITE, during=step.ANY)]
+            case "stall":
+                return [at.trap(step.STALL, nth=1, target=at.whom())]
+            case "pause":
+                return [at.lasting("pause", (at.node,))]
+            case "operator":
+                names = [f"{request.FAMILY.name}:{request.HAND_OVER}", f"{step.FAMILY.name}:{step.SHUTDOWN}"]
+                names = [name for name in names if name in self._space.faults.get(name.partition(":")[0], ())]
+                # Adding spares would change the run from its start.
+                changes = self._space.faults.get(MEMBERSHIP, []) if planned.spec.spares else []
+                return (
+                    at.drawn(draws.choice(changes if changes and draws.below(4) else names)) if names else []
+                )
+        return []
+
+
+class _At:
+    """A builder of faults that start at one moment of ``node``, in the millisecond ``ms`` of the main phase."""
+
+    def __init__(self, planned: Plan, draws: Stream, ms: int, node: str) -> None:
+        self.planned = planned
+        self.draws = draws
+        self.ms = ms
+        self.node = node
+        self.nodes = planned.spec.node_names()
+        self.recovery_ms = max(1, planned.spec.short_ns // MS)
+
+    def _span(self, shorter: int = 1) -> int:
+        return max(1, span_ms(self.draws, self.recovery_ms) >> self.draws.below(shorter))
+
+    def whom(self) -> tuple[str, ...]:
+        """Choose the targets: usually the node of the moment, else another one, all others or all."""
+        others = tuple(node for node in self.nodes if node != self.node) or self.nodes
+        return weighted(
+            self.draws, (((self.node,), 5), ((self.draws.choice(others),), 1), (others, 1), (self.nodes, 1))
+        )
+
+    def may_stay_down(self) -> bool:
+        spec = self.planned.spec
+        liars = {node for f in spec.faults if nemeses.get(f.family).liars for node in f.target}
+        gone = sum(fault.permanent for fault in spec.faults) + len(liars)
+        return gone < min(self.planned.may_fail(spec.nodes), spec.nodes - 2)
+
+    def lasting(self, family: str, target: tuple[str, ...], shorter: int = 1) -> Fault:
+        """Return a fault that starts just after the moment."""
+        start = self.ms + 1
+        return Fault(
+            start_ms=start,
+            stop_ms=start + self._span(shorter),
+            family=family,
+            shape="explicit",
+            target=target,
+        )
+
+    def trap(self, name: str, target: tuple[str, ...] = (), **given: int | str) -> Fault:
+        """Return a fault at a single step, which is armed just before the moment."""
+        shape = step.FAMILY.shape(name)
+        assert shape is not None
+        span = self._span(4)
+        given = {"delay_ms": span, "down_ms": span, **given}
+        return Fault(
+            start_ms=self.ms,
+            stop_ms=self.ms + span + self.recovery_ms // 4 + 1,
+            family=step.FAMILY.name,
+            shape=name,
+            target=target or (self.node,),
+            parameters={name: given.get(name, drawn) for name, drawn in shape.draw(self.draws).items()},
+        )
+
+    def drawn(self, name: str) -> list[Fault]:
+        """Return a fault of the variant ``name`` with random targets and parameters."""
+        family, shape = nemeses.parse(name)
+        assert shape is not None
+        return shape.bout(
+            family.name, shape, Slot(self.ms, self._span(), self.nodes, self.draws, self.recovery_ms)
+        )
