@@ -21,7 +21,7 @@ from workloads.generators import Context, Emission, Gen
 POLLS = 4
 """how often in a recovery time the end is considered, and a write is sent"""
 OVERDUE = 3
-"""for how many recovery times requests go on after the allowance has passed"""
+"""for how many recovery times requests go on after the longest allowance has passed"""
 
 
 class Simulated(Cluster, Protocol):
@@ -56,7 +56,7 @@ class EarlyEnd:
         """
         self.threads = interpreter.threads_of(nodes)
         goal: dict[str, int] | None = None
-        allowed = allowance_ns // recovery_ns + 1
+        allowed = CONTESTED * allowance_ns // recovery_ns + 1
         for poll in range(POLLS * (OVERDUE + CONTESTED * allowed) if nodes else 0):
             if goal is not None and poll >= POLLS * (OVERDUE + allowed):
                 break  # only elections get the longer allowance
