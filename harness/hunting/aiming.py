@@ -76,7 +76,7 @@ class Aim:
         ``origin_ns`` is when its main phase began. Returns None if no moment is left.
         """
         spec = planned.spec
-        draws, recovery_ms = planned.streams.stream("aim", str(len(spec.faults))), spec.short_ns // MS
+        draws, recovery_ms = planned.streams.stream("aim", str(self._used.total())), spec.short_ns // MS
         first, last = origin_ns + after_ms * MS, origin_ns + RECOVERIES_MAX * spec.short_ns
         late = {
             kind: found
@@ -94,8 +94,10 @@ class Aim:
         faults = next((faults for faults in choices if faults and self._supported(faults)), None)
         if faults is None:
             return None
-        limit_ms = max(round(spec.time_limit * 1000), at.ms + recovery_ms // 2)
-        return replace(spec, faults=[*spec.faults, *faults], time_limit=limit_ms / 1000)
+        # What was planned for later was drawn without regard to this moment, so the run ends soon after it.
+        limit_ms = at.ms + 1 + recovery_ms * draws.choice((1, 2, 2, 4)) // 4
+        kept = [_ended_by(fault, limit_ms) for fault in spec.faults if fault.start_ms < limit_ms]
+        return replace(spec, faults=[*kept, *faults], time_limit=limit_ms / 1000)
 
     def _supported(self, faults: list[Fault]) -> bool:
         return all(fault.family in self._space.faults for fault in faults)
@@ -137,6 +139,12 @@ class Aim:
                     at.drawn(draws.choice(changes if changes and draws.below(4) else names)) if names else []
                 )
         return []
+
+
+def _ended_by(fault: Fault, limit_ms: int) -> Fault:
+    """Return a fault that ends by the time limit. One that times requests lasts just as long as the main phase."""
+    whole = fault.family == request.FAMILY.name and not fault.start_ms
+    return replace(fault, stop_ms=limit_ms if whole else min(fault.stop_ms, limit_ms))
 
 
 class _At:

@@ -121,6 +121,7 @@ class Monitors:
     def __init__(self, planned: Plan, options: dict[str, Any]) -> None:
         found = [checkers.online(name, options) for name in watchers(planned.system)]
         self.all = [monitor for monitor in found if isinstance(monitor, Stepwise)]
+        self._reading = [monitor for monitor in self.all if monitor.is_traced()]
         self._witnesses = Witnesses()
 
     def observe(self, index: int, time: int, node: str, kind: str, data: dict[str, Any]) -> None:
@@ -129,7 +130,7 @@ class Monitors:
             return
         event = TraceEvent(index, time, node, kind, data)
         try:
-            for monitor in self.all:
+            for monitor in self._reading:
                 monitor.observe_trace(event)
         except Exception as e:
             what = f"checker {monitor.name}: cannot read the {kind!r} event of {node}"

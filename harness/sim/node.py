@@ -360,8 +360,14 @@ class SimNode:
     def _handle(self, event: kernel.Event) -> None:
         if type(event) is Stored:
             event = Stored(self._release(event.token))
-        if self._core is not None and self._within_budget(event):
-            self._step(self._core.handle, event)
+        core, budget = self._core, self._budget
+        if core is None:
+            return
+        if budget.left > 0:  # the usual case of ``_within_budget``, without a call
+            budget.left -= 1
+        elif not self._within_budget(event):
+            return
+        self._step(core.handle, event)
 
     def _step(self, call: Callable[..., list[Any]], *event: kernel.Event) -> None:
         """Call the core with the present time, and perform its effects."""
