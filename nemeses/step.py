@@ -50,12 +50,14 @@ class Trap(msgspec.Struct, frozen=True):
     until_ns: int
 
 
-class Strike(msgspec.Struct, frozen=True):
+class Strike(msgspec.Struct, omit_defaults=True):
     """A step at which a trap struck. ``step`` describes it, such as ``append to n1``."""
 
     time_ns: int
     node: str
     step: str
+    successor: str = ""
+    """for a leadership transfer that was acknowledged, the node that the reply named"""
 
 
 class StepPort(FaultPort, Protocol):

@@ -243,7 +243,9 @@ class System(msgspec.Struct, frozen=True):
     drift_ppm: Callable[[Mapping[str, Any]], int] | None = None
     """``(config)``: the greatest clock drift that the protocol tolerates; None: any"""
     hand_over: str = ""
-    """the type of the request that asks a leader to transfer leadership; empty: there is none"""
+    """the type of the request that asks a leader to transfer leadership; empty: there is none. Its reply may name the
+    successor in ``to``
+    """
     invariants: tuple[Invariant, ...] = ()
     """functions of the nodes' state, which the simulator checks after every step"""
 

@@ -10,6 +10,7 @@ A leader that was replaced does not know it at first. Clients must not notice th
 | isolated-candidate | a member stood for election again though it was cut off from every majority all the time |
 | clinging-leader | a leader did not step down within ``patience_s`` of its successor's first commit |
 | disturbed-leader | a member stood for election again and again while the leader went on committing |
+| dead-successor | a leader acknowledged a leadership transfer to a node that had long been down |
 
 A leader must confirm its majority before answering, so any answer from a stale leader is a violation. The same goes
 for a hasty leader, which does not yet know what was committed before its term.
@@ -102,6 +103,7 @@ class Leadership(Stepwise):
         "isolated-candidate",
         "clinging-leader",
         "disturbed-leader",
+        "dead-successor",
     )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
@@ -122,6 +124,8 @@ class Leadership(Stepwise):
         """node -> (time, trace index, term) of each election that it started"""
         self._began: dict[str, int] = {}
         """when each node was first started"""
+        self._lives: dict[str, list[tuple[int, bool]]] = {}
+        """node -> the times at which it started (True) or stopped"""
         self._voters: dict[str, list[tuple[int, frozenset[str]]]] = {}
         """node -> its lists of voters, each with the time from which the node used it"""
         self._liars: set[str] = set()
@@ -156,6 +160,7 @@ class Leadership(Stepwise):
         elif event.kind in ENDS:
             self._step_down(event)
             self._began.setdefault(event.node, event.time)
+            self._lives.setdefault(event.node, []).append((event.time, event.kind == "started"))
         elif event.kind == LYING:
             self._liars.add(event.node)
 
@@ -210,6 +215,7 @@ class Leadership(Stepwise):
         found += [anomaly for reign in self._reigns if (anomaly := self._hasty_leader(reign)) is not None]
         found += [anomaly for reign in self._reigns if (anomaly := self._isolated_leader(reign)) is not None]
         found += self._isolated_candidates()
+        found += self._dead_successors()
         found += [
             anomaly
             for row in self._candidacies
@@ -297,6 +303,30 @@ class Leadership(Stepwise):
             data = {"node": reign.node, "term": reign.term, "fault": fault.number}
             return Anomaly("isolated-leader", list(answer.ops), [reign.event], text, data)
         return None
+
+    def _dead_successors(self) -> Iterator[Anomaly]:
+        """Find transfers to a node that had been down for a quarter of the patience, which is one recovery time."""
+        faults = self._nemesis.faults()
+        for fault in faults:
+            for strike in fault.evidence.get("strikes") or ():
+                successor, time = strike.get("successor"), strike.get("time_ns", 0)
+                since, up = max(
+                    (e for e in self._lives.get(successor, ()) if e[0] <= time), default=(0, False)
+                )
+                first = time - self._patience // 4
+                if not successor or up or since > first or fault.stop is None:
+                    continue
+                if not any(
+                    not UNTIMELY.isdisjoint(f.takes) and f.since <= time and span(f, time)[1] >= since
+                    for f in faults
+                ):
+                    yield Anomaly(
+                        "dead-successor",
+                        [fault.stop.index],
+                        explanation=f"{strike.get('node')} acknowledged a leadership transfer to {successor} at "
+                        f"{seconds(time)}, which had been down since {seconds(since)}",
+                        data={"node": strike.get("node"), "successor": successor},
+                    )
 
     def _isolated_candidates(self) -> Iterator[Anomaly]:
         """Yield an anomaly for each node that started two elections while partitioned from every majority.

@@ -63,3 +63,12 @@
     - [n0, commit, {index: 4, term: 1, entry_term: 1}, {time_ms: 1800}]
     - [n2, role, {role: follower, term: 5}, {time_ms: 1900}]
   twin_trace: {8: [n2, role, {role: candidate, term: 5}, {time_ms: 1900}]}
+- anomaly: dead-successor     # n1 went down just before the transfer, or long before
+  ops:
+    - [nemesis, info, request, null, {fault: 0, phase: start, targets: [n0], takes: []}, {time_ms: 5000}]
+    - [nemesis, info, request, null, {fault: 0, phase: stop, evidence: {bit: true, strikes: [{time_ns: 5000000000, node: n0, successor: n1}]}}, {time_ms: 5100}]
+  trace:
+    - [n1, started, {}, {time_ms: 0}]
+    - [n0, role, {role: leader, term: 1}, {time_ms: 100}]
+    - [n1, killed, {}, {time_ms: 4900}]
+  twin_trace: {2: [n1, killed, {}, {time_ms: 1000}]}

@@ -144,6 +144,7 @@ _MEANINGS: dict[str, str] = {
     "olderincarnation": "a member was held for gone again, by news older than its return",
     "impossiblevalue": "a counter shows a value that no order of the updates gives",
     "LeaderCampaigned": "a leader campaigned against itself",
+    "dead-successor": "leadership was transferred to a node that was down",
     "invariant-violated": "an invariant of the protocol did not hold",
     "storm": "nodes answered one another without pause",
     "wrongecho": "a reply differs from what was sent",

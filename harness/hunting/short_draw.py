@@ -45,10 +45,11 @@ FAMILIES = {
     "kill": 3,
     "power-loss": 3,
     "link": 3,
-    "membership": 3,
     "resource": 1,
 }
 """weights of the families of lasting faults; any other has 2"""
+CHANGING_PPM = 330_000
+"""the share of the runs in which members change, if they can"""
 PERMANENT_PPM = 300_000
 KEY_OPTIONS = ("keys", "key_count")
 """workload options that count keys"""
@@ -59,12 +60,15 @@ def short_run(space: SearchSpace, seed: int, stated: Container[str] = ()) -> Run
     draws, base = Streams(seed).stream("short"), space.base
     system = described(base)
     assert system is not None
-    nodes = base.nodes if "nodes" in stated else _size(draws, system)
+    changing = MEMBERSHIP in space.faults and draws.chance(CHANGING_PPM)
+    nodes = base.nodes if "nodes" in stated else _size(draws, system, changing=changing)
     spec = replace(base, seed=seed, nodes=nodes, workload=_workload(draws, space))
     options, recovery_s, answer_s = _settings(draws, spec, system)
     recovery_ms = max(1, round(recovery_s * 1000))
     limit_ms = recovery_ms * weighted(draws, LENGTHS)
-    faults = _Schedule(draws, space, system, options["config"], nodes, recovery_ms, limit_ms).drawn()
+    faults = _Schedule(draws, space, system, options["config"], nodes, recovery_ms, limit_ms).drawn(
+        changing=changing
+    )
     return replace(
         spec,
         faults=faults,
@@ -79,12 +83,11 @@ def short_run(space: SearchSpace, seed: int, stated: Container[str] = ()) -> Run
     )
 
 
-def _size(draws: Stream, system: System) -> int:
+def _size(draws: Stream, system: System, *, changing: bool) -> int:
     """Choose a cluster size: usually the smallest that tolerates a fault."""
     fewest = next((n for n in range(NODES_MIN, NODES_MAX) if system.may_fail(n)), NODES_MIN)
-    # A cluster whose members can change passes through smaller sizes, too.
-    smaller = ((1, 1), (2, 1)) if system.membership is not None else ()
-    sizes: list[tuple[int, int]] = [(fewest, 20), (fewest + 1, 1), (fewest + 2, 1), *smaller]
+    # A cluster whose members change also passes through the smallest sizes, where each member matters most.
+    sizes = [(fewest, 2), (1, 1), (2, 1)] if changing else [(fewest, 20), (fewest + 1, 1), (fewest + 2, 1)]
     return weighted(draws, sizes)
 
 
@@ -165,13 +168,20 @@ class _Schedule:
         self._shapes = _shapes(tuple(name for names in space.faults.values() for name in names), nodes)
         self._liars = tuple(sorted(draws.shuffle(self._nodes)[: system.may_lie(nodes)]))
 
-    def drawn(self) -> list[Fault]:
-        faults = [*self._lasting(), *self._traps(), *self._requests()]
+    def drawn(self, *, changing: bool) -> list[Fault]:
+        faults = [*(self._change() if changing else ()), *self._lasting(), *self._traps(), *self._requests()]
         faults += self._permanent(lying=any(nemeses.get(fault.family).liars for fault in faults))
         return sorted(faults, key=lambda fault: fault.start_ms)
 
     def _span(self) -> int:
         return span_ms(self._draws, self._recovery_ms)
+
+    def _change(self) -> list[Fault]:
+        """Draw a change of the members, once there can be a leader. It is undone soon, which is a second change."""
+        draws = self._draws
+        start = draws.between(self._recovery_ms // 2, self._recovery_ms)
+        shape = weighted(draws, self._shapes[MEMBERSHIP])
+        return shape.bout(MEMBERSHIP, shape, Slot(start, self._span() // 4 + 1, self._nodes, draws))
 
     def _lasting(self) -> Iterator[Fault]:
         """Draw faults that last a while. Each begins with, during or just after the one before."""
@@ -179,7 +189,7 @@ class _Schedule:
         names = [
             name
             for name in self._shapes
-            if name not in nemeses.SIMULATED and (self._liars or not nemeses.get(name).liars)
+            if name not in (*nemeses.SIMULATED, MEMBERSHIP) and (self._liars or not nemeses.get(name).liars)
         ]
         weights = [(name, FAMILIES.get(name, 2)) for name in names]
         start = draws.below(self._limit_ms // 2)

@@ -21,7 +21,7 @@ from harness.sim.invariants import Invariants
 from harness.sim.network import ActiveFaults, Latency, SimLink
 from harness.sim.node import Program, SimNode
 from harness.sim.pace import Pace, limit
-from harness.sim.prompts import Asked, Prompts
+from harness.sim.prompts import OPERATOR, Asked, Prompts
 from harness.sim.storage import DiskLatency
 from harness.sim.tasks import EXPIRED, SimMailbox, Task, Tasks, Wake, wait
 from harness.sim.traps import Armed, Traps
@@ -266,6 +266,8 @@ class SimCluster:
         waiting = self._waiting.get((client, msg_id))
         if waiting is not None:
             waiting(body, node)
+        elif client == OPERATOR:
+            self._prompts.replied(msg_id, body)
 
     # --- FaultPort interface ------------------------------------------------------------------------------
 

@@ -39,13 +39,24 @@ class Prompts:
         self._leaders: list[str] = []
         """the nodes that have led, in the order of their latest election"""
         self._timed_out: list[Asked] = []
+        self._transfers: dict[int, Strike] = {}
 
     def arm(self, armed: Armed) -> None:
         self.armed.append(armed)
         if armed.trap.shape == HAND_OVER and self._system.hand_over and self._leaders:
-            asked = (OPERATOR, self._world.steps, {"type": self._system.hand_over})
-            self._world.at(self._world.time, self._deliver, self._leaders[-1], asked)
-            armed.strikes.append(Strike(self._world.time, self._leaders[-1], self._system.hand_over))
+            strike, msg_id = (
+                Strike(self._world.time, self._leaders[-1], self._system.hand_over),
+                self._world.steps,
+            )
+            self._world.at(
+                strike.time_ns, self._deliver, strike.node, (OPERATOR, msg_id, {"type": strike.step})
+            )
+            self._transfers[msg_id] = strike
+            armed.strikes.append(strike)
+
+    def replied(self, msg_id: int, body: dict[str, Any]) -> None:
+        """Note the reply to a request of ``OPERATOR``."""
+        self._transfers[msg_id].successor = str(body.get("to", ""))
 
     def disarm(self, armed: Armed) -> None:
         self.armed.remove(armed)
