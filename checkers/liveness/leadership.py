@@ -306,20 +306,14 @@ class Leadership(Stepwise):
 
     def _dead_successors(self) -> Iterator[Anomaly]:
         """Find transfers to a node that had been down for a quarter of the patience, which is one recovery time."""
-        faults = self._nemesis.faults()
-        for fault in faults:
+        for fault in self._nemesis.faults():
             for strike in fault.evidence.get("strikes") or ():
                 successor, time = strike.get("successor"), strike.get("time_ns", 0)
                 since, up = max(
                     (e for e in self._lives.get(successor, ()) if e[0] <= time), default=(0, False)
                 )
-                first = time - self._patience // 4
-                if not successor or up or since > first or fault.stop is None:
-                    continue
-                if not any(
-                    not UNTIMELY.isdisjoint(f.takes) and f.since <= time and span(f, time)[1] >= since
-                    for f in faults
-                ):
+                long_dead = successor and not up and since <= time - self._patience // 4
+                if long_dead and fault.stop is not None and not self._in_force(UNTIMELY, since, time):
                     yield Anomaly(
                         "dead-successor",
                         [fault.stop.index],
