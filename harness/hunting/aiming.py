@@ -10,8 +10,10 @@ from __future__ import annotations
 from collections import Counter
 from typing import Any, NamedTuple
 
-from msgspec.structs import replace
+from msgspec import Struct
+from msgspec.structs import astuple, replace
 
+from harness.hunting.draw import OPERATOR
 from harness.hunting.short_draw import span_ms
 from harness.hunting.space import SearchSpace
 from harness.planning.plan import Plan
@@ -31,6 +33,7 @@ RECOVERIES_MAX = 7
 """how many recovery times the main phase may grow to"""
 ACTIONS = (
     ("message", 8),
+    ("miss", 5),
     ("crash", 4),
     ("isolate", 4),
     ("vanish", 3),
@@ -38,9 +41,14 @@ ACTIONS = (
     ("write", 3),
     ("stall", 2),
     ("pause", 1),
-    ("operator", 3),
+    ("operator", 4),
 )
-"""what is done at a moment, with weights. To *vanish* is to crash and lose the messages that are still in flight"""
+"""what is done at a moment, with weights. To *miss* is to lose the message that caused the moment. To *vanish* is to
+crash and lose the messages that are still in flight
+"""
+
+
+Kind = tuple[str, Any]
 
 
 class Moment(NamedTuple):
@@ -49,18 +57,36 @@ class Moment(NamedTuple):
 
 
 class Moments:
-    """The moments of one run by kind: ``(False, kind of trace event)`` or ``(True, type of message)``."""
+    """The moments of one run by kind: ``("", kind of trace event)``, or a message's tag and its flags.
+
+    The flags are the fields that are true or false, so that a rejection is a kind of its own.
+    """
 
     def __init__(self) -> None:
-        self.kinds: dict[tuple[bool, Any], list[Moment]] = {}
+        self._events: dict[Kind, list[Moment]] = {}
+        self._messages: list[tuple[int, str, Any]] = []
 
     def observe(self, _index: int, time: int, node: str, kind: str, data: dict[str, Any]) -> None:
         if kind not in ROUTINE:
             name = f"{kind} {data.get(kind)}" if kind == "role" else kind
-            self.kinds.setdefault((False, name), []).append(Moment(time, node))
+            self._events.setdefault(("", name), []).append(Moment(time, node))
 
     def sent(self, time: int, node: str, message: Any) -> None:
-        self.kinds.setdefault((True, type(message)), []).append(Moment(time, node))
+        self._messages.append((time, node, message))
+
+    def between(self, first: int, last: int) -> dict[Kind, list[Moment]]:
+        """Return the moments in an interval, each kind's in their order."""
+        found = {
+            kind: within
+            for kind, moments in self._events.items()
+            if (within := [moment for moment in moments if first <= moment.time_ns < last])
+        }
+        for time, node, message in self._messages:
+            if first <= time < last:
+                fields = astuple(message) if isinstance(message, Struct) else ()
+                flags = tuple(field for field in fields if type(field) is bool)
+                found.setdefault((tag_of(type(message)), flags), []).append(Moment(time, node))
+        return found
 
 
 class Aim:
@@ -68,7 +94,7 @@ class Aim:
 
     def __init__(self, space: SearchSpace) -> None:
         self._space = space
-        self._used: Counter[tuple[bool, Any]] = Counter()
+        self._used: Counter[Kind] = Counter()
 
     def next_run(self, planned: Plan, moments: Moments, origin_ns: int, after_ms: int) -> RunSpec | None:
         """Return the run ``planned`` with more faults, which start at one of its moments from ``after_ms`` on.
@@ -77,25 +103,20 @@ class Aim:
         """
         spec = planned.spec
         draws, recovery_ms = planned.streams.stream("aim", str(self._used.total())), spec.short_ns // MS
-        first, last = origin_ns + after_ms * MS, origin_ns + RECOVERIES_MAX * spec.short_ns
-        late = {
-            kind: found
-            for kind, all_ in moments.kinds.items()
-            if (found := [moment for moment in all_ if first <= moment.time_ns < last])
-        }
+        late = moments.between(origin_ns + after_ms * MS, origin_ns + RECOVERIES_MAX * spec.short_ns)
         if not late:
             return None
         kind = weighted(draws, [(kind, 720 // (1 + self._used[kind]) ** 2 + 1) for kind in late])
         self._used[kind] += 1
-        moment = draws.choice(late[kind])
+        # The first moments after a fault are those of the recovery from it.
+        moment = draws.choice(late[kind][: 3 if after_ms and draws.below(2) else None])
         at = _At(planned, draws, (moment.time_ns - origin_ns) // MS, moment.node)
-        message = tag_of(kind[1]) if kind[0] else ""
-        choices = (self._faults(at, weighted(draws, ACTIONS), message) for _ in ACTIONS)
+        choices = (self._faults(at, weighted(draws, ACTIONS), kind[0]) for _ in ACTIONS)
         faults = next((faults for faults in choices if faults and self._supported(faults)), None)
         if faults is None:
             return None
         # What was planned for later was drawn without regard to this moment, so the run ends soon after it.
-        limit_ms = at.ms + 1 + recovery_ms * draws.choice((1, 2, 2, 4)) // 4
+        limit_ms = faults[-1].start_ms + 1 + recovery_ms * draws.choice((1, 2, 2, 4)) // 4
         kept = [_ended_by(fault, limit_ms) for fault in spec.faults if fault.start_ms < limit_ms]
         return replace(spec, faults=[*kept, *faults], time_limit=limit_ms / 1000)
 
@@ -112,6 +133,8 @@ class Aim:
                     (step.DROP, step.DELAY, step.DUPLICATE, step.DUPLICATE, step.CRASH_ON_SEND)
                 )
                 return [at.trap(shape, message=message, nth=1 + (draws.below(4) == 0))]
+            case "miss" if len(at.nodes) > 1:
+                return [replace(at.lasting("partition", (at.node,)), start_ms=at.ms, stop_ms=at.ms + 1)]
             case "crash":
                 return [at.lasting(how, at.whom(), shorter=4)]
             case "isolate" if len(at.nodes) > 1:
@@ -131,14 +154,25 @@ class Aim:
             case "pause":
                 return [at.lasting("pause", (at.node,))]
             case "operator":
-                names = [f"{request.FAMILY.name}:{request.HAND_OVER}", f"{step.FAMILY.name}:{step.SHUTDOWN}"]
-                names = [name for name in names if name in self._space.faults.get(name.partition(":")[0], ())]
-                # Adding spares would change the run from its start.
-                changes = self._space.faults.get(MEMBERSHIP, []) if planned.spec.spares else []
-                return (
-                    at.drawn(draws.choice(changes if changes and draws.below(4) else names)) if names else []
-                )
+                return self._operator(at)
         return []
+
+    def _operator(self, at: _At) -> list[Fault]:
+        """Return an operator's request, half of them while slow disks keep clients' writes pending."""
+        draws, faults = at.draws, self._space.faults
+        names = [name for name in OPERATOR if name in faults.get(name.partition(":")[0], ())]
+        # Adding spares would change the run from its start.
+        if at.planned.spec.spares and draws.below(2):
+            names = faults.get(MEMBERSHIP, names)
+        if not names:
+            return []
+        if draws.below(2):
+            return at.drawn(draws.choice(names), at.ms)
+        delay_ms = draws.between(at.recovery_ms // 4, at.recovery_ms)
+        stalled = at.trap(step.STALL, nth=1, delay_ms=delay_ms)
+        stalled = replace(stalled, stop_ms=at.ms + 2 * at.recovery_ms)
+        later = at.drawn(draws.choice(names), at.ms + draws.below(delay_ms + 1))
+        return [*(replace(stalled, target=(node,)) for node in at.nodes), *later]
 
 
 def _ended_by(fault: Fault, limit_ms: int) -> Fault:
@@ -200,10 +234,10 @@ class _At:
             parameters={name: given.get(name, drawn) for name, drawn in shape.draw(self.draws).items()},
         )
 
-    def drawn(self, name: str) -> list[Fault]:
+    def drawn(self, name: str, start_ms: int) -> list[Fault]:
         """Return a fault of the variant ``name`` with random targets and parameters."""
         family, shape = nemeses.parse(name)
         assert shape is not None
         return shape.bout(
-            family.name, shape, Slot(self.ms, self._span(), self.nodes, self.draws, self.recovery_ms)
+            family.name, shape, Slot(start_ms, self._span(), self.nodes, self.draws, self.recovery_ms)
         )

@@ -24,6 +24,8 @@ FLOOD, FLOOD_CLIENTS, FLOOD_NODES = 6_000, 120, 3
 """the share of the simulated runs that are one burst of requests; its requests, clients and nodes"""
 SLOWER = (4, 8)
 """how many times slower than the timeouts assume the network may be, if the protocol's timeouts grow"""
+OPERATOR = ("request:hand-over", "step:shutdown")
+"""the operator's requests, besides those that change the members"""
 ABSENCE = frozenset({LIFE, MOTION, MESSAGES})
 """the fault effects that make a node unavailable: crash, pause and partition"""
 
@@ -36,14 +38,17 @@ def drawn(space: SearchSpace, seed: int, stated: Container[str] = (), number: in
     """
     draws = Streams(seed).stream("hunt")
     first = [] if space.base.simulated else space.gravest[number : number + 1]
-    # Faults at single steps are for the short runs.
+    # Of the faults that only the simulator has, long runs get just the operator's requests.
     lasting = {name: shapes for name, shapes in space.faults.items() if name not in nemeses.SIMULATED}
+    asked = [name for name in OPERATOR if name in space.faults.get(name.partition(":")[0], ())]
     spec = msgspec.structs.replace(
         space.base,
         seed=seed,
         workload=draws.choice(space.workloads),
         nemesis=first or _nemesis(draws, lasting),
     )
+    if asked and not draws.below(4):
+        spec.nemesis = [*spec.nemesis, draws.choice(asked)]
     spec = varied(spec, stated)
     system = described(spec) if spec.simulated and spec.recovery_s is not None else None
     if system is not None and system.serves is None and draws.chance(FLOOD_PPM):

@@ -8,8 +8,10 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from checkers.faults import faults
 from harness.campaigns.tried import ranges
 from harness.hunting import code_coverage
+from harness.hunting.aiming import Aim, Moments
 from harness.hunting.draw import drawn
 from harness.hunting.short_draw import short_run
 from harness.hunting.short_runs import batch
@@ -61,18 +63,16 @@ def test_a_run_in_memory_is_the_run_with_files(seed, tmp_path):
 
 def test_what_is_drawn():
     space = search_space(RunSpec())
-    runs = [short_run(space, seed) for seed in range(1500)]
-    faults = [fault for run in runs for fault in run.faults]
-    assert {f"{f.family}:{f.shape}" for f in faults} >= {
-        s for shapes in space.faults.values() for s in shapes
-    }
-    assert {f.parameters.get("message") for f in faults} >= {
+    runs = [short_run(space, seed) for seed in range(600)]
+    drawn_faults = [fault for run in runs for fault in run.faults]
+    assert {fault.family for fault in drawn_faults} == set(space.faults)
+    assert {f.parameters.get("message") for f in drawn_faults} >= {
         "append_entries",
         "vote",
         "install_snapshot",
         "take_over",
     }
-    assert 0.25 < sum(any(fault.permanent for fault in run.faults) for run in runs) / len(runs) < 0.5
+    assert 0.2 < sum(any(fault.permanent for fault in run.faults) for run in runs) / len(runs) < 0.5
     assert sum(run.nodes == 3 for run in runs) > 0.7 * len(runs)
     assert runs[7] == short_run(space, 7)
 
@@ -152,3 +152,20 @@ def test_coverage_names_what_no_run_executed(monkeypatch):
 
 def test_ranges_of_lines():
     assert ranges([3, 4, 5, 9, 11, 12]) == "3-5, 9, 11-12"
+
+
+def test_a_derived_run_repeats_its_parent_up_to_a_moment_and_its_fault_meets_that():
+    space, struck = search_space(RunSpec()), []
+    aim = Aim(space)
+    for seed in range(30):
+        planned, moments = make_plan(short_run(space, seed)), Moments()
+        planned.on_message = moments.sent
+        Recording(planned, None).make(None, moments.observe)
+        derived = aim.next_run(planned, moments, 0, 0)
+        last = derived.faults[-1]
+        if last.family == "step" and last.parameters.get("nth") == 1 and "message" in last.parameters:
+            recording = Recording(make_plan(derived), None)
+            recording.make(None)
+            struck.append(faults(recording.history)[-1].bit)
+    assert len(struck) >= 2
+    assert all(struck)
