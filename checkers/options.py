@@ -55,7 +55,8 @@ OPTIONS: dict[str, OptionType] = {
     **dict.fromkeys(("rounds_max", "cache_bytes", "snapshot_entries", "terms_max"), NUMBER),
     **dict.fromkeys(("balance", "total", "total_amount"), AMOUNT),
     **dict.fromkeys(
-        ("answers", "asks_all", "exceptions_only", "one_clock", "quiet", "realtime", "whole"), TRUTH
+        ("answers", "asks_all", "exceptions_only", "one_clock", "quiet", "realtime", "retries", "whole"),
+        TRUTH,
     ),
     **dict.fromkeys(("at_least_once", "crashed_take", "gaps", "leases", "repeats", "ww_deps"), TRUTH),
     **dict.fromkeys(("linearizable", "negative_balances", "ordered_reads"), TRUTH),
@@ -117,7 +118,15 @@ READ: dict[str, tuple[str, ...]] = {
     "membership": ("byzantine", "false_positives_max", "relays", "settle_s", "standstill_s"),
     "monotonic": ("fs", "realtime"),
     "pn-counter": ("final_from", "linearizable", "quiet"),
-    "progress": (*QUORUM, "answers", "asks_all", "max_recovery_s", "patience_s", "read_operations"),
+    "progress": (
+        *QUORUM,
+        "answers",
+        "asks_all",
+        "max_recovery_s",
+        "patience_s",
+        "read_operations",
+        "retries",
+    ),
     "queue": ("at_least_once",),
     "raft-invariants": ("nodes", "one_clock"),
     "growth": ("byzantine", "cache_bytes", "patience_s", "snapshot_entries"),

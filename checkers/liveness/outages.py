@@ -57,7 +57,8 @@ class _Streak(msgspec.Struct):
 class Outages:
     """Collects streaks of failed requests, and decides which of them are outages.
 
-    Options: ``allowance_s``, ``read_operations`` (["read"]), ``asks_all``, ``answers``, and those of ``Health``.
+    Options: ``allowance_s``, ``read_operations`` (["read"]), ``asks_all``, ``answers``, ``retries``, and those
+    of ``Health``.
     """
 
     def __init__(self, options: Mapping[str, Any]) -> None:
@@ -70,7 +71,7 @@ class Outages:
             names(options, "read_operations") if "read_operations" in options else ("read",)
         )
         self._asks_one = not options.get("asks_all")
-        self._fails_over = not options.get("answers", True)
+        self._fails_over = not options.get("answers", True) and options.get("retries", True)
         self._leaderless = options.get("leader") == ""
         self._open: dict[tuple[str, str | None], _Streak] = {}
         self._closed: list[_Streak] = []

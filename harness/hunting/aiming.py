@@ -125,7 +125,7 @@ class Aim:
 
     def _faults(self, at: _At, action: str, message: str) -> list[Fault]:
         """Return the faults of an action; none if it does not fit this moment or this system."""
-        draws, planned = at.draws, at.planned
+        draws = at.draws
         how = draws.choice((step.KILL, step.POWER_LOSS))
         match action:
             case "message" if message:

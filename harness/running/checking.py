@@ -55,6 +55,7 @@ def options_of(planned: Plan) -> dict[str, Any]:
         **role_options(planned.roles),
         "asks_all": system is not None and system.answers(spec.nodes) > 1,
         "answers": system is None or not system.sessions,
+        "retries": spec.options.get("retries", True),
         "catch_up_s": CATCH_UP_S if system is None else allowance if spec.simulated else OWN_CATCH_UP_S,
         "allowance_s": allowance,
         "simulated": spec.simulated,

@@ -56,11 +56,13 @@ class EarlyEnd:
         """
         self.threads = interpreter.threads_of(nodes)
         goal: dict[str, int] | None = None
-        allowed = CONTESTED * allowance_ns // recovery_ns + 1
+        allowed = allowance_ns // recovery_ns + 1
         for poll in range(POLLS * (OVERDUE + CONTESTED * allowed) if nodes else 0):
             if goal is not None and poll >= POLLS * (OVERDUE + allowed):
                 break  # only elections get the longer allowance
             reached = [(kind, at) for (kind, node), at in cluster.positions.items() if node in nodes]
+            if self._served and cluster.leader() not in (None, *nodes):
+                break  # a half-connected leader need not reach every node
             if goal is None and self._served:
                 goal = dict(sorted(reached))
             if goal is not None and all(
