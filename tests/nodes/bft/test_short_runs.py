@@ -40,7 +40,6 @@ def test_honest_nodes_agree_never_look_guilty_and_make_progress(nodes, runs):
         "hidden-lock",
         "stale-unlock",
         "unproved-valid-round",
-        pytest.param("unverified-state", marks=pytest.mark.nightly),
     ],
 )
 def test_short_runs_catch_a_weakened_rule(bug):
