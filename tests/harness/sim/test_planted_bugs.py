@@ -12,11 +12,11 @@ from harness.running.run import execute
 
 CAMPAIGNS = (Path("planted-bugs"), Path("gossip-bugs"), Path("fleet-bugs"))
 FIRST = {
-    "acknowledges-before-sync": 4,
+    "acknowledges-before-sync": 6,
     "early-change": 14,
+    "index-before-term": 11,
     "no-checksums": 5,
-    "no-sessions": 5,
-    "short-read-quorum": 7,
+    "no-sessions": 3,
     "vote-not-persisted": 3,
 }
 """seeds that show a bug which most do not; where a change has moved them, the others are tried"""
