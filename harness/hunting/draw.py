@@ -88,7 +88,7 @@ def _slowed(spec: RunSpec, times: int) -> RunSpec:
         recovery_s=min(3600.0, spec.recovery_s * times),
         time_limit=spec.time_limit * times,
         rate=spec.rate / times,
-        op_timeout=min(600.0, spec.op_timeout * times),
+        op_timeout=min(600.0, max(spec.op_timeout, 2 * spec.recovery_s) * times),
         options={**spec.options, "latency": latency | slower},
     )
 

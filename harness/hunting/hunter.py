@@ -75,7 +75,7 @@ class Hunter(Conductor):
         self._display = progress
         self._until = time.monotonic() + bounds.seconds
         self._numbered = self._long = 1
-        self._long_done, self._long_s = 0, 0.0
+        self._long_done, self._long_s, self._short_s = 0, 0.0, 0.0
         self._short_max = bounds.short_runs if space.base.simulated else 0
         if self._short_max is None and bounds.runs is not None:
             self._short_max = SHORT_PER_LONG * bounds.runs
@@ -135,7 +135,7 @@ class Hunter(Conductor):
         if not short_left:
             return self._short_max == 0
         spent_s = self._long * self._long_s / self._long_done if self._long_done else float("inf")
-        return spent_s * (1 - LONG_SHARE) < self.short.cpu_s * LONG_SHARE
+        return spent_s * (1 - LONG_SHARE) < self._short_s * LONG_SHARE
 
     def _planned(self, group: str, spec: RunSpec) -> Planned:
         self._numbered += 1
@@ -156,6 +156,7 @@ class Hunter(Conductor):
 
     def _add(self, made: short_runs.Made) -> None:
         self.short.add(made.totals)
+        self._short_s += made.elapsed_s
         self._measured += made.measured
         for name, arcs in made.arcs.items():
             self._arcs.setdefault(name, set()).update(arcs)

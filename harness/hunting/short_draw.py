@@ -50,6 +50,8 @@ FAMILIES = {
 """weights of the families of lasting faults; any other has 2"""
 CHANGING_PPM = 330_000
 """the share of the runs in which members change, if they can"""
+LAGGING_PPM, OPERATIONS_LAGGING = 200_000, 40
+"""the share of the other runs in which a node falls far behind, and their least value of ``OPERATIONS``"""
 PERMANENT_PPM = 300_000
 KEY_OPTIONS = ("keys", "key_count")
 """workload options that count keys"""
@@ -61,14 +63,16 @@ def short_run(space: SearchSpace, seed: int, stated: Container[str] = ()) -> Run
     system = described(base)
     assert system is not None
     changing = MEMBERSHIP in space.faults and draws.chance(CHANGING_PPM)
+    lagging = not changing and draws.chance(LAGGING_PPM)
     nodes = base.nodes if "nodes" in stated else _size(draws, system, changing=changing)
     spec = replace(base, seed=seed, nodes=nodes, workload=_workload(draws, space))
     options, recovery_s, answer_s = _settings(draws, spec, system)
     recovery_ms = max(1, round(recovery_s * 1000))
     limit_ms = recovery_ms * weighted(draws, LENGTHS)
     faults = _Schedule(draws, space, system, options["config"], nodes, recovery_ms, limit_ms).drawn(
-        changing=changing
+        changing=changing, lagging=lagging
     )
+    operations = max(weighted(draws, OPERATIONS), OPERATIONS_LAGGING * lagging) / max(NODES_MIN, nodes)
     return replace(
         spec,
         faults=faults,
@@ -76,7 +80,7 @@ def short_run(space: SearchSpace, seed: int, stated: Container[str] = ()) -> Run
         recovery_s=recovery_ms / 1000,
         time_limit=limit_ms / 1000,
         quiet=0.0,
-        rate=round(weighted(draws, OPERATIONS) / max(NODES_MIN, nodes) * 1000 / limit_ms, 3),
+        rate=round(operations * 1000 / limit_ms, 3),
         concurrency=draws.choice(("1n", "2n")),
         op_timeout=round(max(answer_s, draws.choice((0.5, 1.0)) * recovery_s), 3),
         options=options,
@@ -130,7 +134,9 @@ def _settings(draws: Stream, spec: RunSpec, system: System) -> tuple[dict[str, A
     options |= {**spec.options, "config": config, "workload": keys | spec.options.get("workload", {})}
     usual_s = system.recovery_s(config) if system.recovery_s is not None else 0.0
     answer_s = 8 * (trip_us * slower + sync_us) / 1e6
-    return options, max(usual_s, spec.recovery_s or 0.0) * slower or 1.0, answer_s
+    recovery_s = max(usual_s, spec.recovery_s or 0.0) * slower or 1.0
+    # While timeouts are too short, a request takes several rounds.
+    return options, recovery_s, max(answer_s, 2 * recovery_s) if slower > 1 else answer_s
 
 
 def span_ms(draws: Stream, recovery_ms: int) -> int:
@@ -168,8 +174,13 @@ class _Schedule:
         self._shapes = _shapes(tuple(name for names in space.faults.values() for name in names), nodes)
         self._liars = tuple(sorted(draws.shuffle(self._nodes)[: system.may_lie(nodes)]))
 
-    def drawn(self, *, changing: bool) -> list[Fault]:
-        faults = [*(self._change() if changing else ()), *self._lasting(), *self._traps(), *self._requests()]
+    def drawn(self, *, changing: bool, lagging: bool) -> list[Fault]:
+        first = self._change() if changing else self._absence() if lagging else []
+        faults = [
+            *first,
+            *self._lasting(0 if lagging and self._draws.below(2) else weighted(self._draws, LASTING)),
+        ]
+        faults += [*self._traps(), *self._requests()]
         faults += self._permanent(lying=any(nemeses.get(fault.family).liars for fault in faults))
         return sorted(faults, key=lambda fault: fault.start_ms)
 
@@ -183,7 +194,17 @@ class _Schedule:
         shape = weighted(draws, self._shapes[MEMBERSHIP])
         return shape.bout(MEMBERSHIP, shape, Slot(start, self._span() // 4 + 1, self._nodes, draws))
 
-    def _lasting(self) -> Iterator[Fault]:
+    def _absence(self) -> list[Fault]:
+        """Draw a fault that makes one node miss most requests, so that it may need a snapshot afterwards."""
+        draws = self._draws
+        families = [name for name in ("kill", "partition") if name in self._shapes]
+        start, target = draws.below(self._limit_ms // 3 + 1), (draws.choice(self._nodes),)
+        return [
+            Fault(start_ms=start, stop_ms=self._limit_ms, family=family, shape="explicit", target=target)
+            for family in draws.shuffle(families)[:1]
+        ]
+
+    def _lasting(self, count: int) -> Iterator[Fault]:
         """Draw faults that last a while. Each begins with, during or just after the one before."""
         draws = self._draws
         names = [
@@ -195,7 +216,7 @@ class _Schedule:
         start = draws.below(self._limit_ms // 2)
         free: dict[str, int] = {}
         """family -> when its last fault ends"""
-        for _ in range(weighted(draws, LASTING) if names else 0):
+        for _ in range(count if names else 0):
             family = nemeses.get(weighted(draws, weights))
             shape = weighted(draws, self._shapes[family.name])
             # Faults of links add up. Those of other families would undo one another if they overlapped.

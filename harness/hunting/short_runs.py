@@ -40,6 +40,7 @@ class Made(msgspec.Struct):
     totals: ShortRuns
     failed: list[tuple[RunSpec, str]] = []
     arcs: code_coverage.Arcs = {}
+    elapsed_s: float = 0.0
     measured: int = 0
     """the number of runs that ``arcs`` comes from"""
 
@@ -54,7 +55,7 @@ def batch(
     With ``measure``, code coverage is measured. One long run is then added to the sample, for the code that only a
     burst or a large state reaches.
     """
-    made, began = Made(ShortRuns()), time.process_time()
+    made, began, started = Made(ShortRuns()), time.process_time(), time.monotonic()
     files = code_coverage.sources(space.base) if measure else {}
     with _seldom_collecting(), code_coverage.measuring(files, made.arcs) if files else nullcontext():
         aim, derived = Aim(space), None
@@ -81,6 +82,7 @@ def batch(
             with suppress(Exception, SpentError), within(LIMITS):  # only its coverage counts
                 Recording(make_plan(drawn(space, seeds[0], stated)), None).make(None)
     made.measured = made.totals.runs + (not made.failed) if files else 0
+    made.elapsed_s = time.monotonic() - started
     return made
 
 

@@ -60,7 +60,7 @@ def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
 def small(draws: Draws, _config: Mapping[str, Any]) -> dict[str, Any]:
     """Choose limits that a dozen requests reach."""
     return {
-        "batch_max": draws.choice((1, 2, 16)),
+        "batch_max": draws.choice((2, 2, 16)),
         "snapshot_heights": draws.choice((1, 1, 2, 3)),
         "chunk_chars": draws.choice((64, 200, 1 << 20, 1 << 20)),
         "page_heights": draws.choice((1, 2, 4, 16)),
