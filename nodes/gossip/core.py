@@ -124,6 +124,8 @@ class Gossip:
                 self.replica.stored(event.token)
             case kernel.Start():
                 self._on_start(event)
+        while self.membership.to_ask:
+            self._ping(self.membership.to_ask.pop(), 0)
         if not self.gossiping and (self.membership.news or self.replica.news):
             self.gossiping = True
             self._tick(GOSSIP, self.config.gossip_interval_ms * MS, first=True)
@@ -152,7 +154,8 @@ class Gossip:
             "started", {"origin": self.replica.origin, "updates": sum(self.replica.log.have.values())}
         )
         self.membership.recover(r for r in event.recovered if isinstance(r, Claim) and r.member != self.id)
-        if config.tags and not self.restarted:
+        had_joined = self.restarted and not self.replica.young and not self.members.is_founder(self.id)
+        if had_joined or (config.tags and not self.restarted):
             self.membership.renew(0)
         else:
             self.out.trace("member", trace_data(self.members.claim(self.id)))
@@ -257,13 +260,13 @@ class Gossip:
             self.clocks.asked(seq, self._now)
         replica = self.replica
         self.out.send(
-            member, Ping(seq, replica.held, claims, updates, seen, replica.standing, replica.same_elsewhere())
+            member, Ping(seq, replica.held, claims, updates, seen, replica.standing, replica.same_for_ping())
         )
 
     def _on_ping(self, src: str, message: Ping) -> None:
         self._hear(src, message)
         self.replica.agrees(src, message.held, message.same)
-        same = self.replica.same_elsewhere()
+        same = self.replica.same_for_ack(asked=bool(message.same))
         held = self.replica.held if same else -1
         self.out.send(src, Ack(message.seq, *self._news(src), self._now.wall_ns, held, same))
         self.replica.probed(src, message.held, message.standing)
@@ -306,7 +309,8 @@ class Gossip:
         young = self.replica.young
         for member in self.members.some(self.config.gossip_nodes if young else 1, self.choices):
             self._exchange(member, answer=True)
-        if not self.membership.left and self.members.of(self.id)[1] == "left":
+        is_unknown = self.members.has_left(self.id) or (self.restarted and not self.joined)
+        if not self.membership.left and is_unknown and not self.members.is_founder(self.id):
             self._contact_one_gone()  # this node is joining, and all initial members may have been replaced
         elif young:
             for member in self.members.outsiders(ASKED_MAX, self.choices):

@@ -23,7 +23,17 @@ TRIES = 8
 class Members:
     """The membership view of the member ``me``."""
 
-    __slots__ = ("_differing", "_near", "_overlay", "_places", "_start", "checksum", "me", "names", "size")
+    __slots__ = (
+        "_differing",
+        "_near",
+        "_overlay",
+        "_places",
+        "_start",
+        "checksum",
+        "me",
+        "names",
+        "size",
+    )
 
     def __init__(self, me: str, names: tuple[str, ...], config: GossipConfig) -> None:
         self.me = me

@@ -40,6 +40,7 @@ class Membership:
         "left",
         "members",
         "news",
+        "to_ask",
     )
 
     def __init__(
@@ -57,6 +58,8 @@ class Membership:
         """members that this one removed while it may not have known their latest incarnations"""
         self.members = members
         self.news: Queue[Claim] = Queue()
+        self.to_ask: list[str] = []
+        """suspects to ping at once, because their refutations may not arrive by gossip in time"""
         self.incarnation = 0
         self.left = False
         self.health = 0
@@ -209,6 +212,9 @@ class Membership:
         if claim.state == "suspect":
             suspicion = self._suspicions[claim.member] = Suspicion(claim, now_ns, [claim.by])
             self._watch(suspicion, now_ns)
+            is_fixed = self._config.lifeguard and not accusers_wanted(self.members.size, self._config)
+            if is_fixed and claim.by != self.members.me and claim.member in self.members.near:
+                self.to_ask.append(claim.member)
         elif self._suspicions.pop(claim.member, None) is not None and not self._suspicions:
             self._due.clear()
             self._out.cancel(SUSPICION)

@@ -99,7 +99,7 @@ class Ping(Message, frozen=True, tag="ping", omit_defaults=True, gc=False):
     - ``seen`` covers the membership view; it is -1 while membership changes are still being gossiped.
 
     ``same`` lists the members known to have the same updates as the sender, which tells the receiver when a tombstone
-    can be dropped. It is empty unless the sender has tombstones to drop.
+    can be dropped. It is empty unless the sender, or a neighbour that asked it, has tombstones to drop.
     """
 
     seq: int
@@ -114,8 +114,8 @@ class Ping(Message, frozen=True, tag="ping", omit_defaults=True, gc=False):
 class Ack(Message, frozen=True, tag="ack", omit_defaults=True, gc=False):
     """The reply to a ``Ping``. ``wall_ns``: the sender's wall clock, or 0 if it relays an indirect probe's reply.
 
-    If the sender has tombstones to drop, ``held`` is a checksum of its updates, and ``same`` lists the members known
-    to have the same updates. A tombstone can be dropped once all members have it.
+    If either side has tombstones to drop, ``held`` is a checksum of the sender's updates, and ``same`` lists the
+    members known to have the same updates. A tombstone can be dropped once all members have it.
     """
 
     seq: int

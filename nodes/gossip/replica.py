@@ -40,6 +40,7 @@ class Replica:
 
     __slots__ = (
         "_agreed",
+        "_asked",
         "_before",
         "_config",
         "_gone",
@@ -86,6 +87,8 @@ class Replica:
         """member -> version vector of the updates that it is known to have stored; empty while no tombstones exist"""
         self._same: set[str] = set()
         """other members that have exactly the same updates as this one"""
+        self._asked = False
+        """whether a neighbour has asked, since the last probe, which members have the same updates"""
         self._agreed = 0
         """how many of the latest probes, in a row, came from members with the same updates as this one"""
         self._before: Have = {}
@@ -324,12 +327,22 @@ class Replica:
         if held == self.log.checksum:
             self._same.update((src, *same))
 
-    def same_elsewhere(self) -> tuple[str, ...]:
+    def same_for_ack(self, *, asked: bool) -> tuple[str, ...]:
+        """Return ``same`` for the reply to a probe. ``asked``: whether the probe had that field."""
+        self._asked |= asked and self._config.overlay != "mesh"
+        return self._same_elsewhere(asked=asked)
+
+    def same_for_ping(self) -> tuple[str, ...]:
+        """Return ``same`` for a probe. Outside a mesh, a member also asks on behalf of its neighbours."""
+        asked, self._asked = self._asked, False
+        return self._same_elsewhere(asked=asked and not self._same.issuperset(self._members.others()))
+
+    def _same_elsewhere(self, *, asked: bool) -> tuple[str, ...]:
         """Return the members known to be in sync with this one, so that peers can garbage-collect tombstones.
 
-        Return () if there are no tombstones to collect, or if some updates are not durable yet.
+        Return () if nobody needs that to collect tombstones, or if some updates are not durable yet.
         """
-        if self._unstored or not self.log.collectable:
+        if self._unstored or not (asked or self.log.collectable):
             return ()
         return next(parts(sorted({*self._same, self._me}), max(self._room, NAMES_BYTES_MIN)))
 

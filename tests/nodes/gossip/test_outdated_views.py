@@ -77,3 +77,26 @@ def test_a_running_member_comes_back_from_a_repeated_removal():
     few.ask("n0", type="force_leave", member="n2")
     rounds(few, 4)
     assert [one.state("n2") for one in few.members.values()] == 3 * ["alive"]
+
+
+def test_a_node_that_had_joined_is_a_member_after_a_restart_without_any_peer():
+    assert One("n1", records=[Born("n1")], members=["n0"]).state("n1") == "alive"
+
+
+def test_a_short_suspicion_is_refuted_without_a_round_of_gossip():
+    few = Few(3)
+    few.deliver("n0", few.members["n0"].receive("n2", news("n1", "suspect", 0, "n2")))
+    assert few.members["n0"].state("n1") == "alive"
+
+
+@pytest.mark.parametrize(("overlay", "n"), [("star", 3), ("ring", 6)])
+def test_a_member_collects_tombstones_that_all_others_have_collected_already(overlay, n):
+    few = Few(n, overlay=overlay)
+    rounds(few, 6)
+    for kind, element in (("add", 1), ("remove", 1), ("add", 2)):
+        few.ask("n0", type=kind, element=element)
+    rounds(few, 12)
+    few.members["n1"] = one = One("n1", n, records=few.members["n1"].disk, overlay=overlay)
+    assert one.core.replica.log.collectable
+    rounds(few, 12)
+    assert not one.core.replica.log.collectable

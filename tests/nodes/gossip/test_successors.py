@@ -169,7 +169,9 @@ def taken(log, *batches):
 
 
 def test_an_older_copy_does_not_split_a_buffered_group():
-    assert taken(Log(), GROUP, [write("a", 4, 4)], [write("a", 1, 1)]) == [1, 3, 4, 5]
+    log = Log()
+    assert taken(log, GROUP, [write("a", 4, 4)], [write("a", 1, 1)]) == [1, 3, 4, 5]
+    assert tuple(log.missing({"a": 1})) == GROUP
 
 
 def test_a_full_buffer_drops_a_whole_group():
