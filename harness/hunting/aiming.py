@@ -14,7 +14,7 @@ from msgspec import Struct
 from msgspec.structs import astuple, replace
 
 from harness.hunting.draw import OPERATOR
-from harness.hunting.short_draw import span_ms
+from harness.hunting.short_draw import span_ms, unreliable
 from harness.hunting.space import SearchSpace
 from harness.planning.plan import Plan
 from harness.planning.random_streams import Stream
@@ -31,22 +31,30 @@ ROUTINE = frozenset({"synced", "killed", "power_lost", "paused", "clock"})
 """kinds of trace events that are no moments: they come with others, or say that the node cannot act"""
 RECOVERIES_MAX = 7
 """how many recovery times the main phase may grow to"""
-ACTIONS = (
-    ("message", 8),
+AT_MESSAGE = (
+    ("message", 12),
+    ("unreliable", 4),
+    ("vanish", 2),
+    ("stay down", 2),
+    ("stall", 1),
+    ("operator", 3),
+)
+AT_EVENT = (
     ("miss", 5),
     ("crash", 4),
     ("isolate", 4),
-    ("vanish", 3),
-    ("stay down", 3),
-    ("write", 3),
+    ("vanish", 5),
+    ("stay down", 4),
+    ("write", 4),
     ("stall", 2),
     ("pause", 1),
+    ("unreliable", 2),
     ("operator", 4),
 )
-"""what is done at a moment, with weights. To *miss* is to lose the message that caused the moment. To *vanish* is to
-crash and lose the messages that are still in flight
+"""what is done at a message and at a trace event, with weights. To *miss* is to lose the message that caused the
+event. To *vanish* is to crash and lose the messages that are still in flight
 """
-
+TRIES = 8
 
 Kind = tuple[str, Any]
 
@@ -57,18 +65,21 @@ class Moment(NamedTuple):
 
 
 class Moments:
-    """The moments of one run by kind: ``("", kind of trace event)``, or a message's tag and its flags.
+    """The moments of one run by kind: a trace event's kind with its node's role, or a message's tag with its flags.
 
     The flags are the fields that are true or false, so that a rejection is a kind of its own.
     """
 
     def __init__(self) -> None:
         self._events: dict[Kind, list[Moment]] = {}
+        self._roles: dict[str, Any] = {}
         self._messages: list[tuple[int, str, Any]] = []
 
     def observe(self, _index: int, time: int, node: str, kind: str, data: dict[str, Any]) -> None:
         if kind not in ROUTINE:
-            name = f"{kind} {data.get(kind)}" if kind == "role" else kind
+            if kind in ("role", "started"):
+                self._roles[node] = data.get("role")
+            name = kind, self._roles.get(node)
             self._events.setdefault(("", name), []).append(Moment(time, node))
 
     def sent(self, time: int, node: str, message: Any) -> None:
@@ -111,7 +122,10 @@ class Aim:
         # The first moments after a fault are those of the recovery from it.
         moment = draws.choice(late[kind][: 3 if after_ms and draws.below(2) else None])
         at = _At(planned, draws, (moment.time_ns - origin_ns) // MS, moment.node)
-        choices = (self._faults(at, weighted(draws, ACTIONS), kind[0]) for _ in ACTIONS)
+        choices = (
+            self._faults(at, weighted(draws, AT_MESSAGE if kind[0] else AT_EVENT), kind[0])
+            for _ in range(TRIES)
+        )
         faults = next((faults for faults in choices if faults and self._supported(faults)), None)
         if faults is None:
             return None
@@ -128,13 +142,15 @@ class Aim:
         draws = at.draws
         how = draws.choice((step.KILL, step.POWER_LOSS))
         match action:
-            case "message" if message:
+            case "message":
                 shape = draws.choice(
                     (step.DROP, step.DELAY, step.DUPLICATE, step.DUPLICATE, step.CRASH_ON_SEND)
                 )
                 return [at.trap(shape, message=message, nth=1 + (draws.below(4) == 0))]
             case "miss" if len(at.nodes) > 1:
                 return [replace(at.lasting("partition", (at.node,)), start_ms=at.ms, stop_ms=at.ms + 1)]
+            case "unreliable" if len(at.nodes) > 1:
+                return [unreliable(draws, at.ms, at.ms + at.recovery_ms, at.recovery_ms)]
             case "crash":
                 return [at.lasting(how, at.whom(), shorter=4)]
             case "isolate" if len(at.nodes) > 1:

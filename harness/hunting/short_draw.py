@@ -48,10 +48,14 @@ FAMILIES = {
     "resource": 1,
 }
 """weights of the families of lasting faults; any other has 2"""
+SPARES = 2
 CHANGING_PPM = 330_000
 """the share of the runs in which members change, if they can"""
 LAGGING_PPM, OPERATIONS_LAGGING = 200_000, 40
-"""the share of the other runs in which a node falls far behind, and their least value of ``OPERATIONS``"""
+"""the share of the runs in which a node falls far behind, and their least value of ``OPERATIONS``"""
+UNRELIABLE_PPM = 250_000
+"""the share of the runs in which every message may be lost, late or duplicated"""
+REORDER_US_MAX = 1_000_000
 PERMANENT_PPM = 300_000
 KEY_OPTIONS = ("keys", "key_count")
 """workload options that count keys"""
@@ -63,7 +67,7 @@ def short_run(space: SearchSpace, seed: int, stated: Container[str] = ()) -> Run
     system = described(base)
     assert system is not None
     changing = MEMBERSHIP in space.faults and draws.chance(CHANGING_PPM)
-    lagging = not changing and draws.chance(LAGGING_PPM)
+    lagging = draws.chance(LAGGING_PPM)
     nodes = base.nodes if "nodes" in stated else _size(draws, system, changing=changing)
     spec = replace(base, seed=seed, nodes=nodes, workload=_workload(draws, space))
     options, recovery_s, answer_s = _settings(draws, spec, system)
@@ -76,7 +80,7 @@ def short_run(space: SearchSpace, seed: int, stated: Container[str] = ()) -> Run
     return replace(
         spec,
         faults=faults,
-        spares=draws.between(1, 2) if any(fault.family == MEMBERSHIP for fault in faults) else None,
+        spares=SPARES if changing else None,
         recovery_s=recovery_ms / 1000,
         time_limit=limit_ms / 1000,
         quiet=0.0,
@@ -145,6 +149,21 @@ def span_ms(draws: Stream, recovery_ms: int) -> int:
     return max(1, draws.between(longest // 2, longest))
 
 
+def unreliable(draws: Stream, start_ms: int, stop_ms: int, recovery_ms: int) -> Fault:
+    """Draw a fault of all links that tosses a coin for each message: it is delivered, lost, late or duplicated."""
+    parameters: dict[str, int | str] = {
+        "delay_us": 0,
+        "jitter_us": 0,
+        "loss_ppm": draws.choice((0, 100_000, 300_000)),
+        "duplicate_ppm": draws.choice((0, 300_000, 700_000)),
+        "reorder_ppm": draws.choice((200_000, 500_000)),
+        "reorder_us_max": min(REORDER_US_MAX, span_ms(draws, recovery_ms) * 250),
+    }
+    return Fault(
+        start_ms=start_ms, stop_ms=stop_ms, family="link", shape="mixed", target="all", parameters=parameters
+    )
+
+
 @cache
 def _message_types(messages: Any) -> tuple[str, ...]:
     """Return the tags of a protocol's messages."""
@@ -175,10 +194,12 @@ class _Schedule:
         self._liars = tuple(sorted(draws.shuffle(self._nodes)[: system.may_lie(nodes)]))
 
     def drawn(self, *, changing: bool, lagging: bool) -> list[Fault]:
-        first = self._change() if changing else self._absence() if lagging else []
+        first = [*(self._change() if changing else ()), *(self._absence() if lagging else ())]
+        if "link" in self._shapes and self._draws.chance(UNRELIABLE_PPM):
+            first.append(unreliable(self._draws, 0, self._limit_ms, self._recovery_ms))
         faults = [
             *first,
-            *self._lasting(0 if lagging and self._draws.below(2) else weighted(self._draws, LASTING)),
+            *self._lasting(0 if first and self._draws.below(2) else weighted(self._draws, LASTING)),
         ]
         faults += [*self._traps(), *self._requests()]
         faults += self._permanent(lying=any(nemeses.get(fault.family).liars for fault in faults))
@@ -192,7 +213,13 @@ class _Schedule:
         draws = self._draws
         start = draws.between(self._recovery_ms // 2, self._recovery_ms)
         shape = weighted(draws, self._shapes[MEMBERSHIP])
-        return shape.bout(MEMBERSHIP, shape, Slot(start, self._span() // 4 + 1, self._nodes, draws))
+        [fault] = shape.bout(MEMBERSHIP, shape, Slot(start, self._span() // 4 + 1, self._nodes, draws))
+        if draws.below(3):
+            return [fault]
+        # Any set of nodes may become the cluster.
+        everybody = [f"n{i}" for i in range(len(self._nodes) + SPARES)]
+        wanted = draws.shuffle(everybody)[: draws.between(1, len(self._nodes) + 1)]
+        return [replace(fault, shape="explicit", target=tuple(sorted(wanted)))]
 
     def _absence(self) -> list[Fault]:
         """Draw a fault that makes one node miss most requests, so that it may need a snapshot afterwards."""
