@@ -24,6 +24,8 @@ FLOOD, FLOOD_CLIENTS, FLOOD_NODES = 6_000, 120, 3
 """the share of the simulated runs that are one burst of requests; its requests, clients and nodes"""
 SLOWER = (4, 8)
 """how many times slower than the timeouts assume the network may be, if the protocol's timeouts grow"""
+ROUNDS = 3
+"""Clients of such a protocol wait this many recovery times, as a request may need several rounds that time out."""
 OPERATOR = ("request:hand-over", "step:shutdown")
 """the operator's requests, besides those that change the members"""
 ABSENCE = frozenset({LIFE, MOTION, MESSAGES})
@@ -61,6 +63,8 @@ def drawn(space: SearchSpace, seed: int, stated: Container[str] = (), number: in
     ):
         spec = _slowed(spec, draws.choice(SLOWER))
     unhealed = msgspec.structs.replace(spec, heal="quorum")
+    if system is not None and system.timeouts_grow:
+        unhealed.op_timeout = min(600.0, max(spec.op_timeout, ROUNDS * (spec.recovery_s or 0.0)))
     return unhealed if not first and draws.chance(UNHEALED_PPM) and runnable(unhealed) else spec
 
 
@@ -88,7 +92,7 @@ def _slowed(spec: RunSpec, times: int) -> RunSpec:
         recovery_s=min(3600.0, spec.recovery_s * times),
         time_limit=spec.time_limit * times,
         rate=spec.rate / times,
-        op_timeout=min(600.0, max(spec.op_timeout, 2 * spec.recovery_s) * times),
+        op_timeout=min(600.0, max(spec.op_timeout, ROUNDS * spec.recovery_s) * times),
         options={**spec.options, "latency": latency | slower},
     )
 

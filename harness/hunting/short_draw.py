@@ -11,7 +11,7 @@ from typing import Any, get_args
 
 from msgspec.structs import replace
 
-from harness.hunting.draw import SLOWER
+from harness.hunting.draw import ROUNDS, SLOWER
 from harness.hunting.space import SearchSpace
 from harness.planning.random_settings import tuned_config
 from harness.planning.random_streams import Stream, Streams
@@ -139,8 +139,7 @@ def _settings(draws: Stream, spec: RunSpec, system: System) -> tuple[dict[str, A
     usual_s = system.recovery_s(config) if system.recovery_s is not None else 0.0
     answer_s = 8 * (trip_us * slower + sync_us) / 1e6
     recovery_s = max(usual_s, spec.recovery_s or 0.0) * slower or 1.0
-    # While timeouts are too short, a request takes several rounds.
-    return options, recovery_s, max(answer_s, 2 * recovery_s) if slower > 1 else answer_s
+    return options, recovery_s, max(answer_s, ROUNDS * recovery_s if system.timeouts_grow else 0.0)
 
 
 def span_ms(draws: Stream, recovery_ms: int) -> int:
