@@ -76,7 +76,7 @@ async def take(
     absent = await driver.prepare()
     await cluster.start_all()
     founders = min(spec.nodes, len(planned.served))
-    patience_s = max(requests.SET_UP_S, PATIENCE * (spec.recovery_s or 0.0))
+    patience_s = max(requests.SET_UP_S, quorums.CONTESTED * PATIENCE * (spec.recovery_s or 0.0))
     setup_call = caller(process=SETUP_PROCESS)
     await requests.set_up(workload, cluster, setup_call, patience_s, founders, absent)
     if planned.system is None:
