@@ -119,8 +119,9 @@ class Aim:
             return None
         kind = weighted(draws, [(kind, 720 // (1 + self._used[kind]) ** 2 + 1) for kind in late])
         self._used[kind] += 1
-        # The first moments after a fault are those of the recovery from it.
-        moment = draws.choice(late[kind][: 3 if after_ms and draws.below(2) else None])
+        # The first of a kind begin an exchange or the recovery from a fault, and the last one ends it.
+        found = late[kind]
+        moment = draws.choice(draws.choice((found[:1], found[:3], found[-1:], found, found)))
         at = _At(planned, draws, (moment.time_ns - origin_ns) // MS, moment.node)
         choices = (
             self._faults(at, weighted(draws, AT_MESSAGE if kind[0] else AT_EVENT), kind[0])
