@@ -1,8 +1,9 @@
 """Derives a short run from the previous one by adding a fault at a moment that occurred in it.
 
-The simulation is deterministic, so the new run repeats the old one up to that moment, and the fault is sure to meet
-it. A moment is a message or a trace event. Each kind is chosen about equally often, however rarely it occurs. Several
-such steps in a row reach states that need several coincidences, which independent random faults seldom produce.
+The simulation is deterministic, so the new run repeats the old one's main phase up to that moment, and the
+fault meets it. A moment is a message or a trace event. Each kind is chosen about equally often, however rarely
+it occurs. Several such steps in a row reach states that need several coincidences, which independent random
+faults seldom produce.
 """
 
 from __future__ import annotations

@@ -137,7 +137,8 @@ def _settings(draws: Stream, spec: RunSpec, system: System) -> tuple[dict[str, A
     keys = {o.name: count for o in workloads.get(spec.workload).options if o.name in KEY_OPTIONS}
     options |= {**spec.options, "config": config, "workload": keys | spec.options.get("workload", {})}
     usual_s = system.recovery_s(config) if system.recovery_s is not None else 0.0
-    answer_s = 8 * (trip_us * slower + sync_us) / 1e6
+    # A client that retries gives each attempt a quarter of its timeout, and a request may be forwarded.
+    answer_s = (14 if options["retries"] else 8) * (trip_us * slower + sync_us) / 1e6
     recovery_s = max(usual_s, spec.recovery_s or 0.0) * slower or 1.0
     return options, recovery_s, max(answer_s, ROUNDS * recovery_s if system.timeouts_grow else 0.0)
 

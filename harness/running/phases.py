@@ -113,6 +113,8 @@ async def take(
     await interpreter.run(Until(guard.over, main))
     await cluster.receive(faults, None)
     gone = away(recorded_faults(ledger.faults))
+    if spec.short_ns:  # its few final requests are not spent on spares
+        gone = gone.union(node for node in cluster.nodes if node not in cluster.members)
     await cluster.tend()
     await cluster.sleep_until(cluster.now() + int((settle_s if early else quiet_s)(planned) * SECOND))
     if planned.system is None and not spec.operations:

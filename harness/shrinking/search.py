@@ -250,7 +250,7 @@ def _smallest(spec: RunSpec, sign: str, search: Search) -> RunSpec:
     while not search.over:
         record = _record(spec, sign)
         best = search(_starting_points(spec, record))
-        if best is None:
+        if best is None or (best == spec and not best.operations):
             break
         if best.operations:
             best = fewer_faults(best, search)

@@ -237,7 +237,9 @@ class SimNode:
                     self._handle(event)
 
     def set_clock(self, offset_ns: int, rate_ppm: int) -> None:
+        before_ppm = self.clock.rate_ppm
         self.clock.set(self._world.time, offset_ns, rate_ppm)
+        self._timers.rescale(before_ppm)
         self._world.trace(self.name, "clock", {"offset_ns": offset_ns, "rate_ppm": rate_ppm})
 
     def set_disk(self, trouble: DiskTrouble) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from harness.planning.random_streams import Stream
-from harness.sim.skew import SimClock
+from harness.sim.skew import MILLION, SimClock
 from harness.sim.world import World
 from nodes.kernel import CancelTimer, SetTimer
 
@@ -65,6 +65,15 @@ class Timers:
     def expired(self, name: str) -> bool:
         """Return whether a timer that fired while the node was not running is still due."""
         return name in self._timers and self._timers[name].expired
+
+    def rescale(self, before_ppm: int) -> None:
+        """Keep the armed timers' deadlines on the node's clock, whose rate was ``before_ppm`` until now."""
+        now, old, new = self._world.time, MILLION + before_ppm, MILLION + self._clock.rate_ppm
+        for timer in self._timers.values():
+            if timer.armed and old != new:
+                timer.earliest = now + -(-max(0, timer.earliest - now) * old // new)
+                timer.spread = timer.spread * old // new
+                self._plan(timer, timer.earliest)
 
     def clear(self) -> None:
         """Cancel all timers, when the node dies."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from functools import cache
 from typing import Any
 
 from harness.sim.network import SimLink
@@ -32,7 +31,6 @@ class Armed:
         """the node that this trap has crashed and not yet restarted"""
 
 
-@cache
 def tag_of(kind: type) -> str:
     """Return the name of a type of messages, as it is on the wire."""
     config = getattr(kind, "__struct_config__", None)

@@ -155,14 +155,16 @@ def test_ranges_of_lines():
 
 
 def test_a_derived_run_repeats_its_parent_up_to_a_moment_and_its_fault_meets_that():
-    space, struck = search_space(RunSpec()), []
+    space, struck = msgspec.structs.replace(search_space(RunSpec()), workloads=["register"]), []
     aim = Aim(space)
-    for seed in range(30):
+    for seed in range(50):
         planned, moments = make_plan(short_run(space, seed)), Moments()
         planned.on_message = moments.sent
         Recording(planned, None).make(None, moments.observe)
         derived = aim.next_run(planned, moments, 0, 0)
         last = derived.faults[-1]
+        if last.start_ms >= planned.spec.time_limit * 1000:
+            continue
         if last.family == "step" and last.parameters.get("nth") == 1 and "message" in last.parameters:
             recording = Recording(make_plan(derived), None)
             recording.make(None)

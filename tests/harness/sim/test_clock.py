@@ -92,3 +92,17 @@ def test_no_time_on_a_fast_clock_is_none_in_the_world(rate_ppm):
     clock = SimClock()
     clock.set(0, 0, rate_ppm)
     assert [clock.to_world(duration) for duration in (0, 1)] == [0, 1]
+
+
+def test_a_timer_set_on_a_slow_clock_is_on_time_once_the_clock_is_healed():
+    stage = Stage()
+
+    async def scene(cluster):
+        await cluster.set_clock("n0", 0, -900_000)
+        await stage.ask("n0", "wait", name="t", ms=100)
+        await stage.sleep(100)
+        await cluster.set_clock("n0", 0, 0)
+        await stage.sleep(1000)
+
+    [(time, *_)] = stage.play(scene).of("rang")
+    assert 185 < time / MS < 195
