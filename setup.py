@@ -19,7 +19,16 @@ OLDEST = ("0x030b0000", "cp311")
 """the oldest Python that the project takes: what is compiled for its stable interface also runs on all later ones"""
 FLAGS = ["-O1", "-g0"]
 """compiles in half the time of -O3, and is as fast"""
-SEARCH = {"configurations", "memo", "moves", "pending", "search", "slots", "steps", "table"}
+SEARCH = {
+    "configurations",
+    "memo",
+    "moves",
+    "pending",
+    "register_search_loop",
+    "slots",
+    "steps",
+    "general_search_loop",
+}
 """except where the search for an order spends its time: -O3 makes that a fifth faster"""
 
 

@@ -19,7 +19,6 @@ from __future__ import annotations
 import argparse
 import cProfile
 import pstats
-import shutil
 import subprocess
 import sys
 import tempfile
@@ -29,8 +28,8 @@ from heapq import heappop, heappush
 from pathlib import Path
 from statistics import median
 
+from harness.campaigns.hunt_coverage import ShortRuns
 from harness.campaigns.limits import resident_mb
-from harness.campaigns.tried import ShortRuns
 from harness.hunting.short_runs import batch
 from harness.hunting.space import search_space
 from harness.planning.spec import RunSpec
@@ -88,8 +87,8 @@ def short_runs(commit: str, seconds: float) -> None:
     with tempfile.TemporaryDirectory() as earlier:
         archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=True).stdout
         subprocess.run(["tar", "-x", "-C", earlier], input=archive, check=True)
-        for kernel in (ROOT / "checkers" / "kernels").glob("*.so"):
-            shutil.copy(kernel, Path(earlier, "checkers", "kernels"))
+        compile_kernels = [sys.executable, "setup.py", "build_ext", "--inplace"]
+        subprocess.run(compile_kernels, cwd=earlier, capture_output=True, check=True)
         for system in ("raft", "gossip", "bft", "fleet"):
             long, short = in_turns(system, earlier, seconds)
             print(

@@ -61,7 +61,7 @@ BANS: dict[str, tuple[str, ...]] = {
     ),
     "subprocess.Popen": (
         "harness/live",
-        "harness/campaigns/processes.py",
+        "harness/campaigns/worker_pool.py",
         "harness/systems/mcp_host.py",
         "nodes/daemon.py",
         "fleet/worker.py",

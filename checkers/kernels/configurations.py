@@ -1,6 +1,6 @@
 """A hash set of linearizability search states ("configurations") that prunes dominated states.
 
-It is used by checkers/kernels/table.py.
+It is used by checkers/kernels/general_search_loop.py.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The branching step of the register search (checkers/kernels/search.py).
+"""The branching step of the register search (checkers/kernels/register_search_loop.py).
 
 When an operation (the *target*) completes, this module enumerates the ways to linearize it. Other pending operations
 are linearized before it only as needed.

@@ -1,5 +1,5 @@
-"""The data structures of the register linearizability search (checkers/kernels/search.py): its search states, and its
-bookkeeping of pending and future operations.
+"""The data structures of the register linearizability search (checkers/kernels/register_search_loop.py): its
+search states, and its bookkeeping of pending and future operations.
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""Primitive transitions on a single state of the register linearizability search (checkers/kernels/search.py)."""
+"""Primitive transitions on a single state of the register linearizability search
+(checkers/kernels/register_search_loop.py).
+"""
 
 from __future__ import annotations
 

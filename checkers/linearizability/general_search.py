@@ -1,6 +1,6 @@
 """The general linearizability search, which works with any model by calling its transition function.
 
-The inner loop is in checkers/kernels/table.py.
+The inner loop is in checkers/kernels/general_search_loop.py.
 """
 
 from __future__ import annotations
@@ -11,7 +11,8 @@ import numpy as np
 from numpy.typing import NDArray
 
 from checkers.columns import Int64
-from checkers.kernels import table, view
+from checkers.kernels import general_search_loop as kernel
+from checkers.kernels import view
 from checkers.linearizability.budget import Allowance, Budget, each_within
 from checkers.linearizability.engines import CRASHED, NONE, UNKNOWN, Decisions, Engine, Objects, undecided
 from checkers.linearizability.states import Call, States
@@ -71,14 +72,14 @@ def states_before(objects: Objects, model: Model, position: int, budget: Budget)
     return [steps.states[number] for number in found.states()] if at == position else []
 
 
-def _loaded(objects: Objects, model: Model, budget: Budget) -> tuple[table.Table, Steps, Any]:
+def _loaded(objects: Objects, model: Model, budget: Budget) -> tuple[kernel.Table, Steps, Any]:
     """Set up the compiled linearizability search for ``objects``.
 
     Returns (search, the model's transition function, each operation's index in ``Steps.operations``).
     """
     kinds, steps = _classes(objects, model)
     allowance = Allowance(budget, objects.keys)
-    found = table.Table(allowance.look, steps.after, steps.keep, STEPS_MAX)
+    found = kernel.Table(allowance.look, steps.after, steps.keep, STEPS_MAX)
     allowance.search = found
     return found, steps, _flat(kinds)
 

@@ -1,6 +1,6 @@
 """The general linearizability search for registers, used when values may be written more than once.
 
-The inner loop is in checkers/kernels/search.py.
+The inner loop is in checkers/kernels/register_search_loop.py.
 """
 
 from __future__ import annotations
@@ -12,7 +12,8 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from checkers.columns import Int64
-from checkers.kernels import search, view
+from checkers.kernels import register_search_loop as kernel
+from checkers.kernels import view
 from checkers.linearizability import registers
 from checkers.linearizability.budget import IDLE_MAX, Allowance, Budget, BudgetExceededError, each_within
 from checkers.linearizability.engines import DECLINED, NONE, UNKNOWN, Decisions, Engine, Objects
@@ -51,18 +52,18 @@ def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
     return Decisions(status, position, why)
 
 
-_idle: list[search.Search] = []
+_idle: list[kernel.Search] = []
 """a finished search for reuse, because creating one takes longer than judging a small history"""
 
 
 @contextmanager
-def _loaded(objects: Objects, budget: Budget) -> Iterator[search.Search]:
+def _loaded(objects: Objects, budget: Budget) -> Iterator[kernel.Search]:
     allowance = Allowance(budget, objects.keys)
     if _idle:
         found = _idle.pop()
         found.again(allowance.look)
     else:
-        found = search.Search(allowance.look)
+        found = kernel.Search(allowance.look)
     allowance.search = found
     longest = max(objects.longest, 1)
     found.load(_flat(objects.begin), _flat(objects.end), objects.effects.size, longest)

@@ -5,7 +5,7 @@
 | `campaign` | parses a campaign file and expands it into a list of runs (the plan) |
 | `runner` | executes the plan and resumes it after an interruption |
 | `jobs` | executes runs in parallel |
-| `processes`, `dask_cluster` | worker pools: local, or on a Dask cluster |
+| `worker_pool`, `dask_cluster` | worker pools: local, or on a Dask cluster |
 | `limits` | time and memory limits for simulated runs |
 | `journal_entry` | one line of the journal `runs.jsonl` |
 | `known_failures`, `recurrence` | earlier failures, and whether they still reproduce |
@@ -16,7 +16,7 @@
 | `html_report` | the result as an HTML page |
 | `matrix_labels` | labels such as `nodes=3` for the cells of a parameter matrix |
 | `recovery_calibration` | measures how long a system takes to recover from a fault |
-| `tried` | which faults and workloads a hunt has covered |
+| `hunt_coverage` | which faults and workloads a hunt has covered |
 | `fleet_advice` | recommends a cluster for a fleet of agents, and builds the campaign that tests it |
 | `display` | the progress on a terminal |
 """

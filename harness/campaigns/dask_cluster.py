@@ -22,7 +22,7 @@ import msgspec
 
 from harness.campaigns.jobs import Batch, DiedError, Failure, Job, guarded, make, write_report
 from harness.campaigns.journal_entry import Entry
-from harness.campaigns.processes import Processes
+from harness.campaigns.worker_pool import Processes
 from harness.errors import UsageError, one_line
 from harness.storage.provenance import made_by, own_files
 from harness.storage.store import DROPPED, RESULTS_FILE, RUN_FILE

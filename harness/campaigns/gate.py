@@ -8,9 +8,9 @@ from typing import Annotated
 import msgspec
 
 from harness.campaigns.expected_bugs import describe, hunts
+from harness.campaigns.hunt_coverage import SHORT, ShortRuns
 from harness.campaigns.journal_entry import Entry, Figures, figures
 from harness.campaigns.recurrence import Recurrence
-from harness.campaigns.tried import SHORT, ShortRuns
 from harness.errors import FAILED, INVALID, OK, UNKNOWN, USAGE, VERDICT_CODES
 
 Share = Annotated[float, msgspec.Meta(ge=0, le=1)]

@@ -15,8 +15,8 @@ from urllib.parse import quote
 import msgspec
 
 from harness.campaigns.failure_rate import said
+from harness.campaigns.hunt_coverage import SHORT, CodeCoverage, ShortRuns
 from harness.campaigns.recurrence import Recurrence
-from harness.campaigns.tried import SHORT, CodeCoverage, ShortRuns
 from harness.diagnosis import words
 from harness.errors import UsageError
 from harness.report import assets

@@ -1,7 +1,7 @@
 """Limits the wall-clock time and memory of a simulated run, so that one run cannot stall a campaign.
 
 Resource use depends on the machine, so a run that exceeds a limit gets the verdict "unknown". Message storms are
-stopped much earlier, and deterministically, by harness/sim/pace.py.
+stopped much earlier, and deterministically, by harness/sim/storm_limit.py.
 """
 
 from __future__ import annotations

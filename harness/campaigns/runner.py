@@ -18,16 +18,16 @@ import msgspec
 from harness.campaigns.campaign import Campaign, Keep, Planned, baselines, digest
 from harness.campaigns.expected_bugs import Hunt, hunts
 from harness.campaigns.gate import Gate, Judgement, judge
+from harness.campaigns.hunt_coverage import Tried
 from harness.campaigns.jobs import Batch, Failure, Job, Place, attempt, blank, heartbeat, results
 from harness.campaigns.journal_entry import Entry, Figures, figures
 from harness.campaigns.junit import junit
 from harness.campaigns.known_failures import FIRST, PLACE, asks, recurrences, tries
 from harness.campaigns.known_failures import Failure as KnownFailure
 from harness.campaigns.markdown_summary import summary
-from harness.campaigns.processes import LocalPool
 from harness.campaigns.recovery_calibration import Recoveries
 from harness.campaigns.recurrence import Recurrence
-from harness.campaigns.tried import Tried
+from harness.campaigns.worker_pool import LocalPool
 from harness.planning.spec import RunSpec
 from harness.storage.store import CAMPAIGN_FILE, Store, slug, utc_now, write_atomic
 

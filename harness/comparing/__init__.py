@@ -4,7 +4,7 @@
 |---|---|
 | `sides` | loads the two sets of runs and their metrics |
 | `comparison` | the compared metrics, and the result for each |
-| `blocks` | the statistical test, which assumes no distribution |
+| `significance` | the statistical test, which assumes no distribution |
 | `sentences` | the comparison in words |
 | `html_report` | the comparison as an HTML page |
 """

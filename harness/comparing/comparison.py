@@ -11,8 +11,8 @@ from typing import Literal
 import msgspec
 import numpy as np
 
-from harness.comparing.blocks import Sample, adjusted
 from harness.comparing.sides import Measured, Side, kinds
+from harness.comparing.significance import Sample, adjusted
 from harness.errors import INVALID, OK, UNKNOWN, UsageError
 
 SURE = 0.01

@@ -3,7 +3,7 @@
 | module | what |
 |---|---|
 | `space` | determines which workloads and faults a system supports |
-| `draw`, `short_draw` | generate the specification of a long run, and of a short one, from a seed |
+| `long_draw`, `short_draw` | generate the specification of a long run, and of a short one, from a seed |
 | `aiming` | derives a short run from the one before, by a fault at one of its moments |
 | `short_runs` | executes a batch of short runs in memory |
 | `code_coverage` | measures which lines and branches of the protocol the runs execute |

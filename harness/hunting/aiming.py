@@ -14,14 +14,14 @@ from typing import Any, NamedTuple
 from msgspec import Struct
 from msgspec.structs import astuple, replace
 
-from harness.hunting.draw import OPERATOR
+from harness.hunting.long_draw import OPERATOR
 from harness.hunting.short_draw import span_ms, unreliable
 from harness.hunting.space import SearchSpace
 from harness.planning.plan import Plan
 from harness.planning.random_streams import Stream
 from harness.planning.spec import MS, RunSpec
 from harness.planning.subject import MEMBERSHIP
-from harness.sim.traps import tag_of
+from harness.sim.step_faults import tag_of
 from nemeses import registry as nemeses
 from nemeses import request, step
 from nemeses.draws import weighted

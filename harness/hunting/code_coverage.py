@@ -10,7 +10,7 @@ from pathlib import Path
 
 from coverage import Coverage
 
-from harness.campaigns.tried import CodeCoverage, Unreached
+from harness.campaigns.hunt_coverage import CodeCoverage, Unreached
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import described
 

@@ -14,8 +14,8 @@ from rich.text import Text
 
 from harness.campaigns.display import COLOURS, run_line, surprising
 from harness.campaigns.failure_rate import said
+from harness.campaigns.hunt_coverage import SHORT, CodeCoverage, Reason, ShortRuns, Tried, ranges
 from harness.campaigns.journal_entry import BRIEF_MAX, Entry, figures, warnings
-from harness.campaigns.tried import SHORT, CodeCoverage, Reason, ShortRuns, Tried, ranges
 from harness.diagnosis.run_summary import MORE
 from harness.hunting.space import SearchSpace, tried
 from nemeses.words import count

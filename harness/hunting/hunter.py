@@ -15,16 +15,16 @@ import msgspec
 
 from harness.campaigns.campaign import Campaign, Planned
 from harness.campaigns.gate import Gate, Judgement
+from harness.campaigns.hunt_coverage import SHORT, CodeCoverage, ShortRuns, Tried
 from harness.campaigns.jobs import Batch, Failure, Job, Place
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.known_failures import Failure as KnownFailure
 from harness.campaigns.known_failures import families, settings
 from harness.campaigns.runner import Conductor
-from harness.campaigns.tried import SHORT, CodeCoverage, ShortRuns, Tried
 from harness.errors import HarnessError
 from harness.hunting import code_coverage, short_runs
 from harness.hunting.display import HuntProgress
-from harness.hunting.draw import drawn
+from harness.hunting.long_draw import drawn
 from harness.hunting.space import SearchSpace, tried
 from harness.planning.spec import RunSpec
 from harness.storage.store import Store

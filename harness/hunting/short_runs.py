@@ -14,12 +14,12 @@ import msgspec
 
 from checkers.faults import PHASE
 from checkers.result import Result
+from harness.campaigns.hunt_coverage import Reason, ShortRuns, add_counts
 from harness.campaigns.limits import Limits, SpentError, within
-from harness.campaigns.tried import Reason, ShortRuns, add_counts
 from harness.diagnosis.severity import signs
 from harness.hunting import code_coverage
 from harness.hunting.aiming import Aim, Moments
-from harness.hunting.draw import drawn
+from harness.hunting.long_draw import drawn
 from harness.hunting.short_draw import short_run
 from harness.hunting.space import SearchSpace
 from harness.planning.plan import Plan, make_plan

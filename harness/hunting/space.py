@@ -9,9 +9,9 @@ from pathlib import Path
 import msgspec
 
 from checkers.result import UNREADABLE
+from harness.campaigns.hunt_coverage import SHORT, ShortRuns, Tried, add_counts
 from harness.campaigns.journal_entry import Entry, why
 from harness.campaigns.recovery_calibration import measured_s, recovery_s
-from harness.campaigns.tried import SHORT, ShortRuns, Tried, add_counts
 from harness.errors import HarnessError, UsageError, one_line
 from harness.planning.plan import checked, looked_up
 from harness.planning.random_settings import NODES_MAX

@@ -21,12 +21,12 @@ from harness.live.links.linkfaults import LinkFaults
 from harness.live.links.stdio_network import Network
 from harness.live.links.tcp_proxies import LinkProxies
 from harness.live.links.wires import Links
-from harness.live.members.clocks import Reading, error_of_clock
+from harness.live.members.clock_readings import Reading, error_of_clock
 from harness.live.members.liars import Interceptor, NativeLiar
-from harness.live.members.machine import Machine
+from harness.live.members.machine_faults import Machine
+from harness.live.members.maelstrom_services import services
 from harness.live.members.member import Breakable, Member
 from harness.live.members.router import Router, parse_error
-from harness.live.members.services import services
 from harness.live.members.state import MemberState
 from harness.live.runtime import LiveRuntime
 from harness.live.trace import Event, Follower, Line

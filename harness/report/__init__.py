@@ -5,14 +5,14 @@ It only renders; what it says about a failure comes from `harness/diagnosis/`.
 | module | purpose |
 |---|---|
 | `run`, `history` | the report of a run, and of a standalone history |
-| `page` | assembles the sections of a report |
+| `render` | assembles the sections of a report |
 | `anomalies` | the card of each anomaly |
-| `rows` | formats an anomaly's witnesses as table rows |
+| `evidence_rows` | formats an anomaly's witnesses as table rows |
 | `anomaly_timeline` | the small timeline of an anomaly |
 | `cycle` | a cycle of transactions as a diagram |
-| `scene` | a diagram of node activity at the time of a failure |
+| `failure_diagram` | a diagram of node activity at the time of a failure |
 | `lies` | Byzantine members and their conflicting messages |
-| `columns` | operations as compact columns for the browser |
+| `compact_history` | operations as compact columns for the browser |
 | `usage` | what each node stored and sent |
 | `assets` | inlines a template, the style sheet and scripts into one file |
 | `templates/`, `static/` | the templates, and the style sheet and scripts, of all pages |

@@ -14,7 +14,7 @@ from harness.diagnosis.incidents import Incident, count_of_type
 from harness.diagnosis.suspected_faults import relevance_key
 from harness.report.anomaly_timeline import Band, Tick, lay_out
 from harness.report.cycle import Ring, ring
-from harness.report.rows import VALUE_CHARS, Row, event_row, fault_row, operation_row
+from harness.report.evidence_rows import VALUE_CHARS, Row, event_row, fault_row, operation_row
 
 ROWS_MAX = 60
 FAULTS_MAX = 6

@@ -10,7 +10,7 @@ import msgspec
 
 from harness.diagnosis import words
 from harness.diagnosis.faults import Fault
-from harness.report.rows import Row
+from harness.report.evidence_rows import Row
 
 TICK_SPACING = 22
 """The minimum distance between axis labels, in percent of the width, so that they fit on a phone screen."""

@@ -15,7 +15,7 @@ from harness import old_imports
 from harness.diagnosis import words
 from harness.diagnosis.case import of_history
 from harness.diagnosis.operations import Operations, last_time, of_nemesis
-from harness.report import assets, page
+from harness.report import assets, render
 from harness.storage.run_directory import nodes_in
 
 
@@ -34,14 +34,14 @@ def history_report(
     event log. On failure, raises OSError and leaves no partial file.
     """
     case = of_history(history, results, trace)
-    about = page.About(
+    about = render.About(
         title=f"{case.verdict.capitalize()}: {name}",
         place=name,
         rows=timeline_rows(case.operations),
         commands=[("Judge the history once more", command)],
         facts=_facts(name, case.operations, is_timed=case.is_timed),
     )
-    return assets.write(path, page.draw(case, about))
+    return assets.write(path, render.draw(case, about))
 
 
 def _facts(name: str, operations: Operations, *, is_timed: bool) -> list[tuple[str, str]]:

@@ -18,7 +18,7 @@ from harness.diagnosis.case import of_run, system_of
 from harness.diagnosis.faults import family_words
 from harness.diagnosis.operations import Operations, last_time
 from harness.planning.spec import RunSpec
-from harness.report import assets, page
+from harness.report import assets, render
 from harness.storage import run_directory
 from harness.storage.run_directory import Run
 from harness.storage.shrunk import FOLDER
@@ -41,7 +41,7 @@ def run_report(folder_: Path) -> Path:
     run = run_directory.read(folder_)
     case = of_run(run)
     name = str(run.spec.get("name", run.folder.name))
-    about = page.About(
+    about = render.About(
         title=f"{run.verdict.capitalize()}: {name}, seed {run.spec.get('seed', 'not known')}",
         place=_location(run.folder),
         rows=_timeline_rows(run),
@@ -51,7 +51,7 @@ def run_report(folder_: Path) -> Path:
         smallest_page=f"{FOLDER}/report.html",
         smallest_command=f"splitbrain replay {shlex.quote(shown_path(run.folder / FOLDER))}",
     )
-    return assets.write(folder_ / "report.html", page.draw(case, about))
+    return assets.write(folder_ / "report.html", render.draw(case, about))
 
 
 def _timeline_rows(run: Run) -> dict[str, int]:

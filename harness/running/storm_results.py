@@ -1,4 +1,4 @@
-"""Adjusts the results of a simulated run that was aborted by a message storm (see harness/sim/pace.py)."""
+"""Adjusts the results of a simulated run that was aborted by a message storm (see harness/sim/storm_limit.py)."""
 
 from __future__ import annotations
 

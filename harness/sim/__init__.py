@@ -2,19 +2,19 @@
 
 | module | holds |
 |---|---|
-| `world` | the event queue, the rolling hash, the trace |
+| `event_loop` | the event queue, the rolling hash, the trace |
 | `tasks` | the harness's coroutines, in virtual time |
 | `network` | links between nodes: latency, partitions, link faults |
 | `disk` | files that lose or tear un-synced bytes when the power fails |
 | `node` | runs one protocol state machine and applies faults to it |
 | `timers` | a node's timers |
-| `storage` | a node's write-ahead log: one fsync at a time |
+| `node_log` | a node's write-ahead log: one fsync at a time |
 | `processor` | CPU throttling |
-| `skew` | a node's clocks, which may jump or run at a wrong rate |
-| `traps`, `prompts` | faults at single steps; requests at critical moments |
+| `clock_skew` | a node's clocks, which may jump or run at a wrong rate |
+| `step_faults`, `timed_requests` | faults at single steps; requests at critical moments |
 | `malformed` | malformed requests at the end of a run |
 | `invariants` | evaluates the invariants of a description after every step |
-| `pace` | detection of message storms |
+| `storm_limit` | detection of message storms |
 | `frame_balance` | the check that every frame sent was delivered, lost or refused |
 | `environment` | the environment `sim` |
 | `cluster` | the cluster that faults and clients see |

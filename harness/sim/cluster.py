@@ -16,16 +16,16 @@ from harness.planning.subject import MEMBERSHIP
 from harness.running.caller import expel, farewell
 from harness.running.membership_changes import Roster
 from harness.runtime import Believe, Mailbox
+from harness.sim.event_loop import Observer, World
 from harness.sim.frame_balance import balance, leaked
 from harness.sim.invariants import Invariants
 from harness.sim.network import ActiveFaults, Latency, SimLink
 from harness.sim.node import Program, SimNode
-from harness.sim.pace import Pace, limit
-from harness.sim.prompts import OPERATOR, Asked, Prompts
-from harness.sim.storage import DiskLatency
+from harness.sim.node_log import DiskLatency
+from harness.sim.step_faults import Armed, Traps
+from harness.sim.storm_limit import Pace, limit
 from harness.sim.tasks import EXPIRED, SimMailbox, Task, Tasks, Wake, wait
-from harness.sim.traps import Armed, Traps
-from harness.sim.world import Observer, World
+from harness.sim.timed_requests import OPERATOR, Asked, Prompts
 from harness.user_input import decode
 from nemeses.family import one_by_one
 from nemeses.links import Links

@@ -13,9 +13,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from harness.sim.event_loop import World
 from harness.sim.network import ActiveFaults, SimLink
 from harness.sim.node import SimNode
-from harness.sim.world import World
 
 
 def balance(world: World, nodes: Mapping[str, SimNode]) -> str:

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from harness.errors import one_line
+from harness.sim.event_loop import World
 from harness.sim.node import SimNode
-from harness.sim.world import World
 from nodes.description import Invariant
 
 

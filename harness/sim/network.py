@@ -15,7 +15,7 @@ from typing import Any
 import msgspec
 
 from harness.planning.random_streams import Stream, mix
-from harness.sim.world import World
+from harness.sim.event_loop import World
 from nemeses.port import Link, LinkCount, LinkRule
 
 US = 1_000

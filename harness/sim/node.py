@@ -15,14 +15,14 @@ from typing import Any, NamedTuple, cast
 import msgspec
 
 from harness.errors import HarnessError
+from harness.sim.clock_skew import SimClock
+from harness.sim.event_loop import World
 from harness.sim.network import ActiveFaults, SimLink
-from harness.sim.pace import Pace
+from harness.sim.node_log import DiskLatency, MakeWal, Storage
 from harness.sim.processor import Processor
-from harness.sim.skew import SimClock
-from harness.sim.storage import DiskLatency, MakeWal, Storage
+from harness.sim.step_faults import Crash, Traps, tag_of
+from harness.sim.storm_limit import Pace
 from harness.sim.timers import Timers
-from harness.sim.traps import Crash, Traps, tag_of
-from harness.sim.world import World
 from nemeses.disk import LOST
 from nemeses.port import Damage, DiskTrouble, NodeState
 from nemeses.step import REPLY

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from harness.sim.world import World
+from harness.sim.event_loop import World
 
 PERIOD_NS = 100_000_000
 """a limited node gets its share anew in each period of this length, as in Linux"""

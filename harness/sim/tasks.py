@@ -12,7 +12,7 @@ from collections import deque
 from collections.abc import Callable, Coroutine, Generator
 from typing import Any
 
-from harness.sim.world import World
+from harness.sim.event_loop import World
 
 EXPIRED = object()
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from harness.planning.random_streams import Stream
-from harness.sim.skew import MILLION, SimClock
-from harness.sim.world import World
+from harness.sim.clock_skew import MILLION, SimClock
+from harness.sim.event_loop import World
 from nodes.kernel import CancelTimer, SetTimer
 
 

@@ -16,7 +16,7 @@ import docker.errors
 from harness.live.containers.engine import TROUBLE, one_line
 from harness.live.errors import StartError
 from harness.live.faults.resources import limit_own_memory
-from harness.live.members.data import LocalData
+from harness.live.members.data_damage import LocalData
 from harness.live.members.member import OnExit
 from harness.live.remote.container import is_here
 from harness.live.remote.port import RemoteError

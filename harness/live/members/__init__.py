@@ -4,12 +4,12 @@
 |---|---|
 | `member` | the protocol that every kind of member implements |
 | `state` | the state of a member that is kept across restarts |
-| `machine` | faults of a member's machine: disk, processor, memory |
+| `machine_faults` | faults of a member's machine: disk, processor, memory |
 | `throttle` | stops and continues a process to limit its processor time |
-| `data` | damages a member's folder of data |
-| `clocks` | the error of a member's clock |
+| `data_damage` | damages a member's folder of data |
+| `clock_readings` | the error of a member's clock |
 | `liars` | Byzantine faults |
 | `router` | routes messages between members, clients and services |
-| `services` | Maelstrom's services: lin-kv, seq-kv, lww-kv, lin-tso |
+| `maelstrom_services` | Maelstrom's services: lin-kv, seq-kv, lww-kv, lin-tso |
 | `connection` | the connection to a member's port for clients |
 """

@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 
 from harness.live.members.liars import Interceptor
-from harness.live.members.services import Service
+from harness.live.members.maelstrom_services import Service
 from harness.live.members.state import MemberState
 from harness.live.runtime import line
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import asyncio
 
-from harness.live.members.clocks import Reading
+from harness.live.members.clock_readings import Reading
 from harness.live.members.liars import ByzantineControl
-from harness.live.members.machine import Machine
+from harness.live.members.machine_faults import Machine
 from harness.live.members.member import Member
 
 

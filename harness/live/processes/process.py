@@ -20,7 +20,7 @@ import nodes
 from harness.live.errors import StartError
 from harness.live.faults.faketime import FakeClock
 from harness.live.faults.resources import limit_own_memory
-from harness.live.members.data import LocalData
+from harness.live.members.data_damage import LocalData
 from harness.live.members.member import OnExit, OnLine, last_line
 from harness.live.reaper import Reaper, state
 from harness.planning.spec import RunSpec

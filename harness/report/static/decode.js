@@ -1,4 +1,4 @@
-// The payload of harness/report/columns.py, back into arrays. D: the header; O: operations as arrays.
+// The payload of harness/report/compact_history.py, back into arrays. D: the header; O: operations as arrays.
 const TYPE = ["ok", "fail", "info", "open"];
 const OUTCOME = ["ok", "failed: did not happen", "unknown: may happen at any later time", "never answered"];
 let D = null;

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from array import array
 
-from checkers.kernels import search
+from checkers.kernels import register_search_loop as search
 from checkers.linearizability.budget import Allowance, Budget
 
 CRASHED = 1 << 62

@@ -10,7 +10,7 @@ import pytest
 
 from checkers.columns import columnar
 from checkers.history import Op
-from checkers.linearizability import general_search as table
+from checkers.linearizability import general_search
 from checkers.linearizability import register_search as search
 from checkers.linearizability.budget import Budget, effort
 from checkers.linearizability.engines import INVALID, UNKNOWN, VALID
@@ -164,7 +164,7 @@ def test_agrees_with_brute_force_and_names_the_first_impossible_completion(name)
     keys = [sampled(random, name, random.randint(3, 6)) for _ in range(400)]
     keys = [steps for steps in keys if any(s[4] is not None or s[0] not in model.reads for s in steps)]
     objects, places = objects_of(keys, model)
-    found = table.decide(objects, model, Budget(3600, 1000))
+    found = general_search.decide(objects, model, Budget(3600, 1000))
     number = dict(enumerate(objects.key(i) for i in range(objects.keys)))
     base = np.cumsum([0] + [2 * len(steps) for steps in keys])
     seen = []
@@ -186,7 +186,7 @@ def test_agrees_with_the_search_for_registers_on_long_histories():
             random, 40, random.randint(2, 6), random.choice([2, 4, 50]), random.choice([0, 0.1]), 0.1
         )
         objects = grouped(columnar(history(steps)), CAS_REGISTER)[0]
-        ours = table.decide(objects, CAS_REGISTER, Budget(3600, 1000))
+        ours = general_search.decide(objects, CAS_REGISTER, Budget(3600, 1000))
         its = search.decide(objects, CAS_REGISTER, Budget(3600, 1000))
         assert (ours.status[0], ours.position[0]) == (its.status[0], its.position[0]), steps
         statuses.append(int(ours.status[0]))
@@ -197,33 +197,37 @@ def test_gives_the_same_uncompiled(monkeypatch):
     random = Random(7)
     keys = [sampled(random, "queue", random.randint(3, 7)) for _ in range(60)]
     objects, _ = objects_of(keys, QUEUE)
-    compiled = table.decide(objects, QUEUE, Budget(3600, 1000))
-    monkeypatch.setattr(table, "table", uncompiled("table", "slots", "memo", "configurations"))
-    monkeypatch.setattr(table, "view", memoryview)
-    plain = table.decide(objects, QUEUE, Budget(3600, 1000))
+    compiled = general_search.decide(objects, QUEUE, Budget(3600, 1000))
+    monkeypatch.setattr(
+        general_search, "kernel", uncompiled("general_search_loop", "slots", "memo", "configurations")
+    )
+    monkeypatch.setattr(general_search, "view", memoryview)
+    plain = general_search.decide(objects, QUEUE, Budget(3600, 1000))
     assert plain.status.tolist() == compiled.status.tolist()
     assert plain.position.tolist() == compiled.position.tolist()
 
 
 def test_asks_the_model_once_for_each_state_and_class_and_lets_go_of_states_that_are_over(monkeypatch):
-    monkeypatch.setattr(table, "STEPS_MAX", 50)
+    monkeypatch.setattr(general_search, "STEPS_MAX", 50)
     asked, held = [], []
 
     def step(state, f, invoked, completed, known):
         asked.append((state, f, invoked, completed))
         return growing_step(state, f, invoked, completed, known)
 
-    keep = table.Steps.keep
+    keep = general_search.Steps.keep
 
     def kept(self, numbers):
         keep(self, numbers)
         held.append(len(self.states))
 
-    monkeypatch.setattr(table.Steps, "keep", kept)
+    monkeypatch.setattr(general_search.Steps, "keep", kept)
     steps = [("append", n % 3, None, 2 * n, 2 * n + 1) for n in range(300)]
     objects, _ = objects_of([steps], LOG)
     assert (
-        table.decide(objects, Model("log", (), step, frozenset({"read"})), Budget(3600, 1000)).status[0]
+        general_search.decide(
+            objects, Model("log", (), step, frozenset({"read"})), Budget(3600, 1000)
+        ).status[0]
         == VALID
     )
     assert len(asked) == len(set(asked)) == 300
@@ -235,10 +239,10 @@ def test_more_operations_may_be_pending_than_a_word_has_bits():
     steps = [("add", n % 2, None, n, 400 + n) for n in range(150)]
     steps += [("contains", n % 2, ("bool", True), 150 + n, 300 + n) for n in range(50)]
     objects, _ = objects_of([steps], SET)
-    assert table.decide(objects, SET, Budget(3600, 1000)).status[0] == VALID
+    assert general_search.decide(objects, SET, Budget(3600, 1000)).status[0] == VALID
     steps.append(("contains", 9, ("bool", True), 370, 390))
     objects, places = objects_of([steps], SET)
-    found = table.decide(objects, SET, Budget(3600, 1000))
+    found = general_search.decide(objects, SET, Budget(3600, 1000))
     assert (found.status[0], places[found.position[0]]) == (INVALID, 390)
 
 
@@ -247,12 +251,12 @@ def test_a_spent_budget_is_unknown_and_the_proved_prefix_is_possible():
     steps += [("dequeue", None, n, 200 + n, 300 + n) for n in range(8, 0, -1)]
     objects, _ = objects_of([steps], QUEUE)
     for configurations in (10, 1000, 10_000):
-        found = table.decide(objects, QUEUE, effort(configurations))
+        found = general_search.decide(objects, QUEUE, effort(configurations))
         assert found.status[0] == UNKNOWN
         assert found.why[0] == f"{configurations} configurations were explored"
         proved = objects.until(int(found.position[0]))
-        assert table.decide(proved, QUEUE, Budget(3600, 1000)).status[0] == VALID
-    found = table.decide(objects, QUEUE, Budget(3600, 0.5))
+        assert general_search.decide(proved, QUEUE, Budget(3600, 1000)).status[0] == VALID
+    found = general_search.decide(objects, QUEUE, Budget(3600, 0.5))
     assert (found.status[0], found.why[0]) == (UNKNOWN, "the memory budget of 0.5 MB ran out")
 
 
@@ -263,4 +267,4 @@ def test_tells_the_states_before_the_first_impossible_completion():
         ("dequeue", None, 3, 4, 5),
     ]
     objects, _ = objects_of([steps], QUEUE)
-    assert sorted(table.states_before(objects, QUEUE, 5, Budget(3600, 100))) == [(1, 2), (2, 1)]
+    assert sorted(general_search.states_before(objects, QUEUE, 5, Budget(3600, 100))) == [(1, 2), (2, 1)]

@@ -9,7 +9,8 @@ from random import Random  # noqa: TID251 - seeded, and it decides only which hi
 import pytest
 
 from checkers.columns import columnar
-from checkers.kernels import COMPILED, search
+from checkers.kernels import COMPILED
+from checkers.kernels import register_search_loop as search
 from checkers.linearizability import register_search as engine
 from checkers.linearizability.budget import UNBOUNDED, Budget, effort
 from checkers.linearizability.engines import INVALID, UNKNOWN, VALID
@@ -21,7 +22,7 @@ from tests.kernels import uncompiled
 from tests.sample_size import sized
 
 CRASHED = 1 << 62
-PLAIN = uncompiled("search", "slots", "pending", "steps", "moves")
+PLAIN = uncompiled("register_search_loop", "slots", "pending", "steps", "moves")
 
 
 def endless(explored: int, held: int) -> int:

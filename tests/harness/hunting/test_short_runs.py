@@ -9,10 +9,10 @@ import msgspec
 import pytest
 
 from checkers.faults import faults
-from harness.campaigns.tried import ranges
+from harness.campaigns.hunt_coverage import ranges
 from harness.hunting import code_coverage
 from harness.hunting.aiming import Aim, Moments
-from harness.hunting.draw import drawn
+from harness.hunting.long_draw import drawn
 from harness.hunting.short_draw import short_run
 from harness.hunting.short_runs import batch
 from harness.hunting.space import measured, search_space

@@ -19,7 +19,8 @@ from checkers.result import Anomaly, Result
 from harness.diagnosis import words
 from harness.diagnosis.operations import Operations
 from harness.errors import UsageError
-from harness.report import columns, run_report
+from harness.report import compact_history as columns
+from harness.report import run_report
 from harness.report.assets import BYTES_MAX
 from harness.report.history import timeline_rows
 from harness.storage import run_directory

@@ -78,7 +78,7 @@ def disarm(monkeypatch: pytest.MonkeyPatch, cluster: type, family: str) -> None:
 
 
 def test_every_family_of_the_simulation_is_tried() -> None:
-    """The traps of ``SIMULATED`` are their own evidence (tests/harness/sim/test_traps.py)."""
+    """The traps of ``SIMULATED`` are their own evidence (tests/harness/sim/test_step_faults.py)."""
     assert {*PRIMITIVES, *SIMULATED} == SimCluster(RunSpec(), RAFT, Streams(1)).capabilities
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from harness.sim.skew import SimClock
+from harness.sim.clock_skew import SimClock
 from tests.harness.sim.puppet import MS, SECOND, Stage
 
 PPM = [-500_000, -200, 0, 200, 1_000_000]

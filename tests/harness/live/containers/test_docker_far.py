@@ -26,9 +26,9 @@ from harness.live.containers.playground import CLUSTER
 from harness.planning.spec import RunSpec
 from tests.harness.live.clusters import Client, run
 from tests.harness.live.containers.test_docker_sweep import HARNESS, ROOT, TRAP, left, things
-from tests.harness.live.elsewhere import Elsewhere
 from tests.harness.live.engines import held_engine
 from tests.harness.live.played import bites, fault, played, valid
+from tests.harness.live.remote_engine import Elsewhere
 
 pytestmark = [pytest.mark.nightly, pytest.mark.needs("dockerd", "sshd", "openssl")]
 

@@ -32,7 +32,7 @@ from nemeses.registry import FAMILIES
 from nemeses.schedule import Schedule
 from tests.harness.live.clusters import Client, run, until
 from tests.harness.live.played import bites, fault, has_secret_keys, proved
-from tests.harness.live.rented import Hosts
+from tests.harness.live.ssh_hosts import Hosts
 from tests.harness.live.sshd import Sshd
 
 

@@ -7,7 +7,7 @@ from typing import Any
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from harness.live.members.services import (
+from harness.live.members.maelstrom_services import (
     KeyValue,
     LastWriteWins,
     Linear,

@@ -10,7 +10,7 @@ import pytest
 from checkers.record import TraceEvent
 from checkers.replicas.raft_invariants import RaftInvariants
 from harness.errors import HarnessError
-from harness.sim.world import World
+from harness.sim.event_loop import World
 from tests.harness.running.fake import install
 from tests.harness.running.plants import Patch, run, whys
 

@@ -17,10 +17,9 @@ from harness.diagnosis.guarantees import promise
 from harness.diagnosis.headline import headline
 from harness.diagnosis.incidents import blamed, witnesses
 from harness.diagnosis.outages import SILENCES, around
-from harness.report import anomalies, assets, columns, usage
-from harness.report import scene as scenes
+from harness.report import anomalies, assets, compact_history, failure_diagram, usage
+from harness.report.failure_diagram import Scene
 from harness.report.lies import lies
-from harness.report.scene import Scene
 from harness.storage import run_directory
 from nemeses.family import HONESTY
 
@@ -76,7 +75,7 @@ def draw(case: Case, about: About) -> str:
             for incident in incidents
         ],
     }
-    packed, omissions = columns.fit(case.operations, about.rows, extra, _DATA_BUDGET, op_indexes)
+    packed, omissions = compact_history.fit(case.operations, about.rows, extra, _DATA_BUDGET, op_indexes)
     notes += omissions
     kinds = [
         ([anomalies.card(one, faults) for one in alike], anomalies.count_similar(case, alike, incidents))
@@ -125,8 +124,8 @@ def _scene(case: Case, found: Findings) -> Scene | None:
     if incident.type in SILENCES and incident.type != "dead-key":
         incident = msgspec.structs.replace(incident, operations=around(case.operations, incident.damaged))
     proving = case.operations.by_index(found.suspicion.decisive.union(incident.ops))
-    events = run_directory.trace(case.trace, scenes.KINDS, frozenset(), [])
-    return scenes.scene(incident, proving, events, found, case.roles.epoch)
+    events = run_directory.trace(case.trace, failure_diagram.KINDS, frozenset(), [])
+    return failure_diagram.scene(incident, proving, events, found, case.roles.epoch)
 
 
 def _spreading(results: Sequence[Result]) -> list[list[int]]:

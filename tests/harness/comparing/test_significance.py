@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 import pytest
 
-from harness.comparing.blocks import Sample, adjusted
+from harness.comparing.significance import Sample, adjusted
 
 
 def pairs(differences, spread=10.0):

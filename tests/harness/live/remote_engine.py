@@ -19,7 +19,7 @@ import docker.errors
 
 from harness.live.containers.context import Certificates
 from harness.live.containers.image import BASE
-from tests.harness.live.rented import run
+from tests.harness.live.ssh_hosts import run
 from tests.needs.machine import SYSTEM_PATH
 
 AHEAD_S = 100_000

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from harness.sim.event_loop import World
 from harness.sim.network import SimLink
-from harness.sim.world import World
 from nemeses import step
 from nemeses.step import ANY, MS, Strike, Trap
 

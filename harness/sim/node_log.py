@@ -8,8 +8,8 @@ from typing import Any
 import msgspec
 
 from harness.sim.disk import SimFiles
-from harness.sim.traps import Crash, Traps
-from harness.sim.world import World
+from harness.sim.event_loop import World
+from harness.sim.step_faults import Crash, Traps
 from nemeses.port import DiskTrouble
 from nemeses.step import ANY, RECOVERY, SNAPSHOT
 from nodes.kernel import Compaction

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from harness.sim.traps import Armed
-from harness.sim.world import World
+from harness.sim.event_loop import World
+from harness.sim.step_faults import Armed
 from nemeses.request import HAND_OVER, NEW_LEADER, OLD_LEADER, RETRY
 from nemeses.step import Strike
 from nodes.description import System

@@ -20,7 +20,7 @@ from harness.diagnosis.operations import Operation, answered_by, end_time, histo
 from harness.diagnosis.roles import LOOKS, Roles, Span
 from harness.diagnosis.suspected_faults import relevance_key
 from harness.diagnosis.suspicion import Suspicion
-from harness.report.rows import operation_row
+from harness.report.evidence_rows import operation_row
 from nemeses.family import LIFE, MESSAGES, MOTION
 
 WIDTH, LEFT, RIGHT = 1180, 60, 204

@@ -12,7 +12,7 @@ import pytest
 
 from harness.campaigns.campaign import Planned
 from harness.campaigns.jobs import TRIES, DiedError, Failure, Job, blank, results
-from harness.campaigns.processes import Processes
+from harness.campaigns.worker_pool import Processes
 from harness.planning.spec import RunSpec
 
 

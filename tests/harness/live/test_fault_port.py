@@ -21,7 +21,7 @@ from harness.planning.spec import SECOND, RunSpec
 from nemeses.port import Damage, DiskTrouble, Link, LinkCount, LinkRule, NodeState
 from tests.harness.live.clusters import PATIENCE_S, Client
 from tests.harness.live.engines import held_engine
-from tests.harness.live.rented import Hosts
+from tests.harness.live.ssh_hosts import Hosts
 
 Scene = Callable[[Any], Awaitable[None]]
 Play = Callable[..., list[TraceEvent]]
