@@ -23,7 +23,7 @@ import msgspec
 
 from harness.planning.spec import RunSpec
 from harness.running.run import Outcome, execute
-from harness.shrinking.candidates import smallest
+from harness.shrinking.delta_debugging import smallest
 from nemeses.schedule import Schedule, to_yaml
 
 BUGS = {"short-read-quorum": ["partition:majority"]}

@@ -30,7 +30,7 @@ from statistics import median
 
 from harness.campaigns.hunt_coverage import ShortRuns
 from harness.campaigns.limits import resident_mb
-from harness.hunting.short_runs import batch
+from harness.hunting.execute_short_runs import batch
 from harness.hunting.space import search_space
 from harness.planning.spec import RunSpec
 from harness.running.run import execute

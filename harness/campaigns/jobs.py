@@ -1,4 +1,4 @@
-"""Executes runs in parallel in worker processes, either local (``processes.py``) or on Dask
+"""Executes runs in parallel in worker processes, either local (``worker_pool.py``) or on Dask
 (``dask_cluster.py``).
 """
 

@@ -13,8 +13,8 @@ from checkers.result import Result, merge
 from harness.diagnosis import untimed, words
 from harness.diagnosis.operations import Operations, last_time
 from harness.planning.spec import RunSpec
-from harness.storage import run_directory
-from harness.storage.run_directory import Run
+from harness.storage import run_reader
+from harness.storage.run_reader import Run
 from harness.storage.shrunk import FOLDER, read_shrunk
 from nemeses.words import mapping
 from nodes.description import LED, Roles
@@ -101,7 +101,7 @@ def of_run(run: Run) -> Case:
         means={str(family): str(how) for family, how in means.items()},
         is_shrunk=shrunk is not None,
         is_smallest=shrunk is not None and shrunk.complete and shrunk.repeats == 1,
-        smallest=None if read_shrunk(smallest) is None else of_run(run_directory.read(smallest)),
+        smallest=None if read_shrunk(smallest) is None else of_run(run_reader.read(smallest)),
         defect="" if bug is None else f"{bug.defect} ({bug.name})",
         is_led=system is not None and system.roles.leader is not None,
     )
@@ -116,7 +116,7 @@ def of_history(history: History, results: Sequence[Result], trace: Path | None =
         operations=Operations(history),
         results=list(results),
         verdict=merge(results),
-        nodes=run_directory.nodes_in(history),
+        nodes=run_reader.nodes_in(history),
         trace=trace,
         is_run=False,
         is_timed=is_timed,

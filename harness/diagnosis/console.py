@@ -12,12 +12,12 @@ from harness.diagnosis.findings import findings, of_smallest
 from harness.diagnosis.headline import headline, missed_target_warnings
 from harness.diagnosis.run_summary import warned
 from harness.diagnosis.verdict_summary import judged
-from harness.storage import run_directory
+from harness.storage import run_reader
 
 
 def run_headline(folder_: Path) -> list[str]:
     """Summarize a stored run. Raises UsageError if ``folder_`` is not a run directory."""
-    return _lines(of_run(run_directory.read(folder_)))
+    return _lines(of_run(run_reader.read(folder_)))
 
 
 def history_headline(history: History, results: Sequence[Result], trace: Path | None = None) -> list[str]:

@@ -19,7 +19,7 @@ from harness.diagnosis.suspected_faults import suspects
 from harness.diagnosis.suspected_node import fallback_suspicion
 from harness.diagnosis.suspicion import Evidence, Suspicion
 from harness.diagnosis.wrong_responses import from_answer, from_clock
-from harness.storage import run_directory
+from harness.storage import run_reader
 
 _KINDS = roles_.KINDS | {"vote"}
 
@@ -41,7 +41,7 @@ class Findings(msgspec.Struct):
 def findings(case: Case, notes: list[str]) -> Findings:
     """Analyze the history and trace of ``case``. Append warnings about a missing or damaged trace to ``notes``."""
     op_indexes, trace_indexes = witnesses(case.results)
-    events = [] if case.trace is None else list(run_directory.trace(case.trace, _KINDS, trace_indexes, notes))
+    events = [] if case.trace is None else list(run_reader.trace(case.trace, _KINDS, trace_indexes, notes))
     faults = faults_.faults(case)
     roles = roles_.roles(events, case.nodes, case.end, case.roles)
     labels = roles_.labels(case.roles, roles)

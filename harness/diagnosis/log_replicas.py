@@ -7,13 +7,13 @@ from itertools import takewhile
 
 from checkers.record import TraceEvent
 from harness.diagnosis.suspicion import Evidence
-from harness.storage import run_directory
+from harness.storage import run_reader
 
 
 def before(step: TraceEvent, run: Evidence, *kinds: str) -> Iterator[TraceEvent]:
     """Yield the trace events of these kinds that precede ``step``."""
     if run.case.trace is not None:
-        events = run_directory.trace(run.case.trace, frozenset(kinds), frozenset(), [])
+        events = run_reader.trace(run.case.trace, frozenset(kinds), frozenset(), [])
         yield from takewhile(lambda event: event.index < step.index, events)
 
 

@@ -15,7 +15,7 @@ from harness.diagnosis import log_replicas, words
 from harness.diagnosis.incidents import Incident
 from harness.diagnosis.severity import worst_first
 from harness.diagnosis.suspicion import Evidence, Suspicion
-from harness.storage import run_directory
+from harness.storage import run_reader
 
 
 class _Step(NamedTuple):
@@ -317,7 +317,7 @@ def _refutation(member: str, since: int, run: Evidence) -> TraceEvent | None:
     """
     if run.case.trace is None:
         return None
-    events = run_directory.trace(run.case.trace, frozenset({"member", "started"}), frozenset(), [])
+    events = run_reader.trace(run.case.trace, frozenset({"member", "started"}), frozenset(), [])
     own = (e for e in events if e.node == member and e.data.get("member", member) == member)
     claims = (
         event

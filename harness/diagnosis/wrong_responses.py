@@ -20,7 +20,7 @@ from harness.diagnosis.operations import Operation, answered_by, end_time, steps
 from harness.diagnosis.protocol_violations import STALE_LEADER
 from harness.diagnosis.roles import LOOKS
 from harness.diagnosis.suspicion import Evidence, Suspicion
-from harness.storage import run_directory
+from harness.storage import run_reader
 
 REPEATED = "A request that arrives twice is executed twice."
 
@@ -150,7 +150,7 @@ def _unrequested_update(run: Evidence) -> TraceEvent | None:
             for node in {invoke.node, history[max(begin, end)].node}:
                 requests.setdefault(node, []).append(invoke.time)
     updates: Counter[str] = Counter()
-    for event in run_directory.trace(run.case.trace, frozenset({"update"}), frozenset(), []):
+    for event in run_reader.trace(run.case.trace, frozenset({"update"}), frozenset(), []):
         if event.data.get("value") == 0:  # the workload's setup adds 0, which the history does not record
             continue
         updates[event.node] += 1
@@ -253,7 +253,7 @@ def _logged_again(operation: Operation, run: Evidence) -> tuple[str, int] | None
     own = (history.process == invoke.process) & (history.type == INVOKE) & (history.index <= invoke.index)
     identity = f"c{invoke.process}:{int(np.count_nonzero(own))}"
     first: dict[str, int] = {}
-    for event in run_directory.trace(run.case.trace, frozenset({"append"}), frozenset(), []):
+    for event in run_reader.trace(run.case.trace, frozenset({"append"}), frozenset(), []):
         for at, entry in enumerate(_entries(event.data), event.data.get("index", 0)):
             if identity in entry and first.setdefault(event.node, at) != at:
                 return event.node, event.time

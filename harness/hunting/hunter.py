@@ -22,9 +22,9 @@ from harness.campaigns.known_failures import Failure as KnownFailure
 from harness.campaigns.known_failures import families, settings
 from harness.campaigns.runner import Conductor
 from harness.errors import HarnessError
-from harness.hunting import code_coverage, short_runs
+from harness.hunting import code_coverage, execute_short_runs
 from harness.hunting.display import HuntProgress
-from harness.hunting.long_draw import drawn
+from harness.hunting.generate_long_run import drawn
 from harness.hunting.space import SearchSpace, tried
 from harness.planning.spec import RunSpec
 from harness.storage.store import Store
@@ -124,7 +124,12 @@ class Hunter(Conductor):
         seeds = range(self._seed + begun, self._seed + begun + left)
         measure = begun // BATCH % MEASURED == 0
         work = partial(
-            short_runs.batch, self._space, self._stated, seeds, first=self._bounds.first, measure=measure
+            execute_short_runs.batch,
+            self._space,
+            self._stated,
+            seeds,
+            first=self._bounds.first,
+            measure=measure,
         )
         return Batch(f"{SHORT} runs from seed {seeds[0]}", work, self._space.base)
 
@@ -145,7 +150,7 @@ class Hunter(Conductor):
         if isinstance(job, Batch):
             if isinstance(result, Failure):
                 raise HarnessError(f"{job.name}: {result.message}")
-            assert isinstance(result, short_runs.Made)
+            assert isinstance(result, execute_short_runs.Made)
             self._add(result)
             return
         super()._finished(job, result)
@@ -154,7 +159,7 @@ class Hunter(Conductor):
             self._long_s += result.elapsed_s
             self._failed |= result.verdict == "invalid"
 
-    def _add(self, made: short_runs.Made) -> None:
+    def _add(self, made: execute_short_runs.Made) -> None:
         self.short.add(made.totals)
         self._short_s += made.elapsed_s
         self._measured += made.measured

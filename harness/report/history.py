@@ -16,7 +16,7 @@ from harness.diagnosis import words
 from harness.diagnosis.case import of_history
 from harness.diagnosis.operations import Operations, last_time, of_nemesis
 from harness.report import assets, render
-from harness.storage.run_directory import nodes_in
+from harness.storage.run_reader import nodes_in
 
 
 def history_report(

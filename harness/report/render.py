@@ -20,7 +20,7 @@ from harness.diagnosis.outages import SILENCES, around
 from harness.report import anomalies, assets, compact_history, failure_diagram, usage
 from harness.report.failure_diagram import Scene
 from harness.report.lies import lies
-from harness.storage import run_directory
+from harness.storage import run_reader
 from nemeses.family import HONESTY
 
 MS = 1_000_000
@@ -110,7 +110,7 @@ def draw(case: Case, about: About) -> str:
         elections=len(roles.leaders),
         usage=[]
         if case.trace is None
-        else usage.rows(run_directory.trace(case.trace, usage.KINDS, frozenset(), [])),
+        else usage.rows(run_reader.trace(case.trace, usage.KINDS, frozenset(), [])),
         looks=[(look, label) for look, label in zip(roles_.LOOKS[:5], looks, strict=False) if label],
         data=packed,
     )
@@ -124,7 +124,7 @@ def _scene(case: Case, found: Findings) -> Scene | None:
     if incident.type in SILENCES and incident.type != "dead-key":
         incident = msgspec.structs.replace(incident, operations=around(case.operations, incident.damaged))
     proving = case.operations.by_index(found.suspicion.decisive.union(incident.ops))
-    events = run_directory.trace(case.trace, failure_diagram.KINDS, frozenset(), [])
+    events = run_reader.trace(case.trace, failure_diagram.KINDS, frozenset(), [])
     return failure_diagram.scene(incident, proving, events, found, case.roles.epoch)
 
 

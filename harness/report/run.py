@@ -19,8 +19,8 @@ from harness.diagnosis.faults import family_words
 from harness.diagnosis.operations import Operations, last_time
 from harness.planning.spec import RunSpec
 from harness.report import assets, render
-from harness.storage import run_directory
-from harness.storage.run_directory import Run
+from harness.storage import run_reader
+from harness.storage.run_reader import Run
 from harness.storage.shrunk import FOLDER
 from nemeses.words import mapping
 
@@ -38,7 +38,7 @@ def run_report(folder_: Path) -> Path:
 
     Files missing from an aborted run are noted in the report. Raises UsageError if ``folder_`` is not a run folder.
     """
-    run = run_directory.read(folder_)
+    run = run_reader.read(folder_)
     case = of_run(run)
     name = str(run.spec.get("name", run.folder.name))
     about = render.About(

@@ -6,11 +6,11 @@
 | `phases` | the phases in order: startup, main phase, healing, final reads |
 | `early_end` | ends a short run as soon as the system is well again |
 | `requests` | the client requests of each phase |
-| `interpreter` | hands a generator's operations to clients, and records them |
+| `client_threads` | hands a generator's operations to clients, and records them |
 | `caller` | one client's calls to nodes: timeouts, retries, errors |
 | `nemesis_driver` | executes the fault schedule |
 | `membership_changes` | adds and removes nodes as an operator would |
-| `recorder` | writes the history |
+| `history_recorder` | writes the history |
 | `online_checking` | checks operations during the run, and ends it at the first violation |
 | `checking` | configures and runs the checkers |
 | `storm_results` | the results of a run that ended in a message storm |

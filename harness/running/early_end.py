@@ -15,7 +15,7 @@ from checkers.history import Op
 from checkers.liveness.quorums import CONTESTED
 from checkers.runs.stats import answers
 from harness.planning.environment import Cluster
-from harness.running.interpreter import Interpreter
+from harness.running.client_threads import Interpreter
 from workloads.generators import Context, Emission, Gen
 
 POLLS = 4

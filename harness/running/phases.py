@@ -18,8 +18,8 @@ from harness.planning.plan import Plan
 from harness.planning.spec import SECOND
 from harness.running import requests
 from harness.running.caller import PAUSE_NS, Caller
+from harness.running.client_threads import POLL_NS, Interpreter
 from harness.running.early_end import EarlyEnd, Simulated, UntilWell
-from harness.running.interpreter import POLL_NS, Interpreter
 from harness.running.nemesis_driver import NemesisDriver, Triggers
 from harness.running.online_checking import Until, Watch
 from harness.running.self_checks.audit import Attempts, Outcomes, trust, unhealed

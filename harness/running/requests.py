@@ -21,7 +21,7 @@ from harness.errors import UsageError, one_line
 from harness.planning.environment import Cluster
 from harness.planning.spec import SECOND
 from harness.planning.subject import Subject
-from harness.running.interpreter import Interpreter
+from harness.running.client_threads import Interpreter
 from harness.runtime import Runtime
 from harness.systems.port import CRASH, UNANSWERED, UNAVAILABLE, UNSERVED
 from workloads.generators import Context, Emission, Gen, map_ops, on_threads, script, stagger

@@ -33,9 +33,9 @@ from harness.planning.plan import Plan, check_spec, make_plan  # noqa: F401 (pro
 from harness.planning.spec import MS, SECOND, RunSpec
 from harness.running import phases
 from harness.running.checking import Monitors, judge, options_of, own_histories, watchers
+from harness.running.history_recorder import Recorder
 from harness.running.nemesis_driver import Triggers
 from harness.running.online_checking import Watch, online_checkers
-from harness.running.recorder import Recorder
 from harness.running.self_checks.audit import Tally, trust, uncovered, unseen
 from harness.running.self_checks.ledger import Ledger
 from harness.running.storm_results import storm_results

@@ -3,6 +3,6 @@
 | module | what |
 |---|---|
 | `search` | tries smaller runs in parallel and keeps the smallest that fails |
-| `candidates` | proposes smaller runs |
+| `delta_debugging` | proposes smaller runs |
 | `regression` | writes the test |
 """

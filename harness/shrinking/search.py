@@ -27,7 +27,7 @@ from harness.errors import HarnessError, UsageError
 from harness.planning.spec import RunSpec
 from harness.report import run_report
 from harness.running.replay import SCHEDULE_FILE, load_spec
-from harness.shrinking.candidates import FEW_FAULTS, fewer_faults, focused, pinned, reseeded, shrunk
+from harness.shrinking.delta_debugging import FEW_FAULTS, fewer_faults, focused, pinned, reseeded, shrunk
 from harness.shrinking.regression import FILE, regression
 from harness.storage.shrunk import FOLDER, SHRUNK_FILE, Shrunk
 from harness.storage.store import RESULTS_FILE, write_atomic

@@ -4,7 +4,7 @@
 |---|---|
 | `store` | creates and finds the directories of runs and campaigns |
 | `provenance` | identifies the build that produced a run |
-| `run_directory` | reads a run directory, even an incomplete one |
+| `run_reader` | reads a run directory, even an incomplete one |
 | `trace_file` | reads `trace.jsonl` |
 | `history_cache` | `history.npz`, a columnar copy of the history |
 | `shrunk` | `shrunk.json`, the result of shrinking |

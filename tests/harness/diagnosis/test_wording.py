@@ -23,7 +23,7 @@ from harness.diagnosis.verdict_summary import judged
 from harness.planning.spec import RunSpec
 from harness.report import run_report
 from harness.running.run import execute
-from harness.storage import run_directory
+from harness.storage import run_reader
 from tests.harness.diagnosis.test_headline import Run
 from tests.harness.report.reader import Text
 
@@ -81,7 +81,7 @@ def test_a_planted_bug_gets_the_same_diagnosis_in_other_words(tmp_path, system):
         (directory := tmp_path / str(seed)).mkdir()
         if execute(replace(spec, seed=seed), directory, report=False).verdict == "invalid":
             break
-    case = of_run(run_directory.read(directory))
+    case = of_run(run_reader.read(directory))
     assert summary(case).suspicion.who
     assert diagnosis(reworded(case, OTHER)) == diagnosis(reworded(case, "")) == diagnosis(case)
 
@@ -120,7 +120,7 @@ def test_a_checker_that_checked_nothing_is_recognized_by_its_reason():
 )
 def test_results_of_the_last_release_get_a_report(tmp_path, anomaly, how, suspect, defect):
     shutil.copytree(EARLIER / anomaly, tmp_path, dirs_exist_ok=True)
-    found = summary(of_run(run_directory.read(tmp_path))).suspicion
+    found = summary(of_run(run_reader.read(tmp_path))).suspicion
     assert how in found.how
     assert found.who.startswith(suspect)
     assert defect in found.defect

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from harness.errors import UsageError
-from harness.hunting.long_draw import drawn
+from harness.hunting.generate_long_run import drawn
 from harness.hunting.space import search_space
 from harness.planning.plan import checked
 from harness.planning.spec import RunSpec

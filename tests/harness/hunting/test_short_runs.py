@@ -11,10 +11,10 @@ import pytest
 from checkers.faults import faults
 from harness.campaigns.hunt_coverage import ranges
 from harness.hunting import code_coverage
-from harness.hunting.aiming import Aim, Moments
-from harness.hunting.long_draw import drawn
-from harness.hunting.short_draw import short_run
-from harness.hunting.short_runs import batch
+from harness.hunting.execute_short_runs import batch
+from harness.hunting.generate_long_run import drawn
+from harness.hunting.generate_short_run import short_run
+from harness.hunting.mutate_run import Aim, Moments
 from harness.hunting.space import measured, search_space
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
@@ -136,7 +136,7 @@ class Picky(Raft):
 def test_coverage_names_what_no_run_executed(monkeypatch):
     register(monkeypatch, build=made(Picky))
     space = search_space(RunSpec(system="mine"))
-    monkeypatch.setattr("harness.hunting.short_runs.drawn", short_run)
+    monkeypatch.setattr("harness.hunting.execute_short_runs.drawn", short_run)
     result = batch(space, NOTHING, range(3), measure=True)
     code = code_coverage.analysed(code_coverage.sources(space.base), result.arcs, result.measured)
     [place] = [place for place in code.unreached if place.function == "Picky.handle"]

@@ -18,7 +18,7 @@ from harness.diagnosis.faults import faults
 from harness.errors import UsageError
 from harness.planning.spec import RunSpec
 from harness.running.run import Outcome, execute
-from harness.storage.run_directory import read
+from harness.storage.run_reader import read
 from nemeses.fault import Fault
 from nemeses.schedule import Schedule
 from nodes.systems import RAFT, SYSTEMS, System, completed

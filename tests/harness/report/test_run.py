@@ -23,7 +23,7 @@ from harness.report import compact_history as columns
 from harness.report import run_report
 from harness.report.assets import BYTES_MAX
 from harness.report.history import timeline_rows
-from harness.storage import run_directory
+from harness.storage import run_reader
 from nemeses.registry import FAMILIES
 from tests.harness.report import synthetic
 from tests.harness.report.reader import Text
@@ -271,11 +271,11 @@ def test_threads_and_nodes_of_another_versions_run_are_still_known(tmp_path):
     synthetic.make(tmp_path, "valid", 300, lanes=7)
     path = tmp_path / "run.yaml"
     path.write_text(path.read_text() + "a_field_of_the_future: {}\n")
-    run = run_directory.read(tmp_path)
+    run = run_reader.read(tmp_path)
     assert run.lanes() == 7
     assert run.nodes() == list(synthetic.NODES)
     path.unlink()
-    run = run_directory.read(tmp_path)
+    run = run_reader.read(tmp_path)
     assert run.lanes() == len({op.process for op in run.history if op.process != NEMESIS})
     assert run.nodes() == list(synthetic.NODES)
 

@@ -14,7 +14,7 @@ from harness.errors import UsageError
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import Outcome, execute
-from harness.shrinking.candidates import pinned
+from harness.shrinking.delta_debugging import pinned
 from nemeses.fault import Fault
 from nemeses.schedule import MalformedScheduleError, Schedule, parse_yaml, to_yaml
 

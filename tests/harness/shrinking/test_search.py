@@ -7,7 +7,7 @@ from pathlib import Path
 
 from harness.diagnosis.console import run_headline
 from harness.planning.spec import RunSpec
-from harness.shrinking.candidates import reseeded, smallest, weaker_faults
+from harness.shrinking.delta_debugging import reseeded, smallest, weaker_faults
 from harness.shrinking.search import fails
 from nemeses.fault import Fault
 from nemeses.schedule import Schedule

@@ -6,8 +6,8 @@ from itertools import islice
 
 import pytest
 
-from harness.hunting.short_draw import short_run
-from harness.hunting.short_runs import batch
+from harness.hunting.execute_short_runs import batch
+from harness.hunting.generate_short_run import short_run
 from harness.hunting.space import search_space
 from harness.planning.spec import RunSpec
 from nodes.bft.bugs import BUGS

@@ -7,8 +7,8 @@ from itertools import combinations
 import pytest
 from msgspec.structs import replace
 
-from harness.hunting.short_draw import short_run
-from harness.hunting.short_runs import batch
+from harness.hunting.execute_short_runs import batch
+from harness.hunting.generate_short_run import short_run
 from harness.hunting.space import search_space
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec

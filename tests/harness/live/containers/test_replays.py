@@ -14,7 +14,7 @@ import pytest
 
 from harness.planning.spec import RunSpec
 from harness.running.run import Outcome, execute
-from harness.shrinking.candidates import smallest
+from harness.shrinking.delta_debugging import smallest
 from nemeses.schedule import Schedule
 from tests.harness.live.engines import held_engine
 

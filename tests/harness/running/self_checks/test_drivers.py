@@ -13,7 +13,7 @@ import harness.running.run
 from checkers.history import Op
 from harness.errors import HarnessError
 from harness.running.caller import Caller
-from harness.running.interpreter import Interpreter
+from harness.running.client_threads import Interpreter
 from harness.running.nemesis_driver import NemesisDriver
 from harness.sim.cluster import SimCluster
 from tests.harness.running.fake import install

@@ -11,7 +11,7 @@ import pytest
 
 from checkers.history import Op
 from harness.errors import HarnessError
-from harness.running.recorder import Recorder
+from harness.running.history_recorder import Recorder
 from harness.running.self_checks.ledger import Ledger
 from tests.harness.running.fake import install
 from tests.harness.running.plants import Nth, Patch, run

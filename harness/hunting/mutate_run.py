@@ -14,8 +14,8 @@ from typing import Any, NamedTuple
 from msgspec import Struct
 from msgspec.structs import astuple, replace
 
-from harness.hunting.long_draw import OPERATOR
-from harness.hunting.short_draw import span_ms, unreliable
+from harness.hunting.generate_long_run import OPERATOR
+from harness.hunting.generate_short_run import span_ms, unreliable
 from harness.hunting.space import SearchSpace
 from harness.planning.plan import Plan
 from harness.planning.random_streams import Stream

@@ -18,9 +18,9 @@ from harness.campaigns.hunt_coverage import Reason, ShortRuns, add_counts
 from harness.campaigns.limits import Limits, SpentError, within
 from harness.diagnosis.severity import signs
 from harness.hunting import code_coverage
-from harness.hunting.aiming import Aim, Moments
-from harness.hunting.long_draw import drawn
-from harness.hunting.short_draw import short_run
+from harness.hunting.generate_long_run import drawn
+from harness.hunting.generate_short_run import short_run
+from harness.hunting.mutate_run import Aim, Moments
 from harness.hunting.space import SearchSpace
 from harness.planning.plan import Plan, make_plan
 from harness.planning.spec import RunSpec
@@ -50,7 +50,7 @@ def batch(
 ) -> Made:
     """Execute as many short runs as there are ``seeds``, or with ``first`` those up to the first failure.
 
-    A run is either drawn from its seed, or derived from the one before (aiming.py), whose seed it then keeps.
+    A run is either drawn from its seed, or derived from the one before (mutate_run.py), whose seed it then keeps.
 
     With ``measure``, code coverage is measured. One long run is then added to the sample, for the code that only a
     burst or a large state reaches.

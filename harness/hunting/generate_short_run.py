@@ -11,7 +11,7 @@ from typing import Any, get_args
 
 from msgspec.structs import replace
 
-from harness.hunting.long_draw import ROUNDS, SLOWER
+from harness.hunting.generate_long_run import ROUNDS, SLOWER
 from harness.hunting.space import SearchSpace
 from harness.planning.random_settings import tuned_config
 from harness.planning.random_streams import Stream, Streams
