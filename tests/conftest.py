@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 import os
+import signal
 from collections import Counter
 from typing import Any
 
@@ -19,6 +20,10 @@ pytest_plugins = ["tests.needs.plugin"]
 # a busy machine is no defect, so Hypothesis sets no deadline
 settings.register_profile("house", deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("house")
+
+# a shell starts background jobs with SIGINT ignored, and the programs that tests interrupt would inherit that
+if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
+    signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
 SLOW_FIRST = ("tests/docs/", "tests/harness/live/", "tests/harness/", "tests/fleet/", "tests/nodes/", "")

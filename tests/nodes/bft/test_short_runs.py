@@ -24,7 +24,7 @@ def improvised(bug=None, **stated):
             yield batch(space, frozenset(stated), range(seed, seed + 1))
 
 
-@pytest.mark.parametrize(("nodes", "runs"), [(4, sized(12, 400)), (5, sized(2, 100)), (7, sized(2, 100))])
+@pytest.mark.parametrize(("nodes", "runs"), [(4, sized(12, 400)), (5, sized(5, 100)), (7, sized(2, 100))])
 def test_honest_nodes_agree_never_look_guilty_and_make_progress(nodes, runs):
     made = list(islice(improvised(nodes=nodes), runs))
     assert not [failure for one in made for failure in one.failed]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 import os
 import signal
@@ -22,12 +23,14 @@ from harness.live.ports import free_ports
 
 PATIENCE_S = 30
 ENVIRONMENT = {k: v for k, v in os.environ.items() if not k.startswith("SPLITBRAIN_")}
+MSG_IDS = itertools.count(1)
+"""an id that is used again may get the reply to the earlier request"""
 
 
 def patient(client: Client, **body: Any) -> Any:
     """Repeat a request while there is no leader, or the leader does not serve yet."""
-    for attempt in range(PATIENCE_S * 10):
-        reply = client.call(**body, msg_id=attempt + 1)
+    for _ in range(PATIENCE_S * 10):
+        reply = client.call(**body, msg_id=next(MSG_IDS))
         if reply.get("code") not in (0, 11):
             return reply
         time.sleep(0.1)

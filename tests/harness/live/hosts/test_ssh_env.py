@@ -321,6 +321,7 @@ def test_spares_on_hosts_take_the_place_of_members(hosts: Hosts, tmp_path: Path)
 
 
 @pytest.mark.nightly
+@pytest.mark.needs("namespaces", "sshd")
 def test_validators_on_hosts_sign_with_keys_of_their_own(hosts: Hosts, tmp_path: Path) -> None:
     played(hosts.file, tmp_path / "run", [], system="bft", nodes=4, time_limit=2, rate=20)
     assert has_secret_keys(tmp_path / "run")
