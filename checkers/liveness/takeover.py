@@ -209,9 +209,17 @@ class Takeover(Stepwise):
                 return
 
     def _leaves_majority(self, fault: Fault) -> bool:
-        """Return whether a majority of the members was untouched by the fault and connected."""
+        """Return whether a majority of the members was untouched by the fault and connected.
+
+        That must also hold for each later configuration that one of the other nodes had begun to use.
+        """
         assert fault.start is not None
-        voters = self._voters.at(fault.start.time)
+        time = fault.start.time
+        others = (self._members | self._voters.at(time)).difference(fault.targets)
+        electorates = [c.voters for c in self._voters.in_force(time, time, others)] or [frozenset()]
+        return all(self._has_majority(fault, voters) for voters in electorates)
+
+    def _has_majority(self, fault: Fault, voters: frozenset[str]) -> bool:
         groups = fault.detail.get("groups")
         if isinstance(groups, list):
             sides = [

@@ -107,3 +107,14 @@ def test_a_majority_is_one_of_the_members_at_that_time(voters: tuple[str, ...], 
     told = {"index": 7, "voters": list(voters), "learners": []}
     members = [(node, "members", told, 2000) for node in voters]
     assert types(judge(Takeover(), LED, *members, ops=ops(13_000))) == found
+
+
+@pytest.mark.parametrize(("holder", "found"), [("n1", []), ("n0", ["standstill"])])
+def test_a_change_that_a_survivor_has_begun_to_use_needs_its_majority_too(
+    holder: str, found: list[str]
+) -> None:
+    """n1 has the longest log but no majority for it, and does not vote for n2."""
+    old = {"index": 0, "voters": ["n0", "n1", "n2"], "learners": []}
+    new = {"index": 7, "voters": ["n0", "n2"], "learners": []}
+    members = [*((node, "members", old, 200) for node in old["voters"]), (holder, "members", new, 2000)]
+    assert types(judge(Takeover(), LED, *members, ops=ops(13_000))) == found
