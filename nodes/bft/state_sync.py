@@ -10,6 +10,7 @@ links are.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable
 from itertools import islice
 
@@ -35,13 +36,26 @@ class _Source(msgspec.Struct, gc=False):
 class StateSync:
     """Fetches one snapshot at a time from ``peers``, of which ``liars_max`` may be Byzantine."""
 
-    __slots__ = ("_chunks", "_liars_max", "_missing", "_newest", "_offer", "_peers", "_sources")
+    __slots__ = (
+        "_abandoned",
+        "_chunks",
+        "_liars_max",
+        "_missing",
+        "_offer",
+        "_offerer",
+        "_offers",
+        "_peers",
+        "_sources",
+    )
 
     def __init__(self, peers: tuple[str, ...], liars_max: int) -> None:
         self._peers = peers
         self._liars_max = liars_max
-        self._newest: Offer | None = None
-        """the newest certified offer that any peer has made"""
+        self._offers: dict[str, Offer] = {}
+        """each peer's newest certified offer"""
+        self._abandoned = Counter[str]()
+        """how many downloads that began with each peer's offer were abandoned"""
+        self._offerer = ""
         self._offer: Offer | None = None
         """the offer of the snapshot that is being fetched"""
         self._chunks: dict[int, str] = {}
@@ -56,22 +70,31 @@ class StateSync:
     def take_offer(self, src: str, offer: Offer, height: int, quorum: int) -> list[Effect]:
         """Start downloading the newest certified snapshot on offer, unless it is older than ``height``.
 
-        A download in progress is abandoned for a newer snapshot once more peers fail to serve it than can be
-        Byzantine. Honest peers keep two snapshots, so a newer one alone is no reason to start again.
+        A download in progress is abandoned for another snapshot once more peers fail to serve it than can be
+        Byzantine. Honest peers keep two snapshots, so a newer one alone is no reason to start again. The other
+        one may be older: a Byzantine peer can hold the only certificate of the newest, and honest peers do not serve
+        that yet. Peers whose offers were abandoned less often come first, so an honest peer gets its turn.
         """
-        is_newer = self._newest is None or offer.height > self._newest.height
-        if is_newer and offer.height >= height and self._is_certified(offer, quorum):
-            self._newest = offer
-        newest = self._newest
-        if newest is None or newest is self._offer or newest.height < height:
-            return []
+        known = self._offers.get(src)
+        if (known is None or offer.height > known.height) and self._is_certified(offer, quorum):
+            self._offers[src] = offer
         if self.fetches and sum(source.failing for source in self._sources.values()) <= self._liars_max:
             return []
-        self._offer, self._chunks, self._missing = newest, {}, dict.fromkeys(range(len(newest.chunks)))
+        current = self._offer.height if self._offer else None
+        peers = [peer for peer, made in self._offers.items() if height <= made.height != current]
+        if not peers:
+            return []
+        if self.fetches:
+            self._abandoned[self._offerer] += 1
+        self._offerer = min(peers, key=lambda peer: (self._abandoned[peer], -self._offers[peer].height))
+        chosen = self._offers[self._offerer]
+        self._offer, self._chunks, self._missing = chosen, {}, dict.fromkeys(range(len(chosen.chunks)))
         self._sources = {
             peer: _Source(patience=self._sources.get(peer, _Source()).patience) for peer in self._peers
         }
-        return self._request(sorted(self._peers, key=lambda peer: peer != src)[: len(newest.chunks)])
+        return self._request(
+            sorted(self._peers, key=lambda peer: peer != self._offerer)[: len(chosen.chunks)]
+        )
 
     def take_chunk(self, src: str, chunk: Chunk) -> list[Effect]:
         """Verify and store a snapshot chunk, then ask its sender for another one, if any is missing."""
