@@ -74,14 +74,21 @@ class StateSync:
         Byzantine. Honest peers keep two snapshots, so a newer one alone is no reason to start again. The other
         one may be older: a Byzantine peer can hold the only certificate of the newest, and honest peers do not serve
         that yet. Peers whose offers were abandoned less often come first, so an honest peer gets its turn.
+
+        The node stays with a snapshot that f+1 peers offer, and chooses none that is older than the offers of
+        f+1 peers.
         """
         known = self._offers.get(src)
         if (known is None or offer.height > known.height) and self._is_certified(offer, quorum):
             self._offers[src] = offer
         if self.fetches and sum(source.failing for source in self._sources.values()) <= self._liars_max:
             return []
-        current = self._offer.height if self._offer else None
-        peers = [peer for peer, made in self._offers.items() if height <= made.height != current]
+        current = self._offer.height if self._offer else -1
+        heights = sorted((made.height for made in self._offers.values()), reverse=True)
+        if heights.count(current) > self._liars_max:
+            return []  # an honest peer has it
+        floor = max([height, *heights[self._liars_max : self._liars_max + 1]])
+        peers = [peer for peer, made in self._offers.items() if floor <= made.height != current]
         if not peers:
             return []
         if self.fetches:

@@ -34,3 +34,31 @@ def test_snapshots_that_only_a_byzantine_peer_offers_do_not_hold_up_a_download(l
             assert fetched.height == SERVED
             return
     pytest.fail("the download never ended")
+
+
+def asked_for(effects):
+    return {sent.message.height for sent in effects}
+
+
+def time_out(sync):
+    for _ in range(10):
+        sync.tick(1)
+
+
+@pytest.mark.parametrize(("offering", "switches_to"), [(("n1", "n2"), set()), (("n1",), {8})])
+def test_timeouts_do_not_end_the_download_of_a_snapshot_that_an_honest_peer_offers(offering, switches_to):
+    sync = StateSync(PEERS, 1)
+    for peer in offering:
+        sync.take_offer(peer, offer(SERVED), 1, 3)
+    time_out(sync)
+    assert asked_for(sync.take_offer("n0", offer(8), 1, 3)) == switches_to
+
+
+def test_a_snapshot_is_not_chosen_if_an_honest_peer_offers_a_newer_one():
+    sync = StateSync(PEERS, 1)
+    sync.take_offer("n1", offer(20), 1, 3)
+    sync.take_offer("n2", offer(SERVED), 1, 3)
+    time_out(sync)
+    assert asked_for(sync.take_offer("n0", offer(4), 1, 3)) == {SERVED}
+    time_out(sync)
+    assert asked_for(sync.take_offer("n0", offer(6), 1, 3)) == {20}
