@@ -51,7 +51,7 @@ async def _wanted(fault: Fault, port: FaultPort, stream: Draws) -> tuple[list[st
     ]  # fall back to a random member if the targets have already left
     left = [n for n in members if n not in gone]
     come = spares[: len(members) - len(left)] if fault.shape == "replace" else []
-    return left + come, chosen.detail
+    return left + come or members, chosen.detail  # the last member stays
 
 
 async def _changed(port: FaultPort, come: list[str], go: list[str]) -> dict[str, list[str]]:

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import json
 
 from harness.planning.spec import SECOND, RunSpec
 from harness.running.membership_changes import Roster
+from harness.running.run import execute
+from nemeses.fault import Fault
 from nodes.description import Membership
 from workloads.port import CallTimeoutError
 
@@ -79,3 +82,23 @@ def test_a_promotion_is_repeated_until_the_member_that_is_asked_knows_the_learne
     cluster = Cluster(promote_member=[22] * 10)
     assert cluster.regroup(*cluster.nodes)[-1] == "add n3: ok"
     assert cluster.states["n3"] == "voter"
+
+
+def test_the_last_member_is_not_removed(tmp_path):
+    """A gossip node would leave, and no node could serve or join any more."""
+    faults = [
+        Fault(
+            start_ms=500, stop_ms=1000, family="membership", shape="explicit", target=("n0",), permanent=True
+        ),
+        Fault(start_ms=4000, stop_ms=5000, family="membership", shape="remove", target="one"),
+    ]
+    spec = RunSpec(
+        system="gossip", workload="g-set", nodes=2, spares=0, time_limit=8, rate=10, faults=faults, seed=1
+    )
+    execute(spec, tmp_path / "run", report=False)
+    records = map(json.loads, (tmp_path / "run" / "history.jsonl").read_text().splitlines())
+    assert [
+        op["value"]["detail"]["go"]
+        for op in records
+        if op["f"] == "membership" and op["value"]["phase"] == "start"
+    ] == [["n1"], []]
