@@ -24,6 +24,7 @@ from harness.running.nemesis_driver import NemesisDriver, Triggers
 from harness.running.online_checking import Until, Watch
 from harness.running.self_checks.audit import Attempts, Outcomes, trust, unhealed
 from harness.running.self_checks.ledger import Ledger
+from nemeses.membership import UNFINISHED
 from workloads.generators import time_limit
 
 SETUP_PROCESS = 1_000_000_000
@@ -92,7 +93,7 @@ async def take(
         await driver.run(cluster.now())
         if early is not None:
             await cluster.sleep_until(end_ns)
-            nodes = [node for node in cluster.members if node not in away(recorded_faults(ledger.faults))]
+            nodes = _remaining(cluster, ledger)
             allowance_ns = int(allowance_s(planned) * SECOND)
             await early.wait(cast("Simulated", cluster), interpreter, nodes, spec.short_ns, allowance_ns)
         faults.put(True)
@@ -114,7 +115,7 @@ async def take(
     await cluster.receive(faults, None)
     gone = away(recorded_faults(ledger.faults))
     if spec.short_ns:  # its few final requests are not spent on spares
-        gone = gone.union(node for node in cluster.nodes if node not in cluster.members)
+        gone = gone.union(node for node in cluster.nodes if node not in _remaining(cluster, ledger))
     await cluster.tend()
     await cluster.sleep_until(cluster.now() + int((settle_s if early else quiet_s)(planned) * SECOND))
     if planned.system is None and not spec.operations:
@@ -127,6 +128,19 @@ async def take(
     ended.put(True)
     await cluster.refresh()
     trust(unhealed(ledger.faults, await cluster.observe(), quiet, cluster.links()))
+
+
+def _remaining(cluster: Cluster, ledger: Ledger) -> list[str]:
+    """Return the nodes that may serve after the last heal. After an unfinished change of members, any node may."""
+    faults = recorded_faults(ledger.faults)
+    logs = (
+        fault.evidence.get(log, ())
+        for fault in faults
+        if fault.family == "membership"
+        for log in ("changes", "undone")
+    )
+    members = cluster.members if all(map(UNFINISHED.isdisjoint, logs)) else cluster.nodes
+    return [node for node in members if node not in away(faults)]
 
 
 def caller_of(planned: Plan, cluster: Cluster) -> Callable[..., Caller]:

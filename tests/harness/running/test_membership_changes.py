@@ -4,12 +4,17 @@ from __future__ import annotations
 
 import asyncio
 import json
+from types import SimpleNamespace
+
+import pytest
 
 from harness.planning.spec import SECOND, RunSpec
+from harness.running import phases
 from harness.running.membership_changes import Roster
 from harness.running.run import execute
 from nemeses.fault import Fault
 from nodes.description import Membership
+from tests.checkers.histories import History
 from workloads.port import CallTimeoutError
 
 FOUNDERS = ("n0", "n1", "n2")
@@ -102,3 +107,17 @@ def test_the_last_member_is_not_removed(tmp_path):
         for op in records
         if op["f"] == "membership" and op["value"]["phase"] == "start"
     ] == [["n1"], []]
+
+
+@pytest.mark.parametrize(
+    ("changes", "undone", "asked"),
+    [(["ok"], [], ["n0"]), (["not done in time"], [], ["n0", "n1"]), (["ok"], ["given up"], ["n0", "n1"])],
+)
+def test_clients_try_every_node_after_a_change_that_may_still_take_effect(changes, undone, asked):
+    history = History()
+    history.nemesis("membership", {"fault": 0, "phase": "start", "targets": ["n1"]})
+    history.nemesis(
+        "membership", {"fault": 0, "phase": "stop", "evidence": {"changes": changes, "undone": undone}}
+    )
+    cluster = SimpleNamespace(nodes=("n0", "n1"), members=("n0",))
+    assert phases._remaining(cluster, SimpleNamespace(faults=history.ops)) == asked
