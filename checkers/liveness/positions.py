@@ -47,15 +47,18 @@ class Positions:
         self.scales: dict[str, dict[str, list[Sample]]] = {}
         """kind of event -> node -> its samples"""
         self.reports = 0
-        self._starts: dict[str, int] = {}
+        self._starts: dict[str, Sample] = {}
         self._pieces: dict[str, list[tuple[int, int]]] = {}
         """node -> (time, number of pieces) of its ``receiving`` events"""
 
-    def start(self, node: str, time: int) -> None:
-        """Record that ``node`` has started. Its positions are 0 until it reports others."""
-        self._starts[node] = time
+    def start(self, event: TraceEvent) -> None:
+        """Record a ``started`` event. The node's positions are 0 until it reports others, unless the event names the
+        ``height`` that it decides next.
+        """
+        height = event.data.get("height")
+        sample = self._starts[event.node] = (event.time, max(0, height - 1) if type(height) is int else 0, -1)
         for scale in self.scales.values():
-            scale.setdefault(node, []).append((time, 0, -1))
+            scale.setdefault(event.node, []).append(sample)
 
     def move(self, event: TraceEvent) -> None:
         """Record an event whose kind is in ``SCALES``."""
@@ -68,7 +71,7 @@ class Positions:
         self.reports += 1
         scale = self.scales.get(event.kind)
         if scale is None:
-            scale = self.scales[event.kind] = {node: [(time, 0, -1)] for node, time in self._starts.items()}
+            scale = self.scales[event.kind] = {node: [start] for node, start in self._starts.items()}
         samples = scale.setdefault(event.node, [])
         if samples and samples[-1][1] == at:
             return

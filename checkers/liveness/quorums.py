@@ -117,7 +117,7 @@ class Health:
             _set(self._lives, node, event.time, on=False)
             if kind == "started":
                 _set(self._lives, node, event.time, on=True)
-                self.positions.start(node, event.time)
+                self.positions.start(event)
         elif kind == "member" and event.data.get("member") == node:
             _set(self._lives, node, event.time, on=event.data.get("state") != "left")
         elif kind == "members":
