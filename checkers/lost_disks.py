@@ -50,6 +50,8 @@ class _UpdateTracker:
         self.away: frozenset[str] = frozenset()
         self._power_losses: dict[str, int] = {}
         """node -> when it last lost unsynced data"""
+        self._crashes: set[tuple[str, int]] = set()
+        """(node, time) of each crash. What the node learned in that very step may never have been written."""
         self._holders: dict[str, list[_Holder]] = {}
         self._removed: dict[str, bytes] = {}
         """id of an update that removed an element -> the element"""
@@ -66,8 +68,10 @@ class _UpdateTracker:
                 if event.data.get("f") == "remove":
                     self._removed[name] = _element(event.data.get("key"), event.data.get("value"))
                 self._holders.setdefault(name, []).append(_Holder(event.node, event.time))
-            elif event.kind == "power_lost" and event.data.get("lost_bytes"):
-                self._power_losses[event.node] = event.time
+            elif event.kind in ("power_lost", "killed", "panic"):
+                self._crashes.add((event.node, event.time))
+                if event.data.get("lost_bytes"):
+                    self._power_losses[event.node] = event.time
             elif event.kind == KIND:
                 self.losses.setdefault(event.node, []).append(event.time)
                 for holders in self._holders.values():
@@ -78,16 +82,19 @@ class _UpdateTracker:
     def strand(self, nodes: frozenset[str]) -> None:
         """Record that ``nodes`` stay away, so that their copies do not count.
 
-        Nor does a copy that another node may have lost in a power loss, since it cannot fetch the update again.
+        If a copy went that way or with a disk, neither does one that another node may have lost in a crash, since it
+        cannot fetch the update again.
         """
         self.away = nodes
         for holders in self._holders.values():
-            if not any(holder.node in nodes for holder in holders):
+            if not any(holder.node in nodes or holder.until is not None for holder in holders):
                 continue
-            for holder in holders:
-                if holder.until is None and holder.node in nodes:
+            for holder in (holder for holder in holders if holder.until is None):
+                if holder.node in nodes:
                     holder.until = FOREVER
-                elif holder.until is None and self._power_losses.get(holder.node, -1) >= holder.since:
+                elif (holder.node, holder.since) in self._crashes:
+                    holder.until = holder.since
+                elif self._power_losses.get(holder.node, -1) >= holder.since:
                     holder.until = self._power_losses[holder.node]
 
     @property

@@ -105,3 +105,29 @@ def test_an_id_that_a_power_loss_freed_is_excused_in_its_second_use_only(
     result = Crdt().check(excused(Record(run.ops, events)))
     assert types(result) == found
     assert all("gone" not in anomaly.explanation for anomaly in result.anomalies)
+
+
+@pytest.mark.parametrize(
+    ("kind", "data", "at_ms", "found"),
+    [
+        ("killed", {}, 15, []),
+        ("killed", {}, 16, ["lost"]),
+        ("power_lost", {"lost_bytes": 9}, 16, []),
+        ("power_lost", {"lost_bytes": 0}, 16, ["lost"]),
+    ],
+)
+def test_a_copy_does_not_count_that_a_crash_may_have_taken(kind, data, at_ms, found) -> None:
+    run = History()
+    run.done(1, "add", "kept", at_ms=5)
+    run.invoke(0, "add", "gone", at_ms=10)
+    run.ok(0, "add", "gone", at_ms=12)
+    run.nemesis("disk", LOSS, at_ms=20)
+    run.phase("final", at_ms=30)
+    run.done(1, "read", None, ["kept"])
+    events = trace(
+        ("n0", "update", {"id": "n0:1", "f": "add", "value": "gone"}, 11),
+        ("n1", "learned", {"id": "n0:1", "from": "n0"}, 15),
+        ("n1", kind, data, at_ms),
+        ("n0", "disk_lost", {"lost_bytes": 100}, 20),
+    )
+    assert types(SetFull().check(excused(Record(run.ops, events)))) == found

@@ -143,3 +143,15 @@ def test_who_is_no_member_has_nothing_to_catch_up_with() -> None:
     assert found(*AHEAD, at("n2", 54, 900), ("n0", "members", {**two, "learners": ["n2"]}, 5002)) == [
         "left-behind"
     ]
+
+
+@pytest.mark.parametrize(("height", "anomalies"), [(901, []), (900, ["left-behind"])])
+def test_a_restarted_node_has_the_heights_before_the_one_that_it_starts_at(
+    height: int, anomalies: list[str]
+) -> None:
+    restart: list[Event] = [
+        ("n2", "killed", {}, 9000),
+        ("n2", "started", {"height": height}, 19_000),
+        ("n2", "role", {}, 19_001),
+    ]
+    assert found(*AHEAD, at("n2", 900, 5002), *restart) == anomalies
