@@ -355,9 +355,13 @@ class Gossip:
         joins = not message.answer and not self.joined
         if joins:  # first, because the claims may show that this member was given up and must ask again
             self.joined, self.given_up = True, False
+        incarnation = self.membership.incarnation
         self.membership.hear_all(message.claims, self._now.monotonic_ns)
         if message.answer:
             self._exchange(src, answer=False)
+        elif self.membership.incarnation > incarnation and self.members.of(src)[1] == "dead":
+            # Gossip goes only to the living, so the refutation would wait for the next attempt to reconnect.
+            self.out.send(src, News((self.members.claim(self.id),), ()))
         elif joins and self.restarted and not self.membership.incarnation:
             self.membership.renew(0)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from nodes.gossip.messages import Born, Claim, Compare, PushPull
+from nodes.gossip.messages import Born, Claim, Compare, News, PushPull
 from tests.nodes.gossip.one import Few, One, messages, news
 
 
@@ -100,3 +100,14 @@ def test_a_member_collects_tombstones_that_all_others_have_collected_already(ove
     assert one.core.replica.log.collectable
     rounds(few, 12)
     assert not one.core.replica.log.collectable
+
+
+def test_a_refutation_goes_at_once_to_an_accuser_that_is_itself_taken_for_dead():
+    one = One(n=2)
+    one.receive("n1", PushPull((Claim("n1", "dead", 0, "n0"),), answer=False))
+    one.timer("suspicion", 600_000)
+    assert one.state("n1") == "dead"
+    effects = one.receive("n1", PushPull((Claim("n0", "dead", 0, "n1"),), answer=False))
+    assert [(claim.member, claim.state) for told in messages(effects, News) for claim in told.claims] == [
+        ("n0", "alive")
+    ]
