@@ -85,6 +85,8 @@ class Rules:
         self.kept: set[str] = set()
         """ids of values whose batch is already in the log"""
         self.proposed = NO_ROUND
+        self.shared = NO_ROUND
+        """the round of the newest quorum of prevotes that this member has passed on unasked"""
         self.timed: dict[str, int] = {}
         """timer -> the last round for which it was set"""
         self.speakers: set[str] = set()
@@ -208,6 +210,20 @@ class Rules:
             self._vote(PRECOMMIT, None)
             return True
         return False
+
+    def _shares(self) -> bool:
+        """Pass on a new quorum of prevotes once a quorum has precommitted in this round without deciding.
+
+        The paper's gossip brings it to everybody before the round ends (Lemma 6). Otherwise a Byzantine member that
+        votes for some members only can split the locks again in every round.
+        """
+        if self.valid is None or self.valid.round <= self.shared or not self._shares_locks():
+            return False
+        if len(self.tally.said(self.round, PRECOMMIT)) < self.tally.quorum:
+            return False
+        self.shared = self.valid.round
+        self._send_to_peers(self.valid)
+        return True
 
     def _waits(self) -> bool:
         """Start the current step's timeout, at most once per round (the paper's lines 21, 34 and 47)."""
@@ -353,5 +369,6 @@ RULES: tuple[Callable[[Rules], bool], ...] = (
     Rules._proposes,  # noqa: SLF001
     Rules._prevotes,  # noqa: SLF001
     Rules._precommits,  # noqa: SLF001
+    Rules._shares,  # noqa: SLF001
     Rules._waits,  # noqa: SLF001
 )

@@ -123,8 +123,10 @@ def test_a_lock_that_one_member_holds_is_shown_to_the_others(bug):
     """Only n0 sees a quorum and locks. Then n3 falls silent, so there is no quorum without n0."""
 
     def lost(_, dst, m):
-        return (isinstance(m, Proposal) and dst == "n3") or (
-            isinstance(m, Statement) and m.by == "n0" and dst in ("n1", "n2")
+        return (
+            isinstance(m, Certificate)
+            or (isinstance(m, Proposal) and dst == "n3")
+            or (isinstance(m, Statement) and m.by == "n0" and dst in ("n1", "n2"))
         )
 
     chain = Chain(lost=lost, member=BUGS[bug].core if bug else Member)
@@ -282,3 +284,23 @@ def test_a_proposal_that_a_liar_strips_of_its_batch_does_not_displace_the_whole_
     chain.said.clear()
     chain.give("n0", Receive("n2", chain.members["n2"].core.ledger.decisions[0]))
     assert {m.value for _, _, m in chain.said if isinstance(m, Statement)} == {proposal.statement.value}
+
+
+@pytest.mark.parametrize("split", [True, False])
+def test_a_lock_that_only_one_member_holds_is_passed_on_before_the_round_ends(split):
+    """n2 misses the proposal, and only n0 hears n3's prevote. A round that decides sends no such quorum."""
+
+    def lost(src, dst, message):
+        if isinstance(message, Proposal):
+            return dst == "n2"
+        return src == "n3" and dst != "n0" and isinstance(message, Statement) and message.kind == PREVOTE
+
+    chain = Chain(lost=lost if split else nothing)
+    chain.ask("c1", 1, write(1))
+    if split:
+        chain.pass_time("propose")
+        chain.pass_time("prevote")
+        assert {(member.core.round, member.core._valid_round()) for member in chain.members.values()} == {
+            (0, 0)
+        }
+    assert any(isinstance(m, Certificate) and m.kind == PREVOTE for _, _, m in chain.said) is split
