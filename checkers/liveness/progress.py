@@ -139,7 +139,7 @@ class Progress(Running):
         """node -> its unanswered requests; None once it has responded"""
         self._keys: dict[Hashable, _Silent | None] = {}
         self._serving: set[Hashable] = set()
-        """nodes that have answered an operation since the last heal"""
+        """nodes that have answered an operation since the time to recover from the last heal ran out"""
 
     def disturbed(self, op: Op, position: int) -> None:
         del position
@@ -214,7 +214,8 @@ class Progress(Running):
                 if len(silent.shown) < SHOWN_MAX:
                     silent.shown.append(invoke.index)
         if good:
-            self._serving.add(identity(op.node or invoke.node))
+            if late:  # a node may serve just after the heal, and then learn that it was removed
+                self._serving.add(identity(op.node or invoke.node))
             if op.node is not None and op.node != invoke.node:
                 self._nodes[op.node] = None
 

@@ -109,6 +109,17 @@ def test_a_node_that_refuses_everything_says_nothing_of_a_key() -> None:
     assert types(h.judge(Progress())) == ["dead-key"]
 
 
+def test_nor_does_one_that_served_only_just_after_the_heal() -> None:
+    h = asked(0, since_ms=1100)
+    h.invoke(1, "read", key="x", node="n1")
+    h.ok(1, "read", 1, node="n1")
+    h.done(0, "read", 1, key="x", at_ms=3100)
+    for _ in range(ASKED_MIN):
+        h.invoke(1, "read", key="y", node="n1")
+        h.op(1, "fail", "read", error=[11, "n1 was removed from the cluster"])
+    assert types(h.judge(Progress())) == []
+
+
 def test_what_was_asked_too_soon_after_the_heal_is_no_sign_of_death() -> None:
     assert types(asked(9, since_ms=1090).judge(Progress())) == []
     assert types(asked(9, since_ms=1090).judge(Progress(), max_recovery_s=0.1)) == ["dead-node"]
