@@ -86,7 +86,7 @@ class Rules:
         """ids of values whose batch is already in the log"""
         self.proposed = NO_ROUND
         self.shared = NO_ROUND
-        """the round of the newest quorum of prevotes that this member has passed on unasked"""
+        """the last round in which this member passed on a quorum of prevotes unasked"""
         self.timed: dict[str, int] = {}
         """timer -> the last round for which it was set"""
         self.speakers: set[str] = set()
@@ -212,17 +212,20 @@ class Rules:
         return False
 
     def _shares(self) -> bool:
-        """Pass on a new quorum of prevotes once a quorum has precommitted in this round without deciding.
+        """Send the newest quorum of prevotes to the next proposer once a quorum has precommitted without deciding.
 
-        The paper's gossip brings it to everybody before the round ends (Lemma 6). Otherwise a Byzantine member that
+        The paper's gossip brings it there before the round ends (Lemma 6). Otherwise a Byzantine member that
         votes for some members only can split the locks again in every round.
         """
-        if self.valid is None or self.valid.round <= self.shared or not self._shares_locks():
+        if self.valid is None or self.round <= self.shared or not self._shares_locks():
             return False
-        if len(self.tally.said(self.round, PRECOMMIT)) < self.tally.quorum:
+        said = self.tally.said(self.round, PRECOMMIT)
+        if len(said) < self.tally.quorum:
             return False
-        self.shared = self.valid.round
-        self._send_to_peers(self.valid)
+        self.shared = self.round
+        to = self._proposer(self.height, self.round + 1)
+        if to != self.id and not any(s.by == to and s.value == self.valid.value for s in said):
+            self._out.append(Send(to, self.valid))
         return True
 
     def _waits(self) -> bool:

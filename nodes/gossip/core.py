@@ -22,7 +22,7 @@ from nodes.gossip.clocks import Clocks
 from nodes.gossip.config import GossipConfig
 from nodes.gossip.detector import INDIRECT, PROBE, RELAY, Detector
 from nodes.gossip.dissemination import digits, parts
-from nodes.gossip.members import Members
+from nodes.gossip.members import GONE, Members
 from nodes.gossip.membership import SUSPICION, Membership
 from nodes.gossip.messages import (
     Ack,
@@ -359,9 +359,10 @@ class Gossip:
         self.membership.hear_all(message.claims, self._now.monotonic_ns)
         if message.answer:
             self._exchange(src, answer=False)
-        elif self.membership.incarnation > incarnation and self.members.of(src)[1] == "dead":
+        elif self.membership.incarnation > incarnation and self.members.of(src)[1] in GONE:
             # Gossip goes only to the living, so the refutation would wait for the next attempt to reconnect.
-            self.out.send(src, News((self.members.claim(self.id),), ()))
+            claims = self.membership.claims_for(src, [self.members.claim(self.id)])
+            self.out.send(src, News(tuple(claims), ()))
         elif joins and self.restarted and not self.membership.incarnation:
             self.membership.renew(0)
 

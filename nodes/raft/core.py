@@ -403,14 +403,13 @@ class Raft:
             self._out.append(Send(peer, beat))
 
     def _on_heartbeat(self, src: str, m: Heartbeat) -> None:
-        if (
-            m.addresses
-        ):  # also those of an outdated leader, which could not be told of the newer term otherwise
-            self.configurations.introduce(m.addresses)
         if m.term < self.term:
+            self.configurations.introduce({src: m.addresses.get(src, "")})  # the log may not list this leader
             self._out.append(Send(src, HeartbeatReply(self.term, 0)))
             return
         self._accept_leader(src, m.term)
+        if m.addresses:
+            self.configurations.introduce(m.addresses)
         if m.commit > self.commit:
             self._commit_to(m.commit)
         if m.edition > self.edition:

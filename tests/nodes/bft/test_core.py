@@ -287,8 +287,8 @@ def test_a_proposal_that_a_liar_strips_of_its_batch_does_not_displace_the_whole_
 
 
 @pytest.mark.parametrize("split", [True, False])
-def test_a_lock_that_only_one_member_holds_is_passed_on_before_the_round_ends(split):
-    """n2 misses the proposal, and only n0 hears n3's prevote. A round that decides sends no such quorum."""
+def test_a_lock_that_only_one_member_holds_reaches_the_next_proposer_before_the_round_ends(split):
+    """n2, the next proposer, misses the proposal, and only n0 hears n3's prevote."""
 
     def lost(src, dst, message):
         if isinstance(message, Proposal):
@@ -300,7 +300,7 @@ def test_a_lock_that_only_one_member_holds_is_passed_on_before_the_round_ends(sp
     if split:
         chain.pass_time("propose")
         chain.pass_time("prevote")
-        assert {(member.core.round, member.core._valid_round()) for member in chain.members.values()} == {
-            (0, 0)
-        }
-    assert any(isinstance(m, Certificate) and m.kind == PREVOTE for _, _, m in chain.said) is split
+        proposer = chain.members["n2"].core
+        assert (proposer.round, proposer._valid_round()) == (0, 0)
+    told = {dst for _, dst, m in chain.said if isinstance(m, Certificate) and m.kind == PREVOTE}
+    assert told == ({"n2"} if split else set())

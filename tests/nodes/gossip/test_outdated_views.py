@@ -108,6 +108,5 @@ def test_a_refutation_goes_at_once_to_an_accuser_that_is_itself_taken_for_dead()
     one.timer("suspicion", 600_000)
     assert one.state("n1") == "dead"
     effects = one.receive("n1", PushPull((Claim("n0", "dead", 0, "n1"),), answer=False))
-    assert [(claim.member, claim.state) for told in messages(effects, News) for claim in told.claims] == [
-        ("n0", "alive")
-    ]
+    claims = [(claim.member, claim.state) for told in messages(effects, News) for claim in told.claims]
+    assert claims == [("n1", "dead"), ("n0", "alive")]

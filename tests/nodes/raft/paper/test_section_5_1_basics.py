@@ -68,9 +68,9 @@ def test_5_1_a_request_with_a_stale_term_is_rejected_with_the_current_one(reques
 
 def test_5_1_the_rejection_reaches_a_stale_leader_that_the_log_does_not_list():
     one = One(term=5)
-    effects = one.receive("n3", Heartbeat(4, 3, 0, addresses={"n3": "n3:1"}))
+    effects = one.receive("n3", Heartbeat(4, 3, 0, addresses={"n3": "n3:1", "n4": "outdated:1"}))
     assert messages(effects) == [HeartbeatReply(5, 0)]
-    assert one.core.address("n3") == "n3:1"
+    assert (one.core.address("n3"), one.core.address("n4")) == ("n3:1", "")
 
 
 @pytest.mark.parametrize(
