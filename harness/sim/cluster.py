@@ -209,7 +209,7 @@ class SimCluster:
             world.at(world.time + timeout_ns, wake, EXPIRED)
 
         reply = await wait(arm)
-        del self._waiting[client, msg_id]
+        self._waiting.pop((client, msg_id), None)  # two faults may send the same request at once
         if reply is EXPIRED:
             raise CallTimeoutError(f"{node} did not answer within {timeout_ns / 1e9:g} s")
         return reply  # type: ignore[no-any-return]

@@ -121,3 +121,12 @@ def test_clients_try_every_node_after_a_change_that_may_still_take_effect(change
     )
     cluster = SimpleNamespace(nodes=("n0", "n1"), members=("n0",))
     assert phases._remaining(cluster, SimpleNamespace(faults=history.ops)) == asked
+
+
+def test_two_faults_may_expel_one_node_at_the_same_moment(tmp_path):
+    faults = [
+        Fault(start_ms=500, stop_ms=stop_ms, family="partition", shape="expelled", target=("n0",))
+        for stop_ms in (3000, 4000)
+    ]
+    spec = RunSpec(system="gossip", workload="g-set", nodes=3, time_limit=5, rate=10, faults=faults, seed=1)
+    assert execute(spec, tmp_path / "run", report=False).verdict == "valid"
