@@ -8,6 +8,7 @@ import os
 import socketserver
 import subprocess
 import sys
+from contextlib import suppress
 
 INITIALIZE = (
     b'{"jsonrpc": "2.0", "id": 0, "method": "initialize", "params": {"protocolVersion": "2025-06-18", '
@@ -21,8 +22,8 @@ def check_server_starts(command: list[str], folder: str) -> None:
     with subprocess.Popen(command, cwd=folder, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server:
         assert server.stdin is not None
         assert server.stdout is not None
-        server.stdin.write(INITIALIZE)
-        server.stdin.flush()
+        with suppress(BrokenPipeError):  # the server has exited already
+            os.write(server.stdin.fileno(), INITIALIZE)
         answer = server.stdout.readline()
         server.stdin.close()
         try:
