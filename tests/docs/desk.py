@@ -19,7 +19,7 @@ EVERY = 7
 
 def take(asked, number, flawed):
     owner, _, until = held.get(asked["key"], ("", 0, 0))
-    if owner and until > time.monotonic() and flawed != "two-holders":
+    if owner and until > time.monotonic() and flaw != "two-holders":
         return False
     # the new owner gets the old number
     token = 0 if flawed == "old-number" else number

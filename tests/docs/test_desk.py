@@ -18,8 +18,8 @@ FLAWS = {
     "lease": {"two-holders": {"two-holders"}, "no-end": {"use-after-expiry"}},
 }
 
-LEASES = {"ttl_ms": 100, "renew_percent": 0}
-"""so short that holders outstay dozens of them in a run"""
+LEASES = {"ttl_ms": 100, "renew_percent": 0, "use_percent": 85}
+"""so short, and used so often, that holders outstay dozens of them in a run"""
 
 
 def run(folder: Path, workload: str, **options: Any) -> Outcome:

@@ -3,7 +3,7 @@ from __future__ import annotations
 from itertools import pairwise
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from checkers.history import NEMESIS, Op
@@ -225,7 +225,10 @@ MENU = st.deferred(
 )
 
 
-@settings(max_examples=sized(30, 100))
+# Hypothesis discards compositions that grow too large, and may draw many of them first
+@settings(
+    max_examples=sized(30, 100), suppress_health_check=[HealthCheck.too_slow, HealthCheck.filter_too_much]
+)
 @given(MENU, st.integers(0, 9), st.integers(1, 4), st.booleans())
 def test_any_composition_keeps_the_rules(gen: g.Gen, seed: int, threads: int, ask_again: bool) -> None:
     def mixed(op: Op) -> tuple[int, str, object]:
