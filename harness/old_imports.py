@@ -126,7 +126,8 @@ class _Redirect:
 
     def find_spec(self, name: str, _path: object = None, _target: object = None) -> ModuleSpec | None:
         new = new_name(name)
-        found = None if new is None else find_spec(new)
+        is_ours = hasattr(sys.modules.get("harness"), "old_imports")  # a user's project may have that name
+        found = find_spec(new) if new is not None and is_ours else None
         if found is None:
             return None
         return ModuleSpec(name, self, origin=found.origin, loader_state=found)  # type: ignore[arg-type]

@@ -29,3 +29,8 @@ host performs the effects, in the order given.
 | `channel` | reads and writes lines without blocking |
 | `tracing`, `sampling` | the trace of state transitions; a profile of processor time |
 """
+
+from pkgutil import extend_path
+
+# A user's directory of this name without an __init__.py would be hidden by this package, so it is searched too.
+__path__ = extend_path(__path__, __name__)

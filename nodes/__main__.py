@@ -27,7 +27,7 @@ from nodes.description import one
 from nodes.maelstrom import FAILED, MaelstromNode
 from nodes.sampling import Sampler
 from nodes.startup import Settings
-from nodes.systems import SYSTEMS
+from nodes.systems import SYSTEMS, System
 from nodes.tcp.settings import TcpConfig, add_arguments, config_of, from_environment, port
 
 
@@ -48,7 +48,7 @@ class Options(NamedTuple):
 def parse(arguments: list[str] | None) -> Options:
     """Parse the arguments. Exits with status 2 and one line on bad usage."""
     parser = Parser(prog="python -m nodes", description=__doc__)
-    parser.add_argument("system", choices=sorted(SYSTEMS))
+    parser.add_argument("system", help=f"{', '.join(sorted(SYSTEMS))}, or FILE.py with a protocol")
     parser.add_argument("--data", required=True, metavar="DIR", help="where its log lives; {node}: its name")
     parser.add_argument("--bug", help="a planted bug")
     parser.add_argument("--config", default="{}", metavar="JSON", help="the system's parameters")
@@ -69,8 +69,8 @@ def parse(arguments: list[str] | None) -> Options:
     except ValueError as e:
         parser.error(str(e))
     given = parser.parse_args(arguments)
-    system = SYSTEMS[given.system]
     try:
+        system = SYSTEMS.get(given.system) or from_file(given.system)
         config = parameters(given.config)
         system.check(given.bug, config)
         settings = Settings(
@@ -98,6 +98,19 @@ def parse(arguments: list[str] | None) -> Options:
     if tcp is not None and address is not None:
         parser.error("--listen: not with --tcp, which has --client-port")
     return Options(settings, address, tcp)
+
+
+def from_file(name: str) -> System:
+    """Load a protocol that is not installed. Raises ValueError."""
+    from nodes.system_file import system_in  # noqa: PLC0415 (installed protocols start without it)
+
+    system = system_in(name)
+    if system is None:
+        known = ", ".join(sorted(SYSTEMS))
+        raise ValueError(
+            f"argument system: invalid choice: {name!r} (choose from {known}, or FILE.py with a System)"
+        )
+    return system
 
 
 def parameters(text: str) -> dict[str, Any]:

@@ -10,6 +10,7 @@ import linecache
 import re
 import sys
 import traceback
+from pathlib import PurePath
 from types import FrameType
 from typing import Any
 
@@ -72,4 +73,8 @@ def _frames(error: BaseException) -> list[dict[str, Any]]:
 
 
 def _file(module: str, frame: FrameType) -> str:
-    return module.replace(".", "/") + ("/__init__.py" if "__path__" in frame.f_globals else ".py")
+    """Return the path of a frame's file within its package, whether the file was imported or loaded by its path."""
+    file, package = frame.f_globals.get("__file__"), frame.f_globals.get("__package__") or ""
+    if not isinstance(file, str):
+        return module.replace(".", "/") + ".py"
+    return PurePath(*package.split("."), PurePath(file).name).as_posix()

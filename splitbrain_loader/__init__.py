@@ -15,11 +15,16 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from difflib import get_close_matches
 from functools import cache
+from inspect import CO_OPTIMIZED
 from pathlib import Path
 from traceback import extract_tb
 from types import CodeType, ModuleType
 from typing import Any
 
+from splitbrain_loader.names import importing_from, namesakes
+
+PREFIX = "splitbrain_own_"
+"""how the module names of loaded files begin"""
 DECLARATIONS = "__splitbrain__"
 
 BARE_NAMES = frozenset(
@@ -64,19 +69,61 @@ def load(name: str) -> UserFile:
 @cache
 def _run(name: str, path: Path, version: int) -> UserFile:
     # Append, so that the modules beside the file cannot shadow installed ones.
-    if str(path.parent) not in sys.path:
-        sys.path.append(str(path.parent))
-    module = ModuleType(f"splitbrain_own_{path.stem}_{version}")
-    module.__file__ = str(path)
+    root, package = package_of(path)
+    sys.path += [place for place in dict.fromkeys((str(path.parent), str(root))) if place not in sys.path]
+    module = ModuleType(f"{PREFIX}{path.stem}_{version}")
+    module.__file__, module.__package__ = str(path), ".".join(package)
     sys.modules[module.__name__] = module  # dataclasses look it up there
+    check_late_imports(name)
     try:
-        exec(_compile(path), vars(module))  # noqa: S102  running the file is the purpose
+        _execute(module, path)
     except (Exception, SystemExit) as e:
         raise OwnFileError(f"{name}: {failure(name, e)}") from e
     declared = _declared(name, vars(module).get(DECLARATIONS, {}))
     bare = {key: value for key, value in vars(module).items() if key in BARE_NAMES and key not in declared}
     given = {key: value for key, value in declared.items() if value is not None}
     return UserFile(path, bare | given, frozenset(declared), module)
+
+
+def package_of(path: Path) -> tuple[Path, tuple[str, ...]]:
+    """Return the directory from which a file is imported, and the packages between that and the file."""
+    root = next((parent for parent in path.parents if not (parent / "__init__.py").is_file()), path.parent)
+    return root, path.parent.relative_to(root).parts
+
+
+def _execute(module: ModuleType, path: Path) -> None:
+    """Run a file. A name that both the user and Splitbrain have is the user's, unless only Splitbrain's will do."""
+    code, theirs = _compile(path), namesakes(path)
+    try:
+        with importing_from({name: place.parent for name, place in theirs.items()}):
+            exec(code, vars(module))  # noqa: S102  running the file is the purpose
+    except ImportError as e:
+        name = (e.name or "").partition(".")[0]
+        if name not in theirs:
+            raise
+        try:
+            exec(code, vars(module))  # noqa: S102
+        except ImportError:
+            remedy = f"{theirs[name]} has the name of a package of Splitbrain: rename it, or import only splitbrain"
+            raise ImportError(f"{e}; {remedy}").with_traceback(e.__traceback__) from e
+
+
+def check_late_imports(name: str) -> None:
+    """Raise OwnFileError if a function in the file, or in a module beside it, imports a user's module that has the
+    name of one of Splitbrain's packages. During a run it would get Splitbrain's.
+    """
+    path = Path(name).absolute()
+    theirs = namesakes(path)
+    for file in (path, *modules_beside(path)) if theirs else ():
+        for code in _codes(file):
+            for step in dis.get_instructions(code) if code.co_flags & CO_OPTIMIZED else ():
+                top, _, rest = step.argval.partition(".") if step.opname == "IMPORT_NAME" else ("", "", "")
+                if top in theirs and not (rest and theirs[top].is_file()):
+                    line = step.positions.lineno if step.positions else code.co_firstlineno
+                    raise OwnFileError(
+                        f"{file}:{line}: imports {top} inside a function, where that name is Splitbrain's; "
+                        f"import it at the top of the file, or rename {theirs[top]}"
+                    )
 
 
 def _declared(name: str, given: Any) -> Mapping[str, Any]:
@@ -96,6 +143,11 @@ def _compile(path: Path) -> CodeType:
 
 def instructions(path: Path) -> Iterator[dis.Instruction]:
     """Yield the bytecode of a file and of all that it defines; nothing if it cannot be read or compiled."""
+    for code in _codes(path):
+        yield from dis.get_instructions(code)
+
+
+def _codes(path: Path) -> Iterator[CodeType]:
     try:
         pending = [_compile(path)]
     except (OSError, SyntaxError, ValueError):
@@ -103,7 +155,7 @@ def instructions(path: Path) -> Iterator[dis.Instruction]:
     while pending:
         code = pending.pop()
         pending += [constant for constant in code.co_consts if isinstance(constant, CodeType)]
-        yield from dis.get_instructions(code)
+        yield code
 
 
 def modules_beside(path: Path, besides: tuple[str, ...] = ()) -> list[Path]:

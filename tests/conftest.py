@@ -15,7 +15,7 @@ from tests.command_line import call
 
 __all__ = ["call"]
 
-pytest_plugins = ["tests.needs.plugin"]
+pytest_plugins = ["pytest_splitbrain", "tests.needs.plugin"]
 
 # a busy machine is no defect, so Hypothesis sets no deadline
 settings.register_profile("house", deadline=None, suppress_health_check=[HealthCheck.too_slow])

@@ -26,3 +26,8 @@
 | ``own`` | user-defined workloads, loaded from files |
 | ``registry`` | all workloads by name, also those of other packages |
 """
+
+from pkgutil import extend_path
+
+# A user's directory of this name without an __init__.py would be hidden by this package, so it is searched too.
+__path__ = extend_path(__path__, __name__)

@@ -20,10 +20,10 @@ from harness.campaigns.matrix_labels import settings
 from harness.errors import UsageError, nearest
 from harness.planning.random_settings import varied
 from harness.planning.spec import INTERVAL_S, EnvName, RunSpec, known
+from harness.planning.system_registry import protocol
 from harness.user_input import decode, load_yaml
 from nemeses import registry as nemeses
 from nemeses.fault import Fault, Trigger
-from nodes.systems import SYSTEMS
 
 Expect = Literal["valid", "invalid"]
 Keep = Literal["failing", "all"]
@@ -289,7 +289,7 @@ def _signs(campaign: Campaign, group: Group, place: str, source: str) -> list[st
 
 
 def _signs_of(spec: RunSpec) -> list[str]:
-    system = SYSTEMS.get(spec.system)
+    system = protocol(spec.system) if spec.bug else None
     bug = system.bugs.get(spec.bug) if system is not None and spec.bug is not None else None
     return [":".join(sign) for sign in bug.caught_by] if bug is not None else []
 
@@ -328,7 +328,7 @@ def baselines(planned: Sequence[Planned]) -> list[RunSpec]:
     return list(found.values())
 
 
-LATER = ("checkers", "histories", "liars", "operations", "recovery_s", "spares")
+LATER = ("checkers", "histories", "invariants", "liars", "operations", "recovery_s", "spares")
 """Keys of a run that later versions added. The digest leaves them out when they are empty, so that a campaign which
 an older version began can still be continued."""
 

@@ -23,6 +23,7 @@ from harness.diagnosis.severity import signs
 from harness.errors import UsageError
 from harness.planning.spec import RunSpec
 from harness.storage.history_cache import TWIN
+from harness.storage.messages_file import MESSAGES_FILE
 from harness.storage.store import DROPPED, RESULTS_FILE, write_sums
 
 PATIENCE_S = 60.0
@@ -102,6 +103,7 @@ def make(job: Job, folder: Path) -> Entry:
         entry.trace_sha256 = sums.get("trace.jsonl", "")
     entry.kept = not spec.simulated or entry.verdict != "valid" or job.keep == "all"
     if not spec.simulated and entry.verdict == "valid" and job.keep != "all":
+        (folder / MESSAGES_FILE).unlink(missing_ok=True)
         for data in folder.glob("nodes/*/data"):  # a database leaves tens of megabytes in each run
             shutil.rmtree(data, ignore_errors=True)
     if not entry.kept:

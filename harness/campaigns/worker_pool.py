@@ -39,7 +39,7 @@ class RunProcess:
         # This process closes its copy of the child's end. Otherwise the pipe would stay open when the child dies.
         with there:
             self._process = subprocess.Popen(
-                [sys.executable, "-P", "-m", __name__, str(there.fileno())],
+                [sys.executable, "-P", "-m", "splitbrain_loader", __name__, str(there.fileno())],
                 pass_fds=[there.fileno()],
                 stdin=subprocess.DEVNULL,
                 env={**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)},

@@ -73,29 +73,35 @@ def check(
     ] = None,
 ) -> int:
     """Judge a history and print the verdict. Returns the verdict's exit code."""
-    if format not in FORMATS:
-        raise UsageError(f"check: --format: unknown format {format!r}{nearest(format, FORMATS)}")
-    if model is not None and workload is not None:
-        raise UsageError("check: --model and --workload exclude each other")
-    for flag, value in (("--budget-s", budget_s), ("--budget-mb", budget_mb)):
-        if value is not None and not value > 0:
-            raise UsageError(f"check: {flag}: expected more than 0, got {value:g}")
-    model, workload = named(model, workload)
-    if model is not None:
-        checker_of_model(model, "")
-    if trace is not None and not trace.is_file():
-        raise UsageError(f"check: --trace: {trace}: no such file; expected a trace, JSON lines")
-    if report is not None:
-        check_report_path(report)
     request = Request(history, model, workload, format, trace, engine, budget_s, budget_mb, option, report)
-    from harness.cli.checker_choice import judge  # noqa: PLC0415 (it needs numpy, which the other commands do not)
-
-    found = judge(request)
+    found = checked(request)
     if json:
         sys.stdout.write(as_json(found) + "\n")
     else:
         say_found(found, report)
     return VERDICT_CODES[merge(found.results)]
+
+
+def checked(request: Request) -> Found:
+    """Validate the arguments, and check the history. Raises UsageError."""
+    form, model, workload = request.form, request.model, request.workload
+    if form not in FORMATS:
+        raise UsageError(f"check: --format: unknown format {form!r}{nearest(form, FORMATS)}")
+    if model is not None and workload is not None:
+        raise UsageError("check: --model and --workload exclude each other")
+    for flag, value in (("--budget-s", request.budget_s), ("--budget-mb", request.budget_mb)):
+        if value is not None and not value > 0:
+            raise UsageError(f"check: {flag}: expected more than 0, got {value:g}")
+    model, workload = named(model, workload)
+    if model is not None:
+        checker_of_model(model, "")
+    if request.trace is not None and not request.trace.is_file():
+        raise UsageError(f"check: --trace: {request.trace}: no such file; expected a trace, JSON lines")
+    if request.report is not None:
+        check_report_path(request.report)
+    from harness.cli.checker_choice import judge  # noqa: PLC0415 (it needs numpy, which the other commands do not)
+
+    return judge(request._replace(model=model, workload=workload))
 
 
 def say_found(found: Found, report: Path | None) -> None:

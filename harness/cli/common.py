@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from textwrap import indent
 from typing import TYPE_CHECKING, Annotated
@@ -63,15 +63,23 @@ def open_store(path: Path) -> Store:
 
 def say_results(verdict: Verdict, results: Sequence[Result], first: Sequence[str] = ()) -> None:
     """Print the verdict, the lines in ``first``, and a line for each checker with its explanations."""
-    say(f"verdict: {verdict}", STYLES[verdict])
+    for line, style in result_lines(verdict, results, first):
+        say(line, style)
+
+
+def result_lines(
+    verdict: Verdict, results: Sequence[Result], first: Sequence[str]
+) -> Iterator[tuple[str, str]]:
+    """Yield the lines of ``say_results``, each with its style."""
+    yield f"verdict: {verdict}", STYLES[verdict]
     for line in first:
-        say(line, "bold")
+        yield line, "bold"
     for result in results:
         why = f": {result.why}" if result.why else ""
-        say(f"  {result.verdict:<8}{result.checker}{why}", STYLES[result.verdict].removeprefix("bold "))
+        yield (f"  {result.verdict:<8}{result.checker}{why}", STYLES[result.verdict].removeprefix("bold "))
         for anomaly in result.anomalies[:EXPLANATIONS_MAX]:
-            say(f"    {anomaly.type}: {indent(anomaly.explanation, '      ').lstrip()}")
+            yield f"    {anomaly.type}: {indent(anomaly.explanation, '      ').lstrip()}", ""
             for frame in anomaly.data.get("traceback", ()) if result.checker == "startup" else ():
-                say(f"      {frame}")
+                yield f"      {frame}", ""
         if len(result.anomalies) > EXPLANATIONS_MAX:
-            say(f"    and {len(result.anomalies) - EXPLANATIONS_MAX} more")
+            yield f"    and {len(result.anomalies) - EXPLANATIONS_MAX} more", ""

@@ -5,8 +5,9 @@ from __future__ import annotations
 import os
 import secrets
 import shlex
+from collections.abc import Callable
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -18,6 +19,10 @@ from harness.cli.shrink import CAMPAIGN_S, say_failures, shrink_failures
 from harness.cli.test import one_of_envs, options, spec_of
 from harness.storage.store import slug, utc_now
 from nemeses.words import count
+
+if TYPE_CHECKING:
+    from harness.hunting.space import SearchSpace
+    from harness.planning.spec import RunSpec
 
 SHARE = 0.25
 """shrinking the failures of a hunt may take this share of its time in addition"""
@@ -85,36 +90,20 @@ def hunt(
     from harness.campaigns.html_report import campaign_report  # noqa: PLC0415
     from harness.hunting.display import HuntProgress, lines  # noqa: PLC0415 (after the arguments)
     from harness.hunting.hunter import Bounds, Hunter  # noqa: PLC0415
-    from harness.hunting.space import measured, search_space, without_unsupported  # noqa: PLC0415
-    from harness.planning.system_registry import described  # noqa: PLC0415
-    from nodes.systems import SYSTEMS  # noqa: PLC0415
 
-    simulated = binary is None and system in SYSTEMS
     stated = {
         "system": system,
         "bug": bug,
-        "env": one_of_envs(env, "hunt: --env") if env else ("sim" if simulated else "process"),
+        "env": one_of_envs(env, "hunt: --env") if env else default_env(system, binary),
         "bin": binary,
         "hosts": None if hosts is None else str(hosts.absolute()),
         "options": options(option or []),
         **({} if nodes is None else {"nodes": nodes}),
     }
     name = slug(Path(binary or system).stem + (f"-{bug}" if bug else ""))
-    space = search_space(spec_of({**stated, "name": name}, "hunt"))
-    place = place_of(dask, jobs, simulated=space.base.simulated)
-    # Built-in systems declare their workloads. For other systems, find the usable ones with fault-free trial runs.
-    if described(space.base) is None:
-        say(f"first without faults: {', '.join(space.workloads)}")
-        asked = space.workloads
-        space = without_unsupported(space)
-        if left_out := [name for name in asked if name not in space.workloads]:
-            say(f"left out, as it does not answer them: {', '.join(left_out)}")
-    if not space.base.simulated:
-        space = measured(space)
-        if space.base.recovery_s is not None:
-            say(f"once its leader or all members are gone it serves again after {space.base.recovery_s:g} s")
-    elif (protocol := described(space.base)) is not None and protocol.recovery_s is None:
-        space = measured(space)
+    base = spec_of({**stated, "name": name}, "hunt")
+    place = place_of(dask, jobs, simulated=base.simulated)
+    space = prepared(base, say)
     first_seed = secrets.randbelow(1 << 32) if seed is None else seed
     bounds = Bounds(seconds=minutes * 60, runs=runs, first=first, short_runs=short_runs)
     progress = HuntProgress(space, console(), bounds.seconds)
@@ -143,3 +132,32 @@ def hunt(
         word = f"interrupted after {count(len(hunter.state.runs), 'run')}; until then {word}"
     say(f"{word}; report: {page}", STYLES["valid" if judgement.passed else "invalid"])
     return judgement.code
+
+
+def default_env(system: str, binary: str | None) -> str:
+    """Return the simulator for a protocol, and processes for any other system."""
+    from harness.planning.system_registry import protocol  # noqa: PLC0415
+
+    return "sim" if binary is None and protocol(system) is not None else "process"
+
+
+def prepared(base: RunSpec, say: Callable[[str], None]) -> SearchSpace:
+    """Find the workloads and faults of a system, and its recovery time. ``say`` is told what trial runs showed."""
+    from harness.hunting.space import measured, search_space, without_unsupported  # noqa: PLC0415
+    from harness.planning.system_registry import described  # noqa: PLC0415
+
+    space = search_space(base)
+    # Built-in systems declare their workloads. For other systems, find the usable ones with fault-free trial runs.
+    if described(space.base) is None:
+        say(f"first without faults: {', '.join(space.workloads)}")
+        asked = space.workloads
+        space = without_unsupported(space)
+        if left_out := [name for name in asked if name not in space.workloads]:
+            say(f"left out, as it does not answer them: {', '.join(left_out)}")
+    if not space.base.simulated:
+        space = measured(space)
+        if space.base.recovery_s is not None:
+            say(f"once its leader or all members are gone it serves again after {space.base.recovery_s:g} s")
+    elif (protocol := described(space.base)) is not None and protocol.recovery_s is None:
+        space = measured(space)
+    return space

@@ -8,7 +8,7 @@ from typing import Annotated
 import typer
 
 from harness.cli.common import say
-from harness.cli.init_templates import FILES, INSTALLED, OWN_WORKLOAD
+from harness.cli.init_templates import FILES, INSTALLED, OWN_PROTOCOL, OWN_WORKLOAD
 from harness.cli.installed import origin, wheel_command
 from harness.errors import UsageError, refused_file
 
@@ -24,9 +24,14 @@ def init(
     workload: Annotated[
         bool, typer.Option("--workload", help="Create only an example workload with its checker.")
     ] = False,
+    protocol: Annotated[
+        bool, typer.Option("--protocol", help="Create only a small protocol with a bug, and its pytest gate.")
+    ] = False,
 ) -> int:
     """Write the files of an example project into ``folder``. Write nothing if any of them already exists."""
-    files = OWN_WORKLOAD if workload else FILES
+    if workload and protocol:
+        raise UsageError("init: --workload and --protocol exclude each other")
+    files = OWN_WORKLOAD if workload else OWN_PROTOCOL if protocol else FILES
     there = [path for path in files if (folder / path).exists()]
     if there:
         raise UsageError(f"init: {folder / there[0]} is there already; nothing was written")
@@ -39,6 +44,9 @@ def init(
             raise refused_file(folder / path, e, "a place to write to") from e
         say(f"wrote {folder / path}")
     inside = "" if folder == Path() else f"cd {folder}; "
+    if protocol:
+        say(f"next: {inside}pytest splitbrain/test_protocol.py")
+        return 0
     once = "test --system splitbrain/client.py --env process --nodes 2 --workload splitbrain/workload.py"
     say(f"next: {inside}splitbrain {once if workload else 'run splitbrain/campaign.yaml'}")
     if found.path is not None and not workload:

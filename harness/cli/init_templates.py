@@ -199,3 +199,105 @@ FILES = {
     ".github/workflows/splitbrain.yaml": WORKFLOW,
 }
 OWN_WORKLOAD = {"splitbrain/workload.py": WORKLOAD}
+
+PROTOCOL = '''\
+"""The first node keeps all data, and the others forward requests to it. It has one bug."""
+
+from typing import Any
+
+from msgspec import Struct
+
+from splitbrain import KeyValue, Message, Persist, Receive, Record, Reply, Request, Roles, Send, Start
+from splitbrain import Sessions, System, builder
+
+
+class Ask(Message, frozen=True, tag="ask"):
+    client: str
+    msg_id: int
+    body: dict[str, Any]
+
+
+class Answer(Message, frozen=True, tag="answer"):
+    client: str
+    msg_id: int
+    body: dict[str, Any]
+
+
+class Write(Record, frozen=True, tag="write"):
+    client: str
+    msg_id: int
+    body: dict[str, Any]
+
+
+class Config(Struct, forbid_unknown_fields=True):
+    """Nothing can be set."""
+
+
+class Member:
+    def __init__(self, node_id, node_ids, config):
+        self.id, self.primary = node_id, node_ids[0]
+        self.data, self.sessions, self.writes = KeyValue(), Sessions(), 0
+
+    def handle(self, event, now):
+        match event:
+            case Start(recovered):
+                for record in recovered:
+                    self.sessions.note(record.client, record.msg_id, self.data.apply(record.body))
+            case Request(client, msg_id, body) if self.id == self.primary:
+                effects, answer = self.serve(client, msg_id, body)
+                return [*effects, Reply(client, msg_id, answer, after=self.writes or None)]
+            case Request(client, msg_id, body):
+                return [Send(self.primary, Ask(client, msg_id, body))]
+            case Receive(member, Ask(client, msg_id, body)):
+                effects, answer = self.serve(client, msg_id, body)
+                return [*effects, Send(member, Answer(client, msg_id, answer))]  # the bug: no after=
+            case Receive(_, Answer(client, msg_id, body)):
+                return [Reply(client, msg_id, body)]
+        return []
+
+    def serve(self, client, msg_id, body):
+        if refusal := self.data.refuse(body):
+            return [], refusal
+        if self.data.is_read(body):
+            return [], self.data.read(body)
+        if self.sessions.has_seen(client, msg_id):  # the network may duplicate a message
+            return [], self.sessions.reply(client, msg_id)
+        self.writes += 1
+        self.sessions.note(client, msg_id, self.data.apply(body))
+        return [Persist(self.writes, (Write(client, msg_id, body),))], self.sessions.reply(client, msg_id)
+
+
+SYSTEM = System(
+    name="primary",
+    build=builder("primary", Member, Config, {}),
+    messages=Ask | Answer,
+    records=Write,
+    requests=frozenset({"read", "write", "cas"}),
+    roles=Roles(leader=None, names=("member",)),
+    may_fail=lambda members: 0,
+)
+'''
+
+GATE = '''\
+"""The gate for protocol.py. It fails until the bug there is fixed."""
+
+import pytest
+from protocol import SYSTEM
+
+import splitbrain
+
+
+def only_the_primary_writes(cores):
+    return all(core.writes == 0 for core in cores.values() if core.id != core.primary)
+
+
+@pytest.mark.splitbrain(seeds=3)
+def test_partitions(seed):
+    splitbrain.run(SYSTEM, nemesis=["partition"], nodes=3, seed=seed).assert_valid()
+
+
+def test_hunt():
+    splitbrain.hunt(SYSTEM, runs=300, invariants=[only_the_primary_writes]).assert_valid()
+'''
+
+OWN_PROTOCOL = {"splitbrain/protocol.py": PROTOCOL, "splitbrain/test_protocol.py": GATE}

@@ -6,7 +6,7 @@ import secrets
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Annotated, Any, get_args
+from typing import TYPE_CHECKING, Annotated, Any, get_args
 
 import msgspec
 import typer
@@ -20,6 +20,9 @@ from harness.user_input import decode, in_words, read_text
 from nemeses.schedule import Schedule, parse_yaml
 from nemeses.strict_yaml import StrictLoader
 
+if TYPE_CHECKING:
+    from harness.planning.plan import Plan
+
 PROGRESS_INTERVAL_S = 30
 """Seconds between progress lines when standard output is not a terminal."""
 FLAGS = {field: "--" + field.replace("_", "-") for field in RunSpec.__struct_fields__}
@@ -31,7 +34,10 @@ def register(app: typer.Typer) -> None:
 
 def one_run(
     system: Annotated[
-        str, typer.Option(help="System under test; see: splitbrain list systems.", metavar="NAME")
+        str,
+        typer.Option(
+            help="System under test, by name or file; see: splitbrain list systems.", metavar="NAME"
+        ),
     ] = "raft",
     workload: Annotated[
         str,
@@ -169,15 +175,25 @@ def one_run(
     return make_run(spec, store)
 
 
+def plan_of(spec: RunSpec) -> Plan:
+    """Plan a single run. In simulation its faults are scaled to the system's recovery time, as a campaign's are."""
+    from harness.campaigns.recovery_calibration import Recoveries  # noqa: PLC0415 (imports every environment)
+    from harness.planning.options import check_read  # noqa: PLC0415
+    from harness.planning.plan import make_plan  # noqa: PLC0415
+
+    planned = make_plan(spec)  # first, because a recovery time needs valid settings
+    if spec.simulated and (timed := Recoveries().with_recovery_time(spec)) != spec:
+        planned = make_plan(timed)
+    check_read([planned])
+    return planned
+
+
 def make_run(spec: RunSpec, store: Path) -> int:
     """Execute a run in a new folder under ``store``, print the outcome, and return the exit code."""
     from harness.diagnosis.console import run_headline  # noqa: PLC0415 (imported lazily)
-    from harness.planning.options import check_read  # noqa: PLC0415 (imports every system)
-    from harness.planning.plan import make_plan  # noqa: PLC0415 (imports every environment)
     from harness.running.run import execute  # noqa: PLC0415 (imports every environment)
 
-    planned = make_plan(spec)
-    check_read([planned])
+    planned = plan_of(spec)
     folder = open_store(store).new(spec.name, spec.seed)
     say(f"seed {spec.seed}; again: splitbrain replay {folder}")
     with progress_reporter(spec) as progress:
@@ -257,6 +273,8 @@ def spec_of(fields: dict[str, Any], command: str) -> RunSpec:
         try:
             decode({field: value}, RunSpec, "", known)
         except UsageError as e:
+            if field not in FLAGS or field in ("faults", "operations"):  # only the Python API has these
+                raise UsageError(f"{command}{e}") from e
             _, _, what = str(e).removeprefix(": ").partition(": ")
             got = "" if what.startswith("unknown") else f", got {value!r}"
             raise UsageError(f"{command}: {FLAGS[field]}: {what or e}{got}") from e

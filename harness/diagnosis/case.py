@@ -14,10 +14,12 @@ from harness.diagnosis import untimed, words
 from harness.diagnosis.operations import Operations, last_time
 from harness.planning.spec import RunSpec
 from harness.storage import run_reader
+from harness.storage.provenance import recorded_roles
 from harness.storage.run_reader import Run
 from harness.storage.shrunk import FOLDER, read_shrunk
 from nemeses.words import mapping
 from nodes.description import LED, Roles
+from nodes.system_file import loaded
 from nodes.systems import SYSTEMS, System
 
 
@@ -88,6 +90,7 @@ def of_run(run: Run) -> Case:
     shrunk, smallest = read_shrunk(run.folder), run.folder / FOLDER
     system = system_of(run.spec)
     bug = None if system is None else system.bugs.get(str(run.spec.get("bug")))
+    roles = recorded_roles(run.made_by) if system is None else system.roles
     means = mapping(mapping(run.summary.get("world")).get("means"))
     return Case(
         operations=Operations(run.history),
@@ -96,14 +99,14 @@ def of_run(run: Run) -> Case:
         nodes=run.nodes(),
         spares=spares if isinstance(spares := run.spec.get("spares"), int) else 0,
         trace=run.folder / "trace.jsonl",
-        roles=LED if system is None else system.roles,
+        roles=roles,
         schedule=run.schedule,
         means={str(family): str(how) for family, how in means.items()},
         is_shrunk=shrunk is not None,
         is_smallest=shrunk is not None and shrunk.complete and shrunk.repeats == 1,
         smallest=None if read_shrunk(smallest) is None else of_run(run_reader.read(smallest)),
         defect="" if bug is None else f"{bug.defect} ({bug.name})",
-        is_led=system is not None and system.roles.leader is not None,
+        is_led=(system is not None or "roles" in run.made_by) and roles.leader is not None,
     )
 
 
@@ -125,4 +128,5 @@ def of_history(history: History, results: Sequence[Result], trace: Path | None =
 
 def system_of(spec: Mapping[str, Any]) -> System | None:
     """Return the definition of the tested system, or None if it is an external program or is not installed."""
-    return None if spec.get("bin") else SYSTEMS.get(str(spec.get("system", RunSpec().system)))
+    name = str(spec.get("system", RunSpec().system))
+    return None if spec.get("bin") else SYSTEMS.get(name) or loaded(name)

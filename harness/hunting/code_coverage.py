@@ -25,6 +25,8 @@ def sources(spec: RunSpec) -> dict[str, Path]:
     """Return the protocol's files by relative name: those in the packages that define its core and its base
     classes.
     """
+    if Coverage.current() is not None:  # a second measurement would suspend the first, such as pytest's --cov
+        return {}
     system = described(spec)
     assert system is not None
     core = system.core("n0", spec.member_names(), (), None, spec.options.get("config", {}))

@@ -18,6 +18,7 @@ from harness.live.errors import OutOfReachError, StartError
 from harness.live.faults.firewall import Firewall
 from harness.live.faults.netem import Netem
 from harness.live.links.linkfaults import LinkFaults
+from harness.live.links.recorded_network import RecordedNetwork
 from harness.live.links.stdio_network import Network
 from harness.live.links.tcp_proxies import LinkProxies
 from harness.live.links.wires import Links
@@ -28,13 +29,14 @@ from harness.live.members.maelstrom_services import services
 from harness.live.members.member import Breakable, Member
 from harness.live.members.router import Router, parse_error
 from harness.live.members.state import MemberState
-from harness.live.runtime import LiveRuntime
+from harness.live.runtime import LiveRuntime, line
 from harness.live.trace import Event, Follower, Line
 from harness.planning.random_streams import Streams
 from harness.planning.spec import SECOND
 from harness.planning.subject import Subject
 from harness.running.caller import expel, farewell
 from harness.running.membership_changes import Roster
+from harness.storage.messages_file import REPLY, REQUEST
 from harness.systems.port import UNANSWERED, UNSERVED
 from nemeses.disk import LOST
 from nemeses.port import Damage, DiskTrouble, Lie, Link, LinkCount, LinkRule, NodeState
@@ -87,8 +89,13 @@ class LiveCluster(LiveRuntime):
         self._init_timeout_s = settings.init_timeout_s(spec)
         super().__init__(self._request)
         self._states: dict[str, MemberState] = {}
-        self._router = Router(self._states, services(streams), self._send, self.replied)
-        self._carrier = Network(latency, streams, self._router.deliver)
+        self._router = Router(self._states, services(streams), self._send, self._replied)
+        self.recorded = (
+            RecordedNetwork(latency, streams, self._router.deliver, time.monotonic_ns, self.up)
+            if spec.bin
+            else None
+        )
+        self._carrier = self.recorded or Network(latency, streams, self._router.deliver)
         self.network: Links = self._carrier if proxies is None else proxies
         if isinstance(proxies, LinkProxies):
             proxies.latency = latency
@@ -267,6 +274,8 @@ class LiveCluster(LiveRuntime):
         immediately.
         """
         state = self._states[node]
+        if self.recorded is not None:
+            self.recorded.keep(REQUEST, client, node, data)
         if client == CONTROL:
             self._router.hand(node, data)
         elif (refusal := self._roster.refusal(node)) is not None:
@@ -276,6 +285,11 @@ class LiveCluster(LiveRuntime):
         else:
             text = f"{node} is down" + (f": it {state.end}" if state.end else "")
             self.refuse(node, {"type": "error", "code": UNSERVED, "text": text}, but=CONTROL)
+
+    def _replied(self, node: str, client: str, body: dict[str, Any]) -> None:
+        if self.recorded is not None:
+            self.recorded.keep(REPLY, node, client, line(node, client, body))
+        self.replied(node, client, body)
 
     def _send(self, src: str, dst: str, data: bytes) -> None:
         self._carrier.send(src, dst, data)

@@ -15,6 +15,7 @@ from harness.live.cluster import Hear, LiveCluster
 from harness.live.trace import Line, merged
 from harness.planning.environment import Observer
 from harness.planning.subject import Subject
+from harness.storage.messages_file import TRACE, Activity, write_messages
 
 Open = Callable[[Subject, Path, Hear], AbstractAsyncContextManager[LiveCluster]]
 """makes a cluster for a run's folder, without starting its members; raises StartError, UsageError"""
@@ -85,6 +86,13 @@ def drive(
         run(opened, subject, folder, noted, hear)
     finally:  # write the trace even if the run was interrupted
         events = _write(clusters, trace, observers)
+    if (recorded := clusters[0].recorded) is not None:
+        origin_ns = clusters[0].origin_ns
+        told = (
+            Activity(time_ns=event.time, kind=TRACE, src=event.node, type=event.kind, body=event.data)
+            for _, event in merged(clusters[0].folders, clusters[0].world, origin_ns)
+        )
+        write_messages(folder, recorded.activities(origin_ns, told))
     return {**clusters[0].figures(), "events": events}
 
 

@@ -22,6 +22,7 @@ from nemeses.permanent import permanent_faults
 from nemeses.schedule import Schedule, check_faults, plan
 from nemeses.targets import check as check_target
 from nodes.systems import SYSTEMS, System
+from splitbrain_loader.references import is_local
 from workloads import registry as workloads
 from workloads.options import outlasting
 from workloads.port import Workload
@@ -138,6 +139,19 @@ def _check_system(subject: Subject) -> None:
     bugs = system.bugs if system is not None else {}
     if spec.bug is not None and spec.bug not in bugs:
         raise UsageError(f"bug: unknown bug {spec.bug!r}{nearest(spec.bug, bugs)}")
+    if spec.invariants and not spec.simulated:
+        raise UsageError(
+            f"invariants: only the simulator sees the nodes' state; expected env: sim, not {spec.env}"
+        )
+    if system is not None and spec.system not in SYSTEMS and not spec.simulated:
+        if is_local(spec.system):
+            raise UsageError(
+                f"system: env: {spec.env} must load {spec.system}; expected a top-level name in a module"
+            )
+        if spec.env != "process":
+            raise UsageError(
+                f"system: {spec.system} is not copied to other machines; expected env: sim or process"
+            )
     if spec.bin is not None:
         return
     asked = subject.workload_options

@@ -47,6 +47,8 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     workload: str = "register"
     checkers: list[str] = []
     """checkers beside those of the workload: names, or paths of files"""
+    invariants: list[str] = []
+    """functions of the nodes' state, as ``FILE.py:NAME``, beside those of the protocol's description"""
     histories: dict[str, str] = {}
     """file that a client writes itself -> the checker that judges it"""
     nemesis: list[str] = []

@@ -1,13 +1,15 @@
-"""Looks up adapters: built in, registered under the entry point group ``splitbrain.systems``, or in a user's file.
+"""Looks up systems: built in, registered under the entry point group ``splitbrain.systems``, or in a user's file.
 
-A system name ending in ``.py`` is the path of a file that defines either a ``Client`` class
-(harness/systems/user_file.py) or an ``ADAPTER`` object.
+A system name ending in ``.py`` is the path of a file that defines a ``Client`` class (harness/systems/user_file.py),
+an ``ADAPTER`` object or a protocol's ``System`` (nodes/system_file.py).
 """
 
 from __future__ import annotations
 
 from functools import cache
 from importlib.metadata import entry_points
+
+from msgspec.structs import replace
 
 from harness.errors import UsageError, one_line
 from harness.planning.spec import RunSpec
@@ -18,8 +20,11 @@ from harness.systems.pysyncobj import ADAPTER as PYSYNCOBJ
 from harness.systems.redis import ADAPTER as REDIS
 from harness.systems.user_file import adapter_of
 from harness.systems.zookeeper import ADAPTER as ZOOKEEPER
+from nodes.description import Invariant
+from nodes.system_file import system_in
 from nodes.systems import GROUP, SYSTEMS, System
 from splitbrain_loader import OwnFileError, UserFile, load
+from splitbrain_loader.references import resolve
 
 
 @cache
@@ -36,14 +41,35 @@ def adapter(spec: RunSpec) -> Adapter | None:
     """Return the adapter of the run's system; None if it needs none. Raises UsageError for a bad file."""
     if spec.bin is not None:
         return None
-    if spec.system.endswith(".py"):
+    if spec.system.endswith(".py") and protocol(spec.system) is None:
         return _from_file(spec.system)
     return adapters().get(spec.system)
 
 
 def described(spec: RunSpec) -> System | None:
     """Return the run's ``System`` definition, or None if the run tests an external binary or uses an adapter."""
-    return SYSTEMS.get(spec.system) if spec.bin is None and adapter(spec) is None else None
+    system = protocol(spec.system) if spec.bin is None and spec.system not in adapters() else None
+    if system is None or not spec.invariants:
+        return system
+    return replace(system, invariants=(*system.invariants, *map(_invariant, spec.invariants)))
+
+
+def protocol(name: str) -> System | None:
+    """Return the protocol of this name or in this file; None for any other system. Raises UsageError."""
+    try:
+        return SYSTEMS.get(name) or system_in(name)
+    except OwnFileError as e:
+        raise UsageError(f"system: {e}") from e
+
+
+def _invariant(reference: str) -> Invariant:
+    try:
+        found: Invariant = resolve(reference)
+    except OwnFileError as e:
+        raise UsageError(f"invariants: {e}") from e
+    if not callable(found):
+        raise UsageError(f"invariants: {reference}: expected a function, got {type(found).__name__}")
+    return found
 
 
 def _from_file(name: str) -> Adapter:
@@ -62,6 +88,6 @@ def _adapter_of(name: str, file: UserFile) -> Adapter:
     if found is None:
         raise UsageError(
             f"system: {name}: expected a class Client with open, invoke and close, or an ADAPTER, an instance of "
-            "harness.systems.port.Adapter"
+            "splitbrain.adapters.Adapter, or a protocol's splitbrain.System"
         )
     return found

@@ -11,6 +11,7 @@ It only renders; what it says about a failure comes from `harness/diagnosis/`.
 | `anomaly_timeline` | the small timeline of an anomaly |
 | `cycle` | a cycle of transactions as a diagram |
 | `failure_diagram` | a diagram of node activity at the time of a failure |
+| `sequence_diagram` | the messages between nodes, one by one |
 | `lies` | Byzantine members and their conflicting messages |
 | `compact_history` | operations as compact columns for the browser |
 | `usage` | what each node stored and sent |

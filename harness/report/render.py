@@ -17,7 +17,7 @@ from harness.diagnosis.guarantees import promise
 from harness.diagnosis.headline import headline
 from harness.diagnosis.incidents import blamed, witnesses
 from harness.diagnosis.outages import SILENCES, around
-from harness.report import anomalies, assets, compact_history, failure_diagram, usage
+from harness.report import anomalies, assets, compact_history, failure_diagram, sequence_diagram, usage
 from harness.report.failure_diagram import Scene
 from harness.report.lies import lies
 from harness.storage import run_reader
@@ -106,6 +106,7 @@ def draw(case: Case, about: About) -> str:
         broken="What was broken" if case.verdict == "invalid" else "What is in doubt",
         has_spreading=bool(spreading),
         scene=_scene(*summarized),
+        sequence=sequence_diagram.diagram(*summarized),
         has_roles=bool(roles.lanes),
         elections=len(roles.leaders),
         usage=[]

@@ -11,7 +11,7 @@ import tempfile
 from collections.abc import Iterator
 from itertools import zip_longest
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
@@ -23,6 +23,9 @@ from harness.storage import provenance
 from harness.storage.store import DROPPED, RESULTS_FILE, RUN_FILE, SUMS_FILE, Store, file_sha256, read_sums
 from harness.user_input import decode, load_yaml
 from nemeses.schedule import Schedule
+
+if TYPE_CHECKING:
+    from harness.planning.plan import Plan
 
 SCHEDULE_FILE = "schedule.yaml"
 COMPARED = (SCHEDULE_FILE, *DROPPED)
@@ -106,17 +109,14 @@ def replay(folder: Path, store: Store, env: EnvName | None = None) -> Replayed:
     A replay of a simulation is compared with the original. If a real cluster is involved, the replay is stored as a
     new run. ``env`` overrides the environment in which the recorded faults are executed.
     """
-    from harness.planning.plan import make_plan  # noqa: PLC0415 (imports every environment)
     from harness.running.run import execute  # noqa: PLC0415 (imports every environment)
 
     spec, made_by = load_spec(folder)
     recorded_in = spec.env
     spec = msgspec.structs.replace(spec, env=env or recorded_in)
     real = not spec.simulated or recorded_in != "sim"
-    # If Splitbrain's sources have changed, the same seed may generate different faults, so reuse the recorded
-    # schedule.
-    other_build = provenance.made_by().get("sources") != made_by.get("sources")
-    planned = make_plan(spec, _schedule(folder) if real or other_build else None)
+    other_build = _is_other_build(made_by)
+    planned = recorded_plan(folder, spec.env)
     recorded = recorded_verdict(folder)
     if real:
         live = store.new(spec.name, spec.seed, latest=False)
@@ -143,6 +143,22 @@ def replay(folder: Path, store: Store, env: EnvName | None = None) -> Replayed:
         )
         compare(folder, again, result)
     return result
+
+
+def recorded_plan(folder: Path, env: EnvName | None = None) -> Plan:
+    """Return the plan that repeats the run in ``folder``, in its own environment or in ``env``."""
+    from harness.planning.plan import make_plan  # noqa: PLC0415 (imports every environment)
+
+    spec, made_by = load_spec(folder)
+    again = msgspec.structs.replace(spec, env=env or spec.env)
+    # If Splitbrain's sources have changed, the same seed may generate different faults, so reuse the recorded
+    # schedule.
+    is_drawn = spec.simulated and again.simulated and not _is_other_build(made_by)
+    return make_plan(again, None if is_drawn else _schedule(folder))
+
+
+def _is_other_build(made_by: dict[str, Any]) -> bool:
+    return provenance.made_by().get("sources") != made_by.get("sources")
 
 
 def _schedule(folder: Path) -> Schedule | None:

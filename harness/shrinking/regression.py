@@ -13,13 +13,13 @@ FILE = "test_shrunk.py"
 
 _TEMPLATE = '''"""{what} shows {sign}: this fails as long as the defect is there."""
 
-from harness.search import shown
+import splitbrain
 
 RUN = {run}
 
 
 def test_{name}() -> None:
-    assert "{sign}" not in shown(RUN{repeats})
+{loop}    assert "{sign}" not in splitbrain.run(**RUN).signs
 '''
 
 
@@ -31,6 +31,7 @@ def regression(spec: RunSpec, sign: str, repeats: int = 1) -> str:
     defaults = msgspec.to_builtins(RunSpec())
     given = {name: value for name, value in msgspec.to_builtins(spec).items() if value != defaults[name]}
     given.pop("name", None)
+    given["seed"] = spec.seed  # even the default, which pytest's options can change
     what = f"{spec.system} with {spec.bug}" if spec.bug else spec.bin or spec.system
     called = spec.bug or Path(spec.bin or spec.system).stem
     name = "".join(c if c.isalnum() else "_" for c in f"{called}_{sign.partition(':')[2]}")
@@ -39,7 +40,7 @@ def regression(spec: RunSpec, sign: str, repeats: int = 1) -> str:
         sign=sign,
         run=_format_dict(given),
         name=name.lower(),
-        repeats=f", repeats={repeats}" if repeats > 1 else "",
+        loop=f"    for _ in range({repeats}):\n    " if repeats > 1 else "",
     )
 
 

@@ -6,11 +6,11 @@ The result and a regression test are written to the ``shrunk/`` subfolder of the
 from __future__ import annotations
 
 import shutil
-import signal
 import tempfile
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future, ProcessPoolExecutor
+from contextlib import suppress
 from functools import partial
 from multiprocessing import get_context
 from pathlib import Path
@@ -25,15 +25,17 @@ from checkers.result import Anomaly, Result
 from harness.diagnosis.severity import signs, worst_first
 from harness.errors import HarnessError, UsageError
 from harness.planning.spec import RunSpec
+from harness.planning.system_registry import described
 from harness.report import run_report
 from harness.running.replay import SCHEDULE_FILE, load_spec
 from harness.shrinking.delta_debugging import FEW_FAULTS, fewer_faults, focused, pinned, reseeded, shrunk
 from harness.shrinking.regression import FILE, regression
+from harness.storage.messages_file import MESSAGES_FILE
 from harness.storage.shrunk import FOLDER, SHRUNK_FILE, Shrunk
 from harness.storage.store import RESULTS_FILE, write_atomic
 from harness.storage.trace_file import TraceFile
 from nemeses.schedule import Schedule
-from nodes.systems import SYSTEMS
+from splitbrain_loader.names import start_worker
 
 TRIES = 1_000
 REPEATS = 3
@@ -116,11 +118,7 @@ class Search:
         self._tries = tries
         self._ends = ends
         self._outcomes: dict[bytes, bool] = {}
-        self._pool = (
-            ProcessPoolExecutor(jobs, get_context("spawn"), signal.signal, (signal.SIGINT, signal.SIG_IGN))
-            if jobs > 1
-            else None
-        )
+        self._pool = ProcessPoolExecutor(jobs, get_context("spawn"), start_worker) if jobs > 1 else None
 
     def __enter__(self) -> Self:
         return self
@@ -208,14 +206,25 @@ def shrink(
             tried, over = search.tried, search.over
     outcome = Shrunk(sign=sign, tried=tried, repeats=repeats, complete=not over)
     if best in (spec, played):
+        report_with_messages(folder)
         return None, outcome
     if found is not None:
         smallest.mkdir(exist_ok=True)
-        execute(best, smallest)
+        (smallest / MESSAGES_FILE).unlink(missing_ok=True)
+        execute(best, smallest, report=False)
     write_atomic(smallest / SHRUNK_FILE, msgspec.json.encode(outcome))
     write_atomic(smallest / FILE, regression(best, sign, repeats))
-    run_report(smallest)
+    report_with_messages(smallest)
     return smallest, outcome
+
+
+def report_with_messages(folder: Path) -> Path:
+    """Write the report of a run, with a sequence diagram if its messages can be had."""
+    from harness.shrinking.inspection import activities  # noqa: PLC0415 (imports every environment)
+
+    with suppress(UsageError):
+        activities(folder)
+    return run_report(folder)
 
 
 class _Record(msgspec.Struct):
@@ -324,7 +333,7 @@ def as_played(spec: RunSpec, folder: Path) -> RunSpec:
 
 def _simulated(spec: RunSpec, folder: Path) -> Iterator[RunSpec]:
     """Yield simulated versions of a run on a real cluster, with several seeds, if the system can be simulated."""
-    if spec.bin is not None or spec.system not in SYSTEMS:
+    if described(spec) is None:
         return
     options = {
         name: value for name, value in spec.options.items() if name in ("workload", "config", "checker")

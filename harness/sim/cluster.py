@@ -95,7 +95,9 @@ class SimCluster:
         trace: BinaryIO | None = None,
         observers: Sequence[Observer] = (),
         on_message: Callable[[int, str, Any], None] | None = None,
+        parts: tuple[Callable[..., SimNode], Callable[..., SimLink]] | None = None,
     ) -> None:
+        make_node, make_link = parts or (SimNode, SimLink)
         self.nodes = spec.node_names()
         self.capabilities = CAPABILITIES | ({MEMBERSHIP} if system.membership is not None else frozenset())
         self.size, self._system = spec.nodes, system
@@ -129,7 +131,7 @@ class SimCluster:
             # To save memory in large clusters, all links from one node share a random number stream.
             stream = f"{src}>{dst}" if spec.nodes <= OWN_STREAMS_MAX else src
             receive = self._nodes[dst].receive
-            return SimLink(
+            return make_link(
                 self.world, src, dst, latency, receive, self._in_force, self._troubled[src], stream
             )
 
@@ -143,7 +145,7 @@ class SimCluster:
         stepped = self.invariants.check if system.invariants else None
         for name in self.nodes:
             book = {n: addresses[n] for n in (*spec.member_names(), name)} if introduced else {}
-            self._nodes[name] = SimNode(
+            self._nodes[name] = make_node(
                 self.world,
                 name,
                 Program(

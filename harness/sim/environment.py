@@ -11,6 +11,7 @@ from harness.planning.environment import Cluster, Environment, Observer
 from harness.planning.subject import Subject
 from harness.sim.cluster import CAPABILITIES, SimCluster, check_options
 from harness.sim.malformed import send_malformed
+from harness.sim.tap import Tap
 
 
 def check(subject: Subject) -> None:
@@ -32,12 +33,19 @@ def drive(
     observers: Sequence[Observer],
     early: Observer,
     main: Callable[[Cluster], Coroutine[Any, Any, None]],
+    tap: Tap | None = None,
 ) -> dict[str, Any]:
-    """Run ``main`` in a simulated cluster (``Drive``). Observers see events as they happen."""
+    """Run ``main`` in a simulated cluster (``Drive``). Observers see events as they happen, and ``tap`` all steps."""
     del folder
     assert subject.system is not None
     cluster = SimCluster(
-        subject.spec, subject.system, subject.streams, trace, [*observers, early], subject.on_message
+        subject.spec,
+        subject.system,
+        subject.streams,
+        trace,
+        [*observers, early, *([tap.observe] if tap else [])],
+        subject.on_message,
+        tap.parts if tap else None,
     )
 
     async def whole() -> None:

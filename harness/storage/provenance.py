@@ -3,17 +3,30 @@
 from __future__ import annotations
 
 import platform
+from collections.abc import Mapping
 from functools import cache
 from hashlib import blake2b
 from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
+import msgspec
+
 from harness.planning.spec import RunSpec
 from harness.storage.store import file_sha256
+from nodes.description import LED, Roles
 from splitbrain_loader import modules_beside
 
-PACKAGES = ("checkers", "fleet", "harness", "nemeses", "nodes", "splitbrain_loader", "workloads")
+PACKAGES = (
+    "checkers",
+    "fleet",
+    "harness",
+    "nemeses",
+    "nodes",
+    "splitbrain",
+    "splitbrain_loader",
+    "workloads",
+)
 
 
 @cache
@@ -41,6 +54,7 @@ def own_files(spec: RunSpec) -> list[str]:
         spec.system,
         spec.workload,
         *spec.checkers,
+        *spec.invariants,
         *spec.histories.values(),
         *spec.disturbances(),
         *([model] if isinstance(model, str) else []),
@@ -52,6 +66,21 @@ def own_files(spec: RunSpec) -> list[str]:
 
 
 def named_files(spec: RunSpec) -> dict[str, Any]:
-    """Return the SHA-256 of each user file that ``spec`` refers to, and the working directory, for ``run.yaml``."""
+    """Return the SHA-256 of each user file that ``spec`` refers to, and the working directory, for ``run.yaml``.
+
+    The roles of a protocol from a file are added, so that nothing must run that file to read the run.
+    """
+    from nodes.system_file import loaded  # noqa: PLC0415 (imports every system)
+
     files = {name: file_sha256(Path(name)) for name in own_files(spec)}
-    return {"folder": str(Path.cwd()), "files": files} if files or spec.bin else {}
+    system = loaded(spec.system)
+    roles = {} if system is None else {"roles": msgspec.to_builtins(system.roles)}
+    return {"folder": str(Path.cwd()), "files": files, **roles} if files or spec.bin or roles else {}
+
+
+def recorded_roles(made_by: Mapping[str, Any]) -> Roles:
+    """Return the roles that ``named_files`` recorded, or else the default ones."""
+    try:
+        return msgspec.convert(made_by.get("roles", {}), Roles)
+    except msgspec.ValidationError:
+        return LED

@@ -3,6 +3,7 @@
 | module | what |
 |---|---|
 | `wires` | the state of directed links: cuts, rules, counts |
+| `recorded_network` | keeps the messages of a `--bin` run for its report |
 | `stdio_network` | carries messages of members that speak over stdio |
 | `tcp_proxies` | carries frames between members that have TCP links |
 | `namespace_proxy` | the same proxies, with sockets inside the members' network namespaces |

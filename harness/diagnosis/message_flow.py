@@ -1,0 +1,216 @@
+"""Prepares the messages of a run for a reader: finds the periodic ones, and words each as one line."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+from itertools import groupby, pairwise
+from typing import Any
+
+import msgspec
+
+from harness.diagnosis.case import Case
+from harness.diagnosis.findings import Findings
+from harness.diagnosis.outages import SILENCES
+from harness.errors import one_line
+from harness.storage.messages_file import ARROWS, DELIVERED, MESSAGE, STATE, TIMER, TRACE, WRITE, Activity
+
+SERIALS = frozenset({"msg_id", "in_reply_to"})
+"""fields that differ between any two of Maelstrom's messages"""
+TICKING = 0.7
+"""a number that changes in this share of a type's periodic messages is a counter or a clock"""
+ENDS = frozenset({"killed", "power_lost", "panic", "exited"})
+FAULT = "fault"
+"""the kind of an activity that is the beginning or the end of a fault"""
+VALUE_MAX = 240
+
+
+def focus_ns(case: Case, found: Findings) -> int:
+    """Return when the worst anomaly was seen or, for an outage, began. Without one, return the end of the run."""
+    if not found.incidents:
+        return case.end
+    worst = found.incidents[0]
+    return worst.damaged if worst.type in SILENCES else worst.seen
+
+
+def with_faults(activities: Sequence[Activity], found: Findings) -> list[Activity]:
+    """Insert the beginning and the end of each fault."""
+    marks = [
+        Activity(time_ns=time, kind=FAULT, src="", type=f"{word}: {fault.what}")
+        for fault in found.faults
+        for word, time in (("fault begins", fault.start), ("fault ends", fault.stop))
+        if fault.start is not None and time is not None
+    ]
+    return sorted([*marks, *activities], key=lambda one: one.time_ns)
+
+
+def periodic(activities: Sequence[Activity]) -> list[bool]:
+    """Return for each activity whether it only repeats an earlier one, as heartbeats do.
+
+    A message repeats the last one of its type on its link if it has the same content and fate, and neither node has
+    crashed since. If a timer alone caused it, counters and clocks in it may differ. The timers and changes of state
+    that come with such messages repeat, too.
+    """
+    timed = _caused_by_timers(activities)
+    ticking = _ticking([one for one, is_timed in zip(activities, timed, strict=True) if is_timed])
+    flags = [False] * len(activities)
+    last: dict[tuple[str, str, str], object] = {}
+    for n, one in enumerate(activities):
+        if one.kind == TRACE and one.type in ENDS:
+            last = {link: content for link, content in last.items() if one.src not in link[:2]}
+        elif one.kind == MESSAGE:
+            ignored = SERIALS | ticking[one.type] if timed[n] else SERIALS
+            content = one.fate, {name: value for name, value in one.body.items() if name not in ignored}
+            flags[n] = last.get(link := (one.src, one.dst, one.type)) == content
+            last[link] = content
+    _add_steps(activities, flags)
+    return flags
+
+
+def _step(one: Activity) -> tuple[int, str]:
+    return one.step, one.dst if one.kind == MESSAGE else one.src
+
+
+def _caused_by_timers(activities: Sequence[Activity]) -> list[bool]:
+    """Return for each activity whether it is a message that goes back to a timer, with no write or event between."""
+    busy = {_step(one) for one in activities if one.kind not in (MESSAGE, TIMER, STATE)}
+    idle: set[tuple[int, str]] = set()
+    found = []
+    for one in activities:
+        found.append(one.kind == MESSAGE and (one.sent_step, one.src) in idle)
+        if (found[-1] or one.kind == TIMER) and _step(one) not in busy:
+            idle.add(_step(one))
+    return found
+
+
+def _ticking(messages: Sequence[Activity]) -> defaultdict[str, set[str]]:
+    """Return, by type of message, the numeric fields that nearly always change from one to the next."""
+    links = defaultdict(list)
+    for one in messages:
+        links[one.src, one.dst, one.type].append(one)
+    pairs, changed = Counter[str](), Counter[tuple[str, str]]()
+    for a, b in (pair for sent in links.values() for pair in pairwise(sent)):
+        pairs[b.type] += 1
+        changed.update(
+            (b.type, k) for k, v in b.body.items() if type(v) in (int, float) and a.body.get(k) != v
+        )
+    found = defaultdict(set)
+    for (type_, name), times in changed.items():
+        if times > 3 and times >= TICKING * pairs[type_]:
+            found[type_].add(name)
+    return found
+
+
+def _add_steps(activities: Sequence[Activity], flags: list[bool]) -> None:
+    """Flag the timers and changes of state of the steps that handle and send only periodic messages, and that
+    change only what such a step has changed before.
+    """
+    news = {
+        _step(one)
+        for one, flag in zip(activities, flags, strict=True)
+        if not flag and one.kind not in (TIMER, STATE)
+    }
+    news |= {(one.sent_step, one.src) for one, flag in zip(activities, flags, strict=True) if not flag}
+    steps = defaultdict(list)
+    for n, one in enumerate(activities):
+        steps[_step(one)].append(n)
+    usual = defaultdict[tuple[str, ...], set[str]](set)
+    for step, numbers in steps.items():
+        causes = [activities[n].type for n in numbers if activities[n].kind in (MESSAGE, TIMER)]
+        if step in news or not causes:
+            continue
+        paths = {path for n in numbers if activities[n].kind == STATE for path in activities[n].body}
+        known = usual[step[1], causes[0]]
+        for n in numbers:
+            flags[n] = flags[n] or paths <= known
+        known |= paths
+
+
+def folded(activities: Sequence[Activity]) -> Iterator[Activity | list[Activity]]:
+    """Yield the activities, with each stretch of periodic ones as a list."""
+    for is_periodic, pairs in groupby(
+        zip(activities, periodic(activities), strict=True), lambda pair: pair[1]
+    ):
+        stretch = [one for one, _ in pairs]
+        yield from [stretch] if is_periodic else stretch
+
+
+def summary(stretch: Sequence[Activity]) -> str:
+    """Count a stretch of periodic activities: ``8 heartbeat, 2 heartbeat (partitioned), 4 timers``."""
+    counts = Counter(
+        one.type if one.fate == DELIVERED else f"{one.type} ({one.fate})"
+        for one in stretch
+        if one.kind == MESSAGE
+    )
+    counts.update(f"timer {one.type}" for one in stretch if one.kind == TIMER)
+    return one_line("repeated: " + (", ".join(f"{n} \u00d7 {what}" for what, n in counts.items()) or "state"))
+
+
+def title(one: Activity) -> str:
+    if one.kind == WRITE:
+        return f"write #{one.body.get('token')}"
+    if one.kind == TRACE and one.type == "synced" and "token" in one.body:
+        return f"synced #{one.body['token']}"
+    return one_line(f"timer {one.type}" if one.kind == TIMER else one.type or one.kind)
+
+
+def detail(one: Activity) -> str:
+    """Word the content of an activity."""
+    if one.kind == STATE:
+        return "; ".join(_change(path, pair) for path, pair in one.body.items())
+    hidden = (
+        ("token",)
+        if one.kind == WRITE or one.type == "synced"
+        else ("traceback",)
+        if one.kind == TRACE
+        else ()
+    )
+    return " ".join(
+        f"{one_line(name)}={_value(value)}" for name, value in one.body.items() if name not in hidden
+    )
+
+
+def remarks(one: Activity) -> list[str]:
+    """Say what is notable about a message: its fate, when it left, and what the sender had not yet synced."""
+    if one.kind not in ARROWS:
+        return []
+    return [
+        *([one_line(one.fate)] if one.fate != DELIVERED else []),
+        *(
+            [f"sent at {milliseconds(one.sent_ns)}"]
+            if one.sent_ns is not None and one.sent_ns != one.time_ns
+            else []
+        ),
+        *([f"left before write #{one.unsynced} was synced"] if one.unsynced else []),
+    ]
+
+
+def milliseconds(time_ns: int) -> str:
+    return f"{time_ns / 1e6:.3f}"
+
+
+def lines(activities: Sequence[Activity], *, fold: bool) -> Iterator[str]:
+    """Yield a table of the activities for a terminal."""
+    yield f"{'ms':>10} {'step':>6}"
+    for one in folded(activities) if fold else activities:
+        if isinstance(one, list):
+            yield f"{'':17}  {summary(one)}"
+            continue
+        who = one_line(f"{one.src} -> {one.dst}" if one.kind in ARROWS else one.src)
+        notes = "".join(f" [{remark}]" for remark in remarks(one))
+        yield (
+            f"{milliseconds(one.time_ns):>10} {one.step or '':>6}  {who:<10} {title(one)} {detail(one)}".rstrip()
+            + notes
+        )
+
+
+def _change(path: str, pair: Any) -> str:
+    old, new = pair if isinstance(pair, list) and len(pair) == 2 else (None, pair)
+    if old is None:
+        return one_line(f"{path} = {new}")
+    return one_line(f"{path}: {old}") + (" removed" if new is None else f" \u2192 {one_line(str(new))}")
+
+
+def _value(value: Any) -> str:
+    text = msgspec.json.encode(value).decode()
+    return one_line(text if len(text) <= VALUE_MAX else text[: VALUE_MAX - 1] + "\u2026")

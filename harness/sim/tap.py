@@ -1,0 +1,224 @@
+"""Nodes and links that record all that they do. Only replays use them, so ordinary runs pay nothing.
+
+They schedule and draw nothing of their own, so the run stays the same.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+import msgspec
+
+from harness.sim.event_loop import World
+from harness.sim.network import SimLink
+from harness.sim.node import SimNode
+from harness.sim.state_changes import changes, snapshot
+from harness.sim.step_faults import tag_of
+from harness.storage import messages_file as kinds
+from harness.storage.messages_file import Activity
+from nodes import kernel, usage
+
+UNTOLD = frozenset({usage.KIND, "invariants"})
+"""kinds of trace events that are the harness's bookkeeping"""
+
+
+class Reached(BaseException):
+    """Ends a replay at the step that was asked for."""
+
+
+class Tap:
+    """The record of one replay.
+
+    Changes of state are recorded between the steps ``detailed``. After the step ``until`` the replay ends with
+    Reached, and ``cores`` has the cores of the running nodes.
+    """
+
+    def __init__(self, detailed: range = range(0), until: int | None = None) -> None:
+        self.activities: list[Activity] = []
+        self.detailed = detailed
+        self.nodes: dict[str, TappedNode] = {}
+        self.links: list[TappedLink] = []
+        self.parts = partial(TappedNode, self), partial(TappedLink, self)
+        self.world: World
+        self._until = until
+        self._cores: dict[str, object] | None = None
+
+    def activity(self, kind: str, src: str, **fields: Any) -> Activity:
+        return Activity(time_ns=self.world.time, step=self.world.steps, kind=kind, src=src, **fields)
+
+    def add(self, activity: Activity, fate: str = "") -> None:
+        now = self.world
+        self.activities.append(msgspec.structs.replace(activity, time_ns=now.time, step=now.steps, fate=fate))
+
+    def observe(self, _index: int, _time: int, node: str, kind: str, data: dict[str, Any]) -> None:
+        if kind == "synced":
+            data = {"token": self.nodes[node].synced}
+        if kind not in UNTOLD:
+            self.add(self.activity(kinds.TRACE, node, type=kind, body=_plain(data)))
+
+    def finish(self) -> None:
+        """Add the messages that no node had handled when the run ended."""
+        left = [sent for link in self.links for _, sent in link.flying]
+        left += [sent for node in self.nodes.values() for sent in node.arrived]
+        for sent in sorted(left, key=lambda sent: sent.sent_step):
+            self.add(sent, kinds.IN_FLIGHT)
+
+    @property
+    def cores(self) -> dict[str, object]:
+        if self._cores is not None:
+            return self._cores
+        return {name: node.protocol_core for name, node in self.nodes.items() if node.up}
+
+    def is_over(self) -> bool:
+        """Return whether the step ``until`` has passed. From then on no core may change."""
+        if self._cores is None and self._until is not None and self.world.steps > self._until:
+            self._cores = self.cores
+            self.world.at(self.world.time, _stop)
+        return self._cores is not None
+
+
+def _stop(*_: object) -> None:
+    raise Reached
+
+
+def _plain(value: Any) -> dict[str, Any]:
+    """Return a copy of a message, record or body as JSON values."""
+    if isinstance(value, msgspec.Struct):
+        value = msgspec.structs.asdict(value)
+    try:
+        plain = msgspec.json.decode(msgspec.json.encode(value, enc_hook=repr))
+    except (TypeError, ValueError, OverflowError, RecursionError):
+        plain = (
+            {k: repr(v) for k, v in value.items() if type(k) is str} if type(value) is dict else repr(value)
+        )
+    return plain if isinstance(plain, dict) else {"value": plain}
+
+
+class TappedNode(SimNode):
+    def __init__(self, tap: Tap, world: World, name: str, *arguments: Any, **options: Any) -> None:
+        super().__init__(world, name, *arguments, **options)
+        tap.world, tap.nodes[name] = world, self
+        self._tap = tap
+        self._state: dict[str, str] | None = None
+        """after the last step, even before a crash: the first step after it then shows what was lost"""
+        self._reply = partial(self._replied, self._reply)
+        self.arrived: list[Activity] = []
+        """messages and requests that wait for the core"""
+        self.synced = 0
+
+    @property
+    def protocol_core(self) -> object:
+        return self._core if self._liar is None else self._liar.core
+
+    def sending(self, kind: str, dst: str, type_: str, body: dict[str, Any]) -> Activity:
+        unsynced = self._written[-1][0] if self._written else 0
+        world = self._world
+        return self._tap.activity(
+            kind,
+            self.name,
+            dst=dst,
+            type=type_,
+            body=body,
+            sent_ns=world.time,
+            sent_step=world.steps,
+            unsynced=unsynced,
+        )
+
+    def expect(self, activity: Activity) -> None:
+        if self.up:
+            self.arrived.append(activity)
+        else:
+            self._tap.add(activity, kinds.DOWN)
+
+    def _list_arrived(self, fate: str) -> None:
+        for activity in self.arrived:
+            self._tap.add(activity, fate)
+        self.arrived.clear()
+
+    def start(self) -> None:
+        if not self._tap.is_over():
+            super().start()
+
+    def request(self, client: str, msg_id: int, body: dict[str, Any]) -> None:
+        fields = {**_plain(body), "msg_id": msg_id}
+        type_ = str(fields.pop("type", ""))
+        self.expect(self._tap.activity(kinds.REQUEST, client, dst=self.name, type=type_, body=fields))
+        super().request(client, msg_id, body)
+
+    def _replied(self, reply: Callable[..., None], node: str, client: str, msg_id: int, body: Any) -> None:
+        fields = {**_plain(body), "in_reply_to": msg_id}
+        self._tap.add(self.sending(kinds.REPLY, client, str(fields.pop("type", "")), fields), kinds.DELIVERED)
+        reply(node, client, msg_id, body)
+
+    def _step(self, call: Callable[..., list[Any]], *event: kernel.Event) -> None:
+        tap = self._tap
+        if tap.is_over():
+            return
+        if event and type(event[0]) is kernel.Timer:
+            tap.add(tap.activity(kinds.TIMER, self.name, type=event[0].name))
+        else:
+            self._list_arrived(kinds.DELIVERED)
+        super()._step(partial(self._compared, call) if self._world.steps in tap.detailed else call, *event)
+
+    def _compared(self, call: Callable[..., list[Any]], *arguments: Any) -> list[Any]:
+        """Call the core, and record how its state changed."""
+        before = snapshot(self.protocol_core) if self._state is None else self._state
+        try:
+            return call(*arguments)
+        finally:
+            self._state = snapshot(self.protocol_core)
+            if changed := changes(before, self._state):
+                self._tap.add(self._tap.activity(kinds.STATE, self.name, body=changed))
+
+    def _persist(self, effect: kernel.Persist) -> None:
+        records = [{tag_of(type(record)): _plain(record)} for record in effect.records]
+        body = {"token": effect.token, "records": records, **({} if effect.sync else {"sync": False})}
+        self._tap.add(self._tap.activity(kinds.WRITE, self.name, body=body))
+        super()._persist(effect)
+
+    def _release(self, token: int) -> int:
+        self.synced = token
+        return super()._release(token)
+
+    def _die(self, exit_status: int, kind: str, data: dict[str, Any]) -> None:
+        self._tap.is_over()
+        unsynced = [token for token, _ in self._written]
+        super()._die(exit_status, kind, data)
+        if unsynced:
+            self._tap.activities[-1].body["unsynced_writes"] = unsynced
+        self._list_arrived(kinds.DOWN)
+
+
+class TappedLink(SimLink):
+    def __init__(self, tap: Tap, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        tap.links.append(self)
+        self._tap = tap
+        self.flying: list[tuple[Any, Activity]] = []
+
+    def send(self, message: Any) -> None:
+        before = self.doubled - self.lost
+        super().send(message)
+        self._sent(message, 1 + self.doubled - self.lost - before)
+
+    def misdeliver(self, message: Any, time: int | None, *, copy: bool) -> None:
+        super().misdeliver(message, time, copy=copy)
+        self._sent(message, int(time is not None))
+
+    def _sent(self, message: Any, copies: int) -> None:
+        sent = self._tap.nodes[self.src].sending(
+            kinds.MESSAGE, self.dst, tag_of(type(message)), _plain(message)
+        )
+        self.flying += [(message, sent)] * copies
+        if not copies:
+            self._tap.add(sent, kinds.DROPPED)
+
+    def _arrive(self, message: Any, _: Any) -> None:
+        _, sent = self.flying.pop(next(n for n, (one, _) in enumerate(self.flying) if one is message))
+        if self._in_force.is_cut((self.src, self.dst)):
+            self._tap.add(sent, kinds.PARTITIONED)
+        else:
+            self._tap.nodes[self.dst].expect(sent)
+        super()._arrive(message, None)

@@ -1,0 +1,151 @@
+"""The pytest plugin: the marker ``splitbrain``, and options for the seed and the effort (docs/pytest.md).
+
+pytest loads it in every project of an environment, so it imports nothing of Splitbrain.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+import shutil
+import sys
+from collections.abc import Generator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+SEEDS = 10
+PACKAGES = (
+    "checkers",
+    "fleet",
+    "harness",
+    "nemeses",
+    "nodes",
+    "splitbrain",
+    "splitbrain_loader",
+    "workloads",
+)
+
+
+class RunningTest:
+    """What ``splitbrain.run`` and ``splitbrain.hunt`` learn of the running test, and tell about it."""
+
+    def __init__(self, seed: int, effort: float) -> None:
+        self.seed, self.effort = seed, effort
+        self.used = False
+        self.directories: list[Path] = []
+        """what is deleted if the test passes"""
+
+
+current: RunningTest | None = None
+_FIRST = pytest.StashKey[int]()
+_TEST = pytest.StashKey[RunningTest]()
+
+
+def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginManager) -> None:
+    group = parser.getgroup("splitbrain")
+    group.addoption(
+        "--splitbrain-seed", default="1", metavar="N", help="the first seed, or 'random' (default: 1)"
+    )
+    group.addoption(
+        "--splitbrain-effort",
+        type=float,
+        default=1.0,
+        metavar="X",
+        help="multiply seeds and hunts by X (default: 1)",
+    )
+    # pytest rewrites the assertions of all packages of a plugin's distribution. That would slow down their import,
+    # make runs differ from those of the command line, and reach users' modules of the same names.
+    getattr(pluginmanager.rewrite_hook, "_must_rewrite", set()).difference_update(PACKAGES)
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line(
+        "markers", f"splitbrain(seeds={SEEDS}): run the test once for each of so many seeds"
+    )
+    given = getattr(config, "workerinput", {}).get("splitbrain_seed", config.getoption("splitbrain_seed"))
+    if not re.fullmatch(r"random|[0-9]{1,18}", given):
+        raise pytest.UsageError(f"--splitbrain-seed: expected an integer >= 0 or 'random', got {given!r}")
+    if not 0 < (effort := config.getoption("splitbrain_effort")) <= 1e6:
+        raise pytest.UsageError(f"--splitbrain-effort: expected a number above 0, got {effort:g}")
+    config.stash[_FIRST] = int.from_bytes(os.urandom(4)) if given == "random" else int(given)
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_configure_node(node: Any) -> None:
+    """Give all workers of xdist the same seed."""
+    node.workerinput["splitbrain_seed"] = str(node.config.stash[_FIRST])
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collect_directory(path: Path) -> None:
+    """Free the names that a directory of tests defines, if a conftest.py has already used the API."""
+    names = sys.modules.get("splitbrain_loader.names")
+    if names is not None and "splitbrain" in sys.modules and not (path / "__init__.py").exists():
+        names.make_way(path)
+
+
+def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    marker, config = metafunc.definition.get_closest_marker("splitbrain"), metafunc.config
+    if marker is None:
+        return
+    given = [*marker.args, *marker.kwargs.values()] or [SEEDS]
+    if len(given) > 1 or marker.kwargs.keys() - {"seeds"} or type(given[0]) is not int or given[0] < 1:
+        pytest.fail(f"{metafunc.definition.nodeid}: expected splitbrain(seeds=N) with N >= 1", pytrace=False)
+    first = config.stash[_FIRST]
+    seeds = set(range(first, first + max(1, round(given[0] * config.getoption("splitbrain_effort")))))
+    if config.getoption("lf", default=False) or config.getoption("failedfirst", default=False):
+        failed = re.compile(re.escape(metafunc.definition.nodeid) + r"\[(?:.*-)?seed(\d+)[]-]")
+        seeds |= {
+            int(found[1])
+            for test in config.cache.get("cache/lastfailed", {})
+            if (found := failed.match(test))
+        }
+    if "seed" not in metafunc.fixturenames:
+        metafunc.fixturenames.append("seed")
+    metafunc.parametrize("seed", sorted(seeds), ids="seed{}".format)
+
+
+def _seed_of(item: pytest.Item) -> int | None:
+    params = getattr(getattr(item, "callspec", None), "params", {})
+    return params.get("seed") if item.get_closest_marker("splitbrain") else None
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_call(item: pytest.Item) -> Generator[None, Any, None]:
+    global current  # noqa: PLW0603
+    outer, seed, config = current, _seed_of(item), item.config
+    # The effort multiplies the seeds of a marked test, so it must not multiply its hunts as well.
+    current = item.stash[_TEST] = (
+        RunningTest(config.stash[_FIRST], config.getoption("splitbrain_effort"))
+        if seed is None
+        else RunningTest(seed, 1)
+    )
+    yield
+    current = outer
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> Generator[None, Any, None]:
+    outcome = yield
+    test = item.stash.get(_TEST, None)
+    if call.when != "call" or test is None or not (test.used or _seed_of(item) is not None):
+        return
+    report = outcome.get_result()
+    if report.passed:
+        for directory in test.directories:
+            shutil.rmtree(directory, ignore_errors=True)
+    elif report.failed:
+        words = [
+            "pytest",
+            os.path.relpath(item.path, item.config.invocation_params.dir)
+            + "".join(item.nodeid.partition("::")[1:]),
+            f"--splitbrain-seed={test.seed}",
+        ]
+        again = shlex.join(words + ([] if test.effort == 1 else [f"--splitbrain-effort={test.effort:g}"]))
+        if hasattr(report.longrepr, "addsection"):
+            report.longrepr.addsection("splitbrain", f"again: {again}")
+        else:
+            report.sections.append(("splitbrain", f"again: {again}"))

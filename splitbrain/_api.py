@@ -1,0 +1,326 @@
+"""``run``, ``hunt`` and ``check``: they call what the commands call, and return an ``Outcome``."""
+
+from __future__ import annotations
+
+import io
+import os
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from splitbrain_loader import OwnFileError, check_late_imports
+from splitbrain_loader.names import own_packages
+from splitbrain_loader.references import is_file, is_local, reference_of, split
+
+with own_packages():
+    from checkers.result import Anomaly, Result, Verdict, merge
+    from harness.campaigns.html_report import campaign_report
+    from harness.cli import check as check_command
+    from harness.cli import hunt as hunt_command
+    from harness.cli import test as test_command
+    from harness.cli.check_request import Request
+    from harness.cli.common import DEFAULT_STORE, open_store, result_lines
+    from harness.cli.shrink import CAMPAIGN_S, size
+    from harness.diagnosis.console import history_headline, run_headline
+    from harness.diagnosis.severity import signs, worst_first
+    from harness.errors import FAILED, USAGE, HarnessError, UsageError, nearest
+    from harness.planning.spec import RunSpec
+    from harness.report import run_report
+    from harness.running.replay import load_spec
+    from harness.running.run import execute
+    from harness.shrinking import inspection
+    from harness.shrinking.search import report_with_messages, shrink
+    from harness.storage import run_reader
+    from harness.storage.messages_file import MESSAGE, Activity
+    from harness.storage.store import Store, slug
+    from nodes.description import Invariant, System
+    from nodes.systems import SYSTEMS
+
+StrPath = str | os.PathLike[str]
+
+RUNS = 1_000
+"""runs of a hunt for which no limit is given"""
+RUNS_PER_LONG = 100
+"""one in so many runs of a simulated hunt is a long one"""
+HUNT_FIELDS = ("bug", "env", "bin", "hosts", "nodes", "options")
+
+
+class Outcome:
+    """What ``run``, ``hunt`` or ``check`` found. For a hunt that failed, it describes the smallest failing run."""
+
+    def __init__(
+        self,
+        verdict: Verdict,
+        results: list[Result],
+        directory: Path | None,
+        headline: Callable[[], list[str]],
+        report: Callable[[], Path],
+    ) -> None:
+        self.verdict = verdict
+        self.results = results
+        """one for each checker"""
+        self.directory = directory
+        """the directory of the run; None if there is no single run"""
+        self._headline, self._report = headline, report
+
+    def __repr__(self) -> str:
+        return f"<Outcome {' '.join((self.verdict, *self.signs))}>"
+
+    @property
+    def anomalies(self) -> list[Anomaly]:
+        """The anomalies, worst first."""
+        return [anomaly for _, anomaly in worst_first(self.results)]
+
+    @property
+    def signs(self) -> list[str]:
+        """The kinds of anomalies as ``checker:type``, worst first."""
+        return list(dict.fromkeys(signs(self.results)))
+
+    @cached_property
+    def report(self) -> Path:
+        """The HTML report, which is written on first use."""
+        with own_packages():
+            return self._report()
+
+    @cached_property
+    def diagnosis(self) -> str:
+        """What the command line prints, without the checkers that passed."""
+        failed = [result for result in self.results if result.verdict != "valid"]
+        with own_packages():
+            return "\n".join(line for line, _ in result_lines(self.verdict, failed, self._headline()))
+
+    def assert_valid(self, *, allow_unknown: bool = False) -> None:
+        """Raise AssertionError with the diagnosis unless the verdict is valid."""
+        __tracebackhide__ = True
+        if self.verdict == "valid" or (allow_unknown and self.verdict == "unknown"):
+            return
+        lines = [self.diagnosis, f"report: {self.report}"]
+        if self.directory is not None and _is_named(load_spec(self.directory)[0]):
+            lines.append(f"messages: splitbrain replay {self.directory} --messages")
+        raise AssertionError("\n".join(lines))
+
+    def messages(self, *, everything: bool = False) -> list[Activity]:
+        """List the messages between nodes; with ``everything`` also requests, writes, timers and changes of state."""
+        with own_packages():
+            return [one for one in inspection.activities(self._run()) if everything or one.kind == MESSAGE]
+
+    def state(self, node: str, step: int | None = None) -> Any:
+        """Return the core of ``node`` after ``step``, or at the end; None if the node is down. It replays the run."""
+        with own_packages():
+            return inspection.core_at(self._run(), node, step)
+
+    def _run(self) -> Path:
+        if self.directory is None:
+            raise UsageError(
+                "this outcome has no run to replay; expected that of run, or of a hunt that failed"
+            )
+        return self.directory
+
+
+def run(
+    system: System | StrPath = "raft",
+    *,
+    invariants: Iterable[Invariant | str] = (),
+    store: StrPath | None = None,
+    **fields: Any,
+) -> Outcome:
+    """Execute one run and check it. ``fields`` are those of a campaign's run, and ``seed``. Raises UsageError."""
+    __tracebackhide__ = True
+    with own_packages():
+        planned = test_command.plan_of(spec_of(system, invariants, {"seed": _seed(), **fields}))
+        folder = _store(store).new(planned.spec.name, planned.spec.seed, latest=_test() is None)
+        _note(folder, store)
+        outcome = execute(planned, folder, report=False)
+        return _of_run(folder, outcome.verdict, outcome.results, [])
+
+
+def hunt(
+    system: System | StrPath = "raft",
+    *,
+    runs: int | None = None,
+    minutes: float | None = None,
+    seed: int | None = None,
+    invariants: Iterable[Invariant | str] = (),
+    jobs: int = 1,
+    store: StrPath | None = None,
+    **fields: Any,
+) -> Outcome:
+    """Search with random workloads, faults and settings until a run fails, and shrink that run. Raises UsageError.
+
+    The search ends after ``runs`` runs or ``minutes``, whichever comes first.
+    """
+    __tracebackhide__ = True
+    for name, value, kinds in (
+        ("runs", runs, (int,)),
+        ("minutes", minutes, (int, float)),
+        ("jobs", jobs, (int,)),
+    ):
+        if value is not None and not (type(value) in kinds and value > 0):
+            raise UsageError(f"hunt: --{name}: expected a number above 0, got {value!r}")
+    effort = getattr(_test(), "effort", 1)
+    total = None if minutes and not runs else max(1, round((runs or RUNS) * effort))
+    with own_packages():
+        from rich.console import Console  # noqa: PLC0415 (only hunts need these)
+
+        from harness.hunting.display import HuntProgress, lines  # noqa: PLC0415
+        from harness.hunting.hunter import Bounds, Hunter  # noqa: PLC0415
+
+        for name in fields.keys() - HUNT_FIELDS:
+            raise UsageError(f"hunt: unknown argument {name!r}{nearest(name, HUNT_FIELDS)}")
+        base = spec_of(system, invariants, {**fields, "seed": _seed() if seed is None else seed}, "hunt")
+        if jobs > 1 and not _is_named(base):
+            raise UsageError(
+                "hunt: --jobs: workers load the system and invariants; expected top-level names in modules"
+            )
+        if "env" not in fields:
+            base = msgspec.structs.replace(base, env=hunt_command.default_env(base.system, base.bin))
+        space = hunt_command.prepared(msgspec.structs.replace(base, seed=1), lambda _: None)
+        long = total and (max(1, total // RUNS_PER_LONG) if base.simulated else total)
+        seconds = minutes * 60 * effort if minutes else 1e9
+        bounds = Bounds(seconds=seconds, runs=long, first=True, short_runs=total and long and total - long)
+        progress = HuntProgress(space, Console(file=io.StringIO(), force_terminal=False), seconds)
+        hunter = Hunter(
+            space, base.seed, {"system", "env", "options", *fields}, bounds, _store(store), progress
+        )
+        hunter.open(resume=False)
+        _note(hunter.folder, store)
+        began = time.monotonic()
+        judgement = hunter.run(jobs)
+        if hunter.interrupted:
+            raise KeyboardInterrupt
+        entries = hunter.state.runs
+        failed = next((entry for entry in entries if entry.verdict == "invalid"), None)
+        if failed is not None:
+            until = time.monotonic() + max(CAMPAIGN_S, hunt_command.SHARE * (time.monotonic() - began))
+            return _shrunk(hunter.folder / failed.folder, until)
+        if judgement.code in (USAGE, FAILED):
+            why = next((entry.why for entry in entries if entry.failed or entry.refused), "")
+            raise (UsageError if judgement.code == USAGE else HarnessError)(f"hunt: {why}")
+        verdict: Verdict = "valid" if judgement.passed else "invalid" if judgement.code == 1 else "unknown"
+        summary = lines(entries, hunter.tried())
+        return Outcome(verdict, [], None, lambda: summary, lambda: campaign_report(hunter.folder))
+
+
+def check(
+    history: StrPath,
+    *,
+    model: str | None = None,
+    checker: str | None = None,
+    format: str = "auto",  # noqa: A002
+    trace: StrPath | None = None,
+    engine: str | None = None,
+    budget_s: float | None = None,
+    budget_mb: float | None = None,
+    **options: Any,
+) -> Outcome:
+    """Check a history file or a run's directory. ``options`` go to the checkers. Raises UsageError."""
+    __tracebackhide__ = True
+    try:
+        given = [f"{name}={msgspec.json.encode(value).decode()}" for name, value in options.items()]
+        request = Request(
+            Path(history),
+            model,
+            checker,
+            format,
+            Path(trace) if trace else None,
+            engine,
+            budget_s,
+            budget_mb,
+            given,
+        )
+    except TypeError as e:
+        raise UsageError(f"check: {e}") from e
+    with own_packages():
+        found = check_command.checked(request)
+
+    def report() -> Path:
+        page = Path(tempfile.mkdtemp(prefix="splitbrain-check-")) / "report.html"
+        check_command.checked(request._replace(report=page))
+        return page
+
+    def headline() -> list[str]:
+        return [] if found.history is None else history_headline(found.history, found.results, found.trace)
+
+    return Outcome(merge(found.results), found.results, None, headline, report)
+
+
+def spec_of(system: object, invariants: Any, fields: dict[str, Any], command: str = "test") -> RunSpec:
+    """Turn the arguments of a call into the specification that the command would make."""
+    if isinstance(system, System):
+        shown = system.name
+        system = shown if SYSTEMS.get(shown) is system else _protocol_reference(system)
+    elif isinstance(system, str | os.PathLike):
+        shown = system = os.fspath(system)
+    else:
+        raise UsageError(f"{command}: --system: expected a System, a name or a path, got {system!r}")
+    if isinstance(invariants, str) or not isinstance(invariants, Iterable):
+        raise UsageError(f"invariants: expected a list of functions, got {invariants!r}")
+    named = [
+        f if isinstance(f, str) else reference_of(f, getattr(f, "__name__", "object")) for f in invariants
+    ]
+    try:
+        plain = msgspec.to_builtins(fields, enc_hook=os.fspath)
+    except TypeError as e:
+        raise UsageError(f"{command}: expected values that a campaign file can hold: {e}") from e
+    if isinstance(plain.get("nemesis"), str):
+        plain["nemesis"] = test_command.split_names(plain["nemesis"])
+    name = slug(Path(str(plain.get("bin") or shown)).stem)
+    return test_command.spec_of({"name": name, **plain, "system": system, "invariants": named}, command)
+
+
+def _protocol_reference(system: System) -> str:
+    reference = reference_of(system, system.name)
+    file = split(reference)[0]
+    if is_file(reference) and not Path(file).name.startswith(
+        ("test_", "conftest")
+    ):  # tests run outside of runs
+        try:
+            check_late_imports(file)
+        except OwnFileError as e:
+            raise UsageError(f"system: {e}") from e
+    return reference
+
+
+def _is_named(spec: RunSpec) -> bool:
+    """Return whether another process can load what the run refers to."""
+    return not any(map(is_local, (spec.system, *spec.invariants)))
+
+
+def _shrunk(folder: Path, until: float) -> Outcome:
+    with suppress(UsageError, HarnessError):  # a run that cannot be shrunk has failed all the same
+        folder = shrink(folder, 1, lambda *_: None, ends=lambda: time.monotonic() > until)[0] or folder
+    stored = run_reader.read(folder)
+    return _of_run(
+        folder, "invalid", stored.results, [f"the smallest failing run has {size(load_spec(folder)[0])}"]
+    )
+
+
+def _of_run(folder: Path, verdict: Verdict, results: list[Result], first: Sequence[str]) -> Outcome:
+    write = report_with_messages if verdict == "invalid" else run_report
+    return Outcome(verdict, results, folder, lambda: [*first, *run_headline(folder)], lambda: write(folder))
+
+
+def _store(given: StrPath | None) -> Store:
+    return open_store(Path(given or os.environ.get("SPLITBRAIN_STORE") or DEFAULT_STORE).absolute())
+
+
+def _test() -> Any:
+    """Return the pytest plugin's record of the running test; None outside of one."""
+    return getattr(sys.modules.get("pytest_splitbrain"), "current", None)
+
+
+def _seed() -> int:
+    return getattr(_test(), "seed", 1)
+
+
+def _note(folder: Path, store: StrPath | None) -> None:
+    if (test := _test()) is not None:
+        test.used = True
+        test.directories += [] if store else [folder]

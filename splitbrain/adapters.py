@@ -1,0 +1,19 @@
+"""What an adapter for a third-party system needs (docs/your-system.md)."""
+
+from splitbrain_loader.names import own_packages
+
+with own_packages():
+    from harness.systems.connections import Connections
+    from harness.systems.port import Adapter, Client, Event, Place, RefusedError, UnknownError, led, role
+
+__all__ = [
+    "Adapter",
+    "Client",
+    "Connections",
+    "Event",
+    "Place",
+    "RefusedError",
+    "UnknownError",
+    "led",
+    "role",
+]

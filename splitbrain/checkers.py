@@ -1,0 +1,29 @@
+"""What a checker needs (docs/checkers.md)."""
+
+from splitbrain_loader.names import own_packages
+
+with own_packages():
+    from checkers import Anomaly, Checker, Model, Op, Record, Result, TraceEvent, check
+    from checkers.registry import online
+    from checkers.running import Running, conclude
+    from checkers.stepwise import SECOND, Stepwise, number
+    from checkers.words import moment, seconds
+
+__all__ = [
+    "SECOND",
+    "Anomaly",
+    "Checker",
+    "Model",
+    "Op",
+    "Record",
+    "Result",
+    "Running",
+    "Stepwise",
+    "TraceEvent",
+    "check",
+    "conclude",
+    "moment",
+    "number",
+    "online",
+    "seconds",
+]

@@ -1,0 +1,34 @@
+"""What a family of faults needs (docs/extending.md)."""
+
+from splitbrain_loader.names import own_packages
+
+with own_packages():
+    from nemeses.draws import Draws
+    from nemeses.family import HONESTY, SPOKEN_TO, Effect, Family, Shape, Words, each, linger
+    from nemeses.fault import Fault, Trigger
+    from nemeses.port import FaultPort, Lie
+    from nemeses.targets import resolve
+    from nemeses.words import Phrase, count, listing, of_nodes
+    from nodes.liar import Way
+
+__all__ = [
+    "HONESTY",
+    "SPOKEN_TO",
+    "Draws",
+    "Effect",
+    "Family",
+    "Fault",
+    "FaultPort",
+    "Lie",
+    "Phrase",
+    "Shape",
+    "Trigger",
+    "Way",
+    "Words",
+    "count",
+    "each",
+    "linger",
+    "listing",
+    "of_nodes",
+    "resolve",
+]

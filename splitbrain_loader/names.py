@@ -1,0 +1,124 @@
+"""Lets a user's project have modules with the names of Splitbrain's top-level packages, such as ``nodes.py``.
+
+A process has one ``sys.modules``, so a name that both want belongs to each in turn: to Splitbrain inside
+``own_packages``, which surrounds every entry into it, and to the user elsewhere and while a user's file is loaded.
+Nothing is switched for a name that only Splitbrain has.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator, Mapping
+from contextlib import AbstractContextManager, contextmanager
+from importlib.machinery import ModuleSpec, PathFinder
+from pathlib import Path
+from types import ModuleType
+
+PACKAGES = ("checkers", "fleet", "harness", "nemeses", "nodes", "workloads")
+ROOT = Path(__file__).resolve().parents[1]
+
+_homes: dict[str, Path] = {}
+"""name -> the directory from which it is imported at present, whatever ``sys.path`` says"""
+_parked: dict[tuple[Path | None, str], dict[str, ModuleType]] = {}
+"""(directory, name) -> the module and its submodules, while they are not in ``sys.modules``"""
+
+
+class _Finder:
+    @staticmethod
+    def find_spec(name: str, _path: object = None, _target: object = None) -> ModuleSpec | None:
+        return PathFinder.find_spec(name, [str(_homes[name])]) if name in _homes else None
+
+
+def _place(spec: ModuleSpec | None) -> Path | None:
+    """Return the file of a module, or the directory of a package."""
+    if spec is None:
+        return None
+    found = next(iter(spec.submodule_search_locations or ()), spec.origin)
+    return Path(found).resolve() if found else None
+
+
+def _home(name: str) -> Path | None:
+    """Return the directory from which ``name`` was imported; None if it was not."""
+    if name not in sys.modules:
+        return None
+    place = _place(getattr(sys.modules[name], "__spec__", None))
+    return Path() if place is None else place.parent
+
+
+def _switch(name: str, home: Path | None) -> Path | None:
+    """Put the modules of ``name`` from ``home`` into ``sys.modules``. Return the home of those that were there."""
+    before = _home(name)
+    if before is not None:
+        inside = [key for key in sys.modules if key.partition(".")[0] == name]
+        _parked[before, name] = {key: sys.modules.pop(key) for key in inside}
+    sys.modules.update(_parked.pop((home, name), {}))
+    return before
+
+
+@contextmanager
+def importing_from(homes: Mapping[str, Path]) -> Iterator[None]:
+    """Make each name mean the module in its directory, for the duration of the block."""
+    if homes and _Finder not in sys.meta_path:
+        sys.meta_path.insert(0, _Finder)
+    outer = dict(_homes)
+    before = {name: _switch(name, home) for name, home in homes.items()}
+    _homes.update(homes)
+    try:
+        yield
+    finally:
+        _homes.clear()
+        _homes.update(outer)
+        for name, home in before.items():
+            _switch(name, home)
+
+
+def _is_taken(name: str) -> bool:
+    """Return whether ``import name`` would now give anything but Splitbrain's one copy of that package."""
+    if name in sys.modules:
+        return _home(name) != ROOT
+    if name in _homes:
+        return _homes[name] != ROOT
+    return (ROOT, name) in _parked or _place(PathFinder.find_spec(name)) != ROOT / name
+
+
+def own_packages() -> AbstractContextManager[None]:
+    """Make the names in ``PACKAGES`` mean Splitbrain's packages, for the duration of the block."""
+    return importing_from({name: ROOT for name in PACKAGES if _is_taken(name)})
+
+
+def start_worker() -> None:
+    """Prepare a worker of ``multiprocessing``: the names are Splitbrain's for good, and its parent handles Ctrl-C."""
+    import signal  # noqa: PLC0415 (only workers need it)
+
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    for name in filter(_is_taken, PACKAGES):
+        _switch(name, ROOT)
+        _homes[name] = ROOT
+    sys.meta_path.insert(0, _Finder)
+
+
+def _defined(name: str, directory: Path) -> Path | None:
+    """Return the user's module or package ``name`` in ``directory``. A directory without Python files is none."""
+    place = _place(PathFinder.find_spec(name, [str(directory)]))
+    is_code = place is not None and (place.is_file() or any(place.glob("*.py")))
+    return place if is_code and place != ROOT / name else None
+
+
+def namesakes(file: Path) -> dict[str, Path]:
+    """Return the user's modules that ``file`` can import by the names in ``PACKAGES``: beside it, or earlier on
+    ``sys.path`` than Splitbrain.
+    """
+    found = {}
+    for name in PACKAGES:
+        first = _place(PathFinder.find_spec(name))
+        place = _defined(name, file.parent) or (first and _defined(name, first.parent))
+        if place and place != file.resolve():
+            found[name] = place
+    return found
+
+
+def make_way(directory: Path) -> None:
+    """Give up the names that ``directory`` defines, because it is about to be added to ``sys.path``."""
+    for name in PACKAGES:
+        if _home(name) == ROOT and _defined(name, directory):
+            _switch(name, None)

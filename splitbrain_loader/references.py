@@ -1,0 +1,113 @@
+"""Names the objects of users' programs, such as a protocol or an invariant, so that a run's files can refer to them.
+
+| reference | object | who can resolve it |
+|---|---|---|
+| ``paxos.py:PAXOS`` | a top-level name of a file | any process |
+| ``<paxos>`` | one without such a name: a lambda, or one made in a function | the process that has it |
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Iterator
+from importlib.machinery import PathFinder
+from itertools import chain, count
+from pathlib import Path
+from types import ModuleType
+from typing import Any
+
+from splitbrain_loader import PREFIX, OwnFileError, load, package_of
+
+_given: dict[str, Any] = {}
+"""``<name>``, or a reference with an absolute path -> the object that a program passed"""
+_imported: dict[Path, ModuleType] = {}
+
+
+def is_file(reference: str) -> bool:
+    return reference.endswith(".py") or ".py:" in reference
+
+
+def is_local(reference: str) -> bool:
+    """Return whether only one process can resolve the reference."""
+    return reference.startswith("<")
+
+
+def split(reference: str) -> tuple[str, str]:
+    """Return the file and the name in a reference; the name may be empty."""
+    file, colon, name = reference.rpartition(".py:")
+    return (f"{file}.py", name) if colon else (reference, "")
+
+
+def _files() -> Iterator[tuple[str, ModuleType]]:
+    """Yield the imported modules that another process could load from their files, with those files."""
+    for name, module in list(sys.modules.items()):
+        file = vars(module).get("__file__") if type(module) is ModuleType else None
+        if isinstance(file, str) and file.endswith(".py") and name not in ("__main__", "__mp_main__"):
+            yield file, module
+
+
+def reference_of(value: object, name: str) -> str:
+    """Return a reference to ``value``. ``name`` describes it if it has no top-level name."""
+    key = next((key for key, known in _given.items() if known is value), None)
+    if key is None:
+        # A module moves to the end of ``sys.modules`` when it has run, so the one that made the value comes first.
+        places = (
+            f"{Path(file).resolve()}:{attribute}"
+            for file, module in _files()
+            for attribute, known in list(vars(module).items())
+            if known is value
+        )
+        numbered = (f"<{name}>" if n == 1 else f"<{name} {n}>" for n in count(1))
+        key = next(key for key in chain(places, numbered) if key not in _given)
+        _given[key] = value
+    return key.removeprefix(f"{Path.cwd()}{os.sep}")
+
+
+def module_of(file: str) -> ModuleType:
+    """Return the one module of a file: imported earlier, or loaded now and then importable. Raises OwnFileError.
+
+    A second copy would have classes of its own, which an invariant in another file would not recognize.
+    """
+    path = Path(file).resolve()
+    if path in _imported:
+        return _imported[path]
+    root, package = package_of(path)
+    name = ".".join((*package, path.stem))
+    if not _is_imported(name, path):
+        module = load(file).module
+        if not _is_imported(name, path):  # its package may have imported it meanwhile
+            spec = PathFinder.find_spec(name.partition(".")[0])
+            top = root / package[0] / "__init__.py" if package else path
+            found = spec is not None and Path(spec.origin or "").resolve() == top
+            if found and getattr(sys.modules.get(name), "__name__", PREFIX).startswith(PREFIX):
+                sys.modules[name] = module
+            return module
+    return _imported.setdefault(path, sys.modules[name])
+
+
+def _is_imported(name: str, path: Path) -> bool:
+    module = sys.modules.get(name)
+    file = getattr(module, "__file__", None)
+    return (
+        module is not None and module.__name__ == name and file is not None and Path(file).resolve() == path
+    )
+
+
+def resolve(reference: str) -> Any:
+    """Return the object that a reference names. Raises OwnFileError."""
+    file, name = split(reference)
+    key = reference if is_local(reference) else f"{Path(file).resolve()}:{name}"
+    if key in _given:
+        return _given[key]
+    if is_local(reference):
+        raise OwnFileError(
+            f"{reference} was an object of a Python program, without a name in a module; expected FILE.py:NAME. "
+            "Define it at the top level of an imported module, or repeat the run from that program"
+        )
+    if not is_file(reference) or not name:
+        raise OwnFileError(f"expected FILE.py:NAME, got {reference!r}")
+    try:
+        return getattr(module_of(file), name)
+    except AttributeError:
+        raise OwnFileError(f"{file}: defines no {name!r}") from None
