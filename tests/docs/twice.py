@@ -9,14 +9,27 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
 
-from nemeses.draws import Draws
-from nemeses.family import HONESTY, SPOKEN_TO, Effect, Family, Shape, Words, each, linger
-from nemeses.fault import Fault
-from nemeses.port import FaultPort, Lie
-from nemeses.targets import resolve
-from nemeses.words import Phrase, count, listing, of_nodes
-from nodes.kernel import Reply
-from nodes.liar import Way
+from splitbrain import Reply
+from splitbrain.faults import (
+    HONESTY,
+    SPOKEN_TO,
+    Draws,
+    Effect,
+    Family,
+    Fault,
+    FaultPort,
+    Lie,
+    Phrase,
+    Shape,
+    Way,
+    Words,
+    count,
+    each,
+    linger,
+    listing,
+    of_nodes,
+    resolve,
+)
 
 TWICE = Way(say=lambda _, word: [word, word] if isinstance(word, Reply) else [word])
 
