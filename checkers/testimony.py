@@ -6,7 +6,7 @@ the run, because its misbehaviour may have corrupted its own state.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 from checkers.faults import HONESTY, faults
 from checkers.history import Op
@@ -29,6 +29,12 @@ class Witnesses:
         if kind == LYING:
             self._liars.add(node)
         return True
+
+    def believed(self, events: Sequence[TraceEvent]) -> Sequence[TraceEvent]:
+        """Process the next trace events, and return those for which ``believes`` is true."""
+        if not self._liars and LYING not in [event.kind for event in events]:
+            return events
+        return [event for event in events if self.believes(event.node, event.kind)]
 
 
 class Testimony:

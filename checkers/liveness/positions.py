@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from itertools import pairwise
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from checkers.record import TraceEvent
 
@@ -24,6 +24,15 @@ RESTARTS_MAX = 2
 Sample = tuple[int, int, int]
 """(time, position, trace index)"""
 NEVER = 1 << 62
+
+
+def position(kind: str, data: Mapping[str, Any]) -> int | None:
+    """Return the position that an event reports, whose kind is in ``SCALES``; None if it has none."""
+    for field in SCALES[kind][0]:
+        at = data.get(field)
+        if type(at) is int:
+            return at
+    return None
 
 
 class Stall(NamedTuple):
@@ -62,11 +71,8 @@ class Positions:
 
     def move(self, event: TraceEvent) -> None:
         """Record an event whose kind is in ``SCALES``."""
-        for field in SCALES[event.kind][0]:
-            at = event.data.get(field)
-            if type(at) is int:
-                break
-        else:
+        at = position(event.kind, event.data)
+        if at is None:
             return
         self.reports += 1
         scale = self.scales.get(event.kind)

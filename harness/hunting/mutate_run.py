@@ -9,7 +9,7 @@ faults seldom produce.
 from __future__ import annotations
 
 from collections import Counter
-from typing import Any, NamedTuple
+from typing import Any
 
 from msgspec import Struct
 from msgspec.structs import astuple, replace
@@ -60,7 +60,7 @@ TRIES = 8
 Kind = tuple[str, Any]
 
 
-class Moment(NamedTuple):
+class Moment(Struct, frozen=True, gc=False):
     time_ns: int
     node: str
 
@@ -96,7 +96,7 @@ class Moments:
         for time, node, message in self._messages:
             if first <= time < last:
                 fields = astuple(message) if isinstance(message, Struct) else ()
-                flags = tuple(field for field in fields if type(field) is bool)
+                flags = tuple([field for field in fields if type(field) is bool])
                 found.setdefault((tag_of(type(message)), flags), []).append(Moment(time, node))
         return found
 

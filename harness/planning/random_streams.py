@@ -26,6 +26,11 @@ GAMMA = 0x9E3779B97F4A7C15
 FEW, MANY = 4, 128
 """how many draws are made one by one at first, and the size of a batch after that"""
 
+if np is not None:  # constants as arrays, because numpy would convert a number anew for each operation
+    _STEPS = np.arange(MANY, dtype=np.uint64) * np.uint64(GAMMA)
+    _SHIFTS = [np.array(n, dtype=np.uint64) for n in (30, 27, 31)]
+    _FACTORS = [np.array(n, dtype=np.uint64) for n in (0xBF58476D1CE4E5B9, 0x94D049BB133111EB)]
+
 
 def mix(z: int) -> int:
     """Apply SplitMix64's finalizer: 64 bits in, 64 bits out."""
@@ -36,9 +41,9 @@ def mix(z: int) -> int:
 
 def mix_many(z: npt.NDArray[np.uint64]) -> npt.NDArray[np.uint64]:
     """Apply ``mix`` to each element; products wrap at 64 bits."""
-    z = (z ^ (z >> np.uint64(30))) * np.uint64(0xBF58476D1CE4E5B9)
-    z = (z ^ (z >> np.uint64(27))) * np.uint64(0x94D049BB133111EB)
-    return z ^ (z >> np.uint64(31))
+    z = (z ^ (z >> _SHIFTS[0])) * _FACTORS[0]
+    z = (z ^ (z >> _SHIFTS[1])) * _FACTORS[1]
+    return z ^ (z >> _SHIFTS[2])
 
 
 class Stream:
@@ -60,12 +65,10 @@ class Stream:
 
     def bits(self) -> int:
         """Draw 64 uniform bits."""
-        if not self._ahead:
-            self._draw_ahead()
-        return self._ahead.pop()
+        return (self._ahead or self._draw_ahead()).pop()
 
-    def _draw_ahead(self) -> None:
-        """Refill the buffer of random values.
+    def _draw_ahead(self) -> list[int]:
+        """Refill the buffer of random values, and return it.
 
         A stream's first few values are computed singly. Later ones come in numpy batches, which is ten times faster.
         """
@@ -73,13 +76,13 @@ class Stream:
         if first <= FEW or np is None:
             draws = [mix((self._key + first * GAMMA) & MASK)]
         else:
-            numbers = np.arange(first, first + MANY, dtype=np.uint64)
-            draws = mix_many(np.uint64(self._key) + numbers * np.uint64(GAMMA)).tolist()
+            draws = mix_many(_STEPS + np.uint64((self._key + first * GAMMA) & MASK)).tolist()
         self._drawn += len(draws)
         if self._overrides:
             draws = [self._overrides.get(first + i, z) for i, z in enumerate(draws)]
         draws.reverse()
         self._ahead = draws
+        return draws
 
     def below(self, n: int) -> int:
         """Draw uniformly from [0, n). The bias is at most n / 2**64."""

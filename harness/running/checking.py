@@ -117,7 +117,7 @@ def watchers(system: System | None) -> tuple[str, ...]:
 
 
 class Monitors:
-    """Checkers that get the trace event by event while the run writes it."""
+    """Checkers that read the trace once, in order, and keep only what they need of it."""
 
     def __init__(self, planned: Plan, options: dict[str, Any]) -> None:
         found = [checkers.online(name, options) for name in watchers(planned.system)]
@@ -125,16 +125,19 @@ class Monitors:
         self._reading = [monitor for monitor in self.all if monitor.is_traced()]
         self._witnesses = Witnesses()
 
-    def observe(self, index: int, time: int, node: str, kind: str, data: dict[str, Any]) -> None:
-        """Pass a trace event to all monitors, unless it comes from a node that was made Byzantine."""
-        if not self._witnesses.believes(node, kind):
-            return
-        event = TraceEvent(index, time, node, kind, data)
+    def read(self, events: Sequence[TraceEvent]) -> None:
+        """Pass the next trace events to all monitors, except those from nodes that were made Byzantine.
+
+        One monitor reads them all before the next begins, which is much faster than taking turns at each event.
+        """
+        believed = self._witnesses.believed(events)
         try:
             for monitor in self._reading:
-                monitor.observe_trace(event)
+                observe = monitor.observe_trace
+                for event in believed:
+                    observe(event)
         except Exception as e:
-            what = f"checker {monitor.name}: cannot read the {kind!r} event of {node}"
+            what = f"checker {monitor.name}: cannot read the {event.kind!r} event of {event.node}"
             raise HarnessError(f"{what}: {type(e).__name__}: {one_line(str(e))}") from e
 
     def counted(self) -> dict[str, Sequence[str]]:

@@ -129,20 +129,19 @@ class Recording:
         """why the run ended early; empty if it did not"""
 
     def make(self, on_progress: phases.OnProgress | None, *others: Observer) -> None:
-        """Execute the run and record its history and trace. ``others`` see every trace event, too.
+        """Execute the run and record its history and trace. ``others`` then see every trace event.
 
         An error in user code ends the run early, and is re-raised only if no operation has succeeded yet. Raises
         HarnessError if the recorded history fails a self-check.
         """
         planned, recorder = self._planned, self._recorder
         ledger, triggers = Ledger(self._guard), Triggers(planned.roles)
-        observers = [self._tally.observe, self._elections.observe, self._monitors.observe, *others]
         main = partial(phases.take, planned, ledger, self._guard, triggers, on_progress)
         folder = self._folder
         trace = BytesIO() if folder is None else (folder / "trace.jsonl").open("wb")
         try:
             self._world = planned.environment.drive(
-                planned, folder or Path(), trace, observers, triggers.observe, main
+                planned, folder or Path(), trace, [self._tally.observe], triggers.observe, main
             )
         except (OwnCodeError, OwnFileError) as e:
             if not any(op.type == "ok" for op in recorder.ops):
@@ -154,6 +153,11 @@ class Recording:
             trace.close()
             self._guard.close()
             recorder.close()
+        for events in self._trace.blocks():
+            self._monitors.read(events)
+            for observe in (self._elections.observe, *others):
+                for event in events:
+                    observe(event.index, event.time, event.node, event.kind, event.data)
         trust(ledger.discrepancy(recorder.ops, recorder.path))
         trust(WellFormed().check(Record(recorder.ops, options={"whole": not self._cut_short})).why)
 

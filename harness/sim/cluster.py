@@ -8,7 +8,7 @@ from typing import Any, BinaryIO
 
 from msgspec.structs import astuple
 
-from checkers.liveness.positions import SCALES
+from checkers.liveness.positions import SCALES, position
 from harness.errors import HarnessError, UsageError
 from harness.planning.random_streams import Streams
 from harness.planning.spec import SECOND, RunSpec
@@ -139,7 +139,7 @@ class SimCluster:
             return system.core(name, self.nodes[: spec.nodes], self.nodes[spec.nodes :], spec.bug, config)
 
         # As on real machines, a node knows its own address and those of the first members, and learns the rest.
-        introduced = bool(spec.spares) and isinstance(build(self.nodes[0]), kernel.IntroducingCore)
+        introduced = bool(spec.spares) and hasattr(build(self.nodes[0]), "address")
         addresses = {name: f"{name}:7000" for name in self.nodes} if introduced else {}
         self._roster = Roster(self, spec, system.membership, addresses)
         stepped = self.invariants.check if system.invariants else None
@@ -288,8 +288,7 @@ class SimCluster:
     def _observe(self, index: int, time: int, node: str, kind: str, data: dict[str, Any]) -> None:
         del index, time
         if kind in SCALES:
-            at = next((data[field] for field in SCALES[kind][0] if type(data.get(field)) is int), 0)
-            self.positions[kind, node] = at
+            self.positions[kind, node] = position(kind, data) or 0
         elif kind == "started":
             self.positions = {place: at for place, at in self.positions.items() if place[1] != node}
         elif kind == "role" and self._roles.leads(data):

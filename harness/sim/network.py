@@ -199,9 +199,9 @@ class SimLink:
             self._send_by_rules(message, delay)
         else:
             time = world.time + delay
-            time = max(time, self._last)
-            self._last = time
-            world.at(time, self._arrive, message)
+            if time > self._last:  # noqa: PLR1730  ``max`` takes several times as long
+                self._last = time
+            world.at(self._last, self._arrive, message)
 
     def misdeliver(self, message: Any, time: int | None, *, copy: bool) -> None:
         """Deliver a frame, or a ``copy`` of it, at ``time`` instead of in its turn. With None the frame is lost."""

@@ -8,14 +8,13 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
-from functools import partial
 from itertools import groupby
-from typing import Any, NamedTuple, cast
+from typing import Any, cast
 
 import msgspec
 
 from harness.errors import HarnessError
-from harness.sim.clock_skew import SimClock
+from harness.sim.clock_skew import WALL_EPOCH_NS, SimClock
 from harness.sim.event_loop import World
 from harness.sim.network import ActiveFaults, SimLink
 from harness.sim.node_log import DiskLatency, MakeWal, Storage
@@ -41,7 +40,7 @@ PANIC = 70
 """exit status of a node whose core raised an exception, or whose log could not be read (EX_SOFTWARE)"""
 
 
-class Program(NamedTuple):
+class Program(msgspec.Struct, frozen=True):
     """The program that a node runs."""
 
     build: Callable[[], Core]
@@ -186,13 +185,14 @@ class SimNode:
 
     def retire(self) -> None:
         """Begin a graceful shutdown: let the core hand over its duties."""
-        if isinstance(self._core, kernel.RetiringCore) and not self.paused:
-            self._step(self._core.retire)
+        core = self._core
+        if hasattr(core, "retire") and hasattr(core, "retired") and not self.paused:
+            self._step(lambda _, now: cast("kernel.RetiringCore", core).retire(now), None)
 
     @property
     def drained(self) -> bool:
         """Whether a node that shuts down may exit: it has handed over its duties, and its writes are durable."""
-        busy = isinstance(self._core, kernel.RetiringCore) and not self._core.retired
+        busy = hasattr(self._core, "retire") and not getattr(self._core, "retired", True)
         return not (busy or self._backlog or self._written)
 
     def exit(self) -> None:
@@ -221,6 +221,9 @@ class SimNode:
         if self.paused or self._processor.stopped_at is not None:
             return
         backlog, self._backlog = self._backlog, []
+        if len(backlog) == 1 and type(backlog[0]) in _FROM_NETWORK:
+            self._handle(backlog[0])
+            return
         if self._timers_first:
             backlog.sort(key=lambda event: type(event) is not kernel.Timer)
         incarnation = self.incarnation
@@ -228,7 +231,7 @@ class SimNode:
             events = list(group)
             if from_network and len(events) > 1 and hasattr(self._core, "handle_all"):
                 if all(map(self._within_budget, events)):
-                    self._step(partial(cast("kernel.BatchingCore", self._core).handle_all, events))
+                    self._step(cast("kernel.BatchingCore", self._core).handle_all, events)
                 continue
             for event in events:
                 # As in a real event loop, an earlier event may cancel or reset a timer that has expired.
@@ -278,6 +281,7 @@ class SimNode:
     def state(self) -> NodeState:
         """Return a snapshot of the node's process, clock, disk and resource state."""
         time, second, storage = self._world.time, 1_000_000_000, self._storage
+        limits = ["cpu"] * self._processor.limited + ["memory"] * (self._headroom is not None)
         now = self.clock.read(time)
         ahead = self.clock.monotonic(time + second) - now.monotonic_ns - second
         return NodeState(
@@ -286,7 +290,7 @@ class SimNode:
             exit_status=self.exit_status,
             paused=self.paused,
             stalled=self.stalled,
-            clock_offset_ns=now.wall_ns - SimClock().read(time).wall_ns,
+            clock_offset_ns=now.wall_ns - WALL_EPOCH_NS - time,
             clock_rate_ppm=ahead // 1_000,
             lost_bytes=self.lost_bytes,
             disk=storage.trouble.refuses or ("slow" if storage.trouble.delay_us else ""),
@@ -296,14 +300,7 @@ class SimNode:
             damaged=storage.files.damaged,
             throttled_ns=self._processor.stopped_ns,
             waited=self.waited,
-            limits=", ".join(
-                name
-                for name, limited in (
-                    ("cpu", self._processor.limited),
-                    ("memory", self._headroom is not None),
-                )
-                if limited
-            ),
+            limits=", ".join(limits),
             lying=self._liar.plan.way if self._liar is not None else "",
             lies=self._lies + (self._liar.lies if self._liar is not None else 0),
         )
@@ -371,10 +368,10 @@ class SimNode:
             return
         self._step(core.handle, event)
 
-    def _step(self, call: Callable[..., list[Any]], *event: kernel.Event) -> None:
-        """Call the core with the present time, and perform its effects."""
+    def _step(self, call: Callable[[Any, kernel.Now], list[Any]], given: Any) -> None:
+        """Call the core with an event or a batch and the present time, and perform its effects."""
         try:
-            effects = call(*event, self.clock.read(self._world.time))
+            effects = call(given, self.clock.read(self._world.time))
         except Exception as e:  # noqa: BLE001  a node dies of any exception of its core
             self._die(PANIC, panics.KIND, panics.raised(e))
             return

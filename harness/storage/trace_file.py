@@ -15,7 +15,18 @@ from checkers.text_files import as_utf8
 from harness.errors import UsageError, refused_file
 from nodes.description import LED, Roles
 
+BLOCK_BYTES = 1 << 18
+
+
+class _Unchecked(TraceEvent, gc=False):
+    """An event whose kind and data are whatever the protocol traced."""
+
+    kind: Any
+    data: Any
+
+
 _decode = msgspec.json.Decoder(TraceEvent).decode
+_decode_lines = msgspec.json.Decoder(_Unchecked).decode_lines
 
 
 class TraceFile:
@@ -35,6 +46,12 @@ class TraceFile:
             for line in file:
                 if line.endswith(b"\n"):
                     yield _decode(line)
+
+    def blocks(self) -> Iterator[Sequence[TraceEvent]]:
+        """Yield the events of a trace that this process has written, about a thousand at a time."""
+        with self.open() as file:
+            while lines := file.read(BLOCK_BYTES) + file.readline():
+                yield _decode_lines(lines)
 
 
 def load_trace(path: Path) -> list[TraceEvent]:
