@@ -6,6 +6,8 @@ measures offsets the same way, but stops a skewed node instead of correcting its
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from nodes.gossip.outbox import MS
 from nodes.kernel import Now
 
@@ -43,6 +45,11 @@ class Clocks:
         self._heard[member] = wall_ns - now.monotonic_ns, wall_ns - asked_ns
         if len(self._heard) > HEARD_MAX:
             del self._heard[next(iter(self._heard))]
+
+    def forget(self, has_left: Callable[[str], bool]) -> None:
+        """Drop the clocks of the members that have left, so that they no longer count for the median."""
+        for member in [*filter(has_left, self._heard)]:
+            del self._heard[member]
 
     def off_ns(self, now: Now) -> int:
         """Return how far the local wall clock is ahead of the median of all known clocks (negative if behind).

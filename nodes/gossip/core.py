@@ -137,6 +137,8 @@ class Gossip:
         elif isinstance(message, Ping | Ack | News | PushPull):
             own = [claim for claim in message.claims if claim.member == self.id]
             self.membership.hear(own, self._now.monotonic_ns)
+            if any(claim.state != "left" for claim in own):  # the sender has missed the announcement
+                self.out.send(src, News((self.members.claim(self.id),), ()))
 
     # --- startup and timers -------------------------------------------------------------------------------
 
@@ -240,6 +242,7 @@ class Gossip:
 
     def _trace_status(self) -> None:
         """Write a ``status`` trace event (unreachable members, replication lag, clock offset) if it has changed."""
+        self.clocks.forget(self.members.has_left)
         missing = self.members.missing()
         status = {
             "incarnation": self.membership.incarnation,
@@ -396,6 +399,7 @@ class Gossip:
 
     def _time(self) -> int:
         """Return the timestamp for a new write, corrected for clock skew. A planted bug (bugs.py) overrides this."""
+        self.clocks.forget(self.members.has_left)
         return self.clocks.read(self._now, alone=self.members.alone)
 
     def _wait(self, _: dict[str, Any]) -> dict[str, Any]:

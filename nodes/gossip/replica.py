@@ -395,6 +395,8 @@ class Replica:
     def collect(self, members: Iterable[str]) -> None:
         """Drop the tombstones that all of ``members`` have."""
         self.data.settle(self.log.has)
+        if not self.log.complete and self._members.missing():
+            self._agreed = 0  # a member that returns must first have time to show what it has
         if not self.log.complete and self._nobody_has_more():
             self.log.give_up_needs()
             self._settle()
@@ -406,6 +408,7 @@ class Replica:
             have.append({**self.log.have, self.origin: self._unsent[0][1].seq - 1})
         dropped, self._before = self.log.collect(have, self._before, self.data.inherited)
         for update in dropped:
+            self.news.drop(update.dot)
             self._tell_forgotten(update)
 
     def _nobody_has_more(self) -> bool:

@@ -1,8 +1,8 @@
 """The initial sync: decides how long a member that starts empty waits for its peers' data.
 
 A waiting member is called *young*. It waits because it may have lost its disk, and cannot remove or overwrite values
-that it has not fetched yet. The wait ends when it has caught up with a peer that is not young, or when the cluster
-turns out to be new: no live peer is known to have data, and either
+that it has not fetched yet. The wait ends when it has caught up with all live peers that have shown it data, or when
+the cluster turns out to be new: no live peer is known to have data, and either
 
 - the whole address book is young, or
 - the other nodes, which may hold the data, have had a probe interval to respond, and the young ones are a majority of
@@ -29,19 +29,15 @@ def _is_majority(some: int, of: int) -> bool:
 class Youth:
     """The state of the initial sync. ``lasts`` is true while the member is waiting."""
 
-    __slots__ = ("_aim", "_members", "_rounds", "_source", "_young", "lasts")
+    __slots__ = ("_aims", "_members", "_rounds", "_young", "lasts")
 
     def __init__(self, members: Members, config: GossipConfig, *, lasts: bool) -> None:
         self.lasts = lasts
         self._members = members
         self._young = {members.me}
         """the nodes that are known to wait for data"""
-        self._aim: Have | None = None
-        """the version vector last received from a peer that has data; the wait ends when this member has caught up to
-        it
-        """
-        self._source = ""
-        """the peer that sent ``_aim``"""
+        self._aims: dict[str, Have] = {}
+        """peer that has data -> the version vector last received from it"""
         self._rounds = 1 + config.probe_interval_ms // config.gossip_interval_ms
         """how many more rounds of asking pass before silent nodes count as not started"""
 
@@ -54,24 +50,21 @@ class Youth:
             return
         if message.young:
             self._young.update(filter(self._members.is_listed, (member, *message.also_young)))
-            if member == self._source:
-                self._aim = None  # it has lost its data too
+            self._aims.pop(member, None)  # it has lost its data too
         elif member != self._members.me:
             self._young.discard(member)
-            self._aim, self._source = message.have, member
+            self._aims[member] = message.have
 
     def asked(self) -> None:
         """Count a round in which this member asked its peers for data."""
         self._rounds -= 1
 
     def is_over(self, log: Log) -> bool:
-        """Return whether the initial sync is over: this member has caught up with a peer, or the cluster is new."""
-        if self._aim is not None:
-            if not log.lacks(self._aim):
-                return True
-            if self._members.may_reach(self._source, ("alive", "suspect")):
-                return False
-        return self._is_new()
+        """Return whether the initial sync is over: this node has caught up with its peers, or the cluster is new."""
+        ahead = [peer for peer, have in self._aims.items() if log.lacks(have)]
+        if any(self._members.may_reach(peer, ("alive", "suspect")) for peer in ahead):
+            return False
+        return len(ahead) < len(self._aims) or self._is_new()
 
     def _is_new(self) -> bool:
         members, young = self._members, self._young
@@ -87,4 +80,4 @@ class Youth:
 
     def end(self) -> None:
         self.lasts = False
-        self._young, self._aim = set(), None
+        self._young, self._aims = set(), {}
