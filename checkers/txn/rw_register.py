@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping
+from functools import cached_property
 from typing import Any
 
 import numpy as np
@@ -26,7 +27,7 @@ from checkers.txn.cycles import Found, search
 from checkers.txn.evidence import Pairs, edges, order, sources
 from checkers.txn.graph import build
 from checkers.txn.isolation import ANOMALIES, DEFAULT, FORBIDDEN, known
-from checkers.txn.micro import Micro, extract
+from checkers.txn.micro import Micro, W, extract
 from checkers.txn.register_reasons import RegisterReasons
 from checkers.txn.registers import CONTRADICTS, EXTERNAL, Registers, reads, reads_from, registers
 from checkers.txn.snapshots import Snapshots
@@ -177,9 +178,26 @@ class _NonCycleAnomalies:
         own = txn[odd] == txn[write]
         for read, m in zip(odd[own].tolist(), write[own].tolist(), strict=True):
             late.setdefault(m, read)
+        # A value that is written back is not from the future if the read can have had it from elsewhere.
+        late = {m: read for m, read in late.items() if self._is_only_source(m, read)}
         for m, read in self.out.add("future-read", sorted(late.items())):
             sentence = f"{self._read(read, 'T1')}, which it wrote only after that."
             self.out.report("future-read", [self._txn(m)], sentence, self.micro.key_of(m))
+
+    @cached_property
+    def _sources(self) -> tuple[Int64, Int64]:
+        """For each version, its first and its last write that did not fail."""
+        writes = np.flatnonzero((self.micro.f == W) & ~self.aborted[self.micro.txn])
+        first, last = np.full(self.found.versions, len(self.micro.f)), np.full(self.found.versions, -1)
+        np.minimum.at(first, self.found.version[writes], writes)
+        np.maximum.at(last, self.found.version[writes], writes)
+        return first, last
+
+    def _is_only_source(self, write: int, read: int) -> bool:
+        """Return whether the value of ``write`` is not initial, and only its transaction wrote it, after ``read``."""
+        version = self.found.version[write]
+        first, last = (int(writes[version]) for writes in self._sources)
+        return bool(version >= self.micro.keys and first > read and self._txn(last) == self._txn(write))
 
     def _first(self, some: Int64) -> Int64:
         """Filter the reads in ``some`` down to the first read of each version."""
