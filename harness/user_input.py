@@ -15,7 +15,7 @@ import yaml
 
 from checkers.text_files import as_utf8
 from harness.errors import UsageError, nearest, one_line, refused_file
-from nemeses.strict_yaml import StrictLoader
+from nemeses import strict_yaml
 
 T = TypeVar("T")
 
@@ -72,7 +72,7 @@ def load_yaml(path: Path, what: str) -> Any:
     """Read the plain data of a YAML file. Raises UsageError with file and line."""
     text = read_text(path, what)
     try:
-        return yaml.load(text, StrictLoader)  # noqa: S506 (a SafeLoader's subclass)
+        return strict_yaml.load(text)
     except yaml.MarkedYAMLError as e:
         mark = e.problem_mark or e.context_mark
         line = f":{mark.line + 1}" if mark else ""
@@ -87,10 +87,10 @@ def decode(data: Any, kind: type[T], source: str, fields: Callable[[str], Iterab
     """Convert ``data`` to the type ``kind``. Raises UsageError as ``source: key path: what was expected``.
 
     ``fields(path)`` returns the valid keys or values at a key path such as ``gate`` or ``runs[0].seeds``; they
-    are used for suggestions.
+    are used for suggestions. A number may be in quotes.
     """
     try:
-        return msgspec.convert(data, kind)
+        return strict_yaml.convert(data, kind)
     except msgspec.ValidationError as e:
         raise UsageError(one_line(f"{source}: {in_words(str(e), fields)}")) from e
     except RecursionError as e:

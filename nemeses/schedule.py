@@ -14,12 +14,12 @@ from typing import Literal, NamedTuple
 import msgspec
 import yaml
 
+from nemeses import strict_yaml
 from nemeses.draws import Draws, weighted
 from nemeses.family import LENGTH_MS_MIN, Family, Shape, Slot
 from nemeses.fault import Fault
 from nemeses.kill import NEVER_STARTS
 from nemeses.registry import parse
-from nemeses.strict_yaml import StrictLoader
 from nemeses.targets import check
 from nemeses.together import Together, aimed, with_early_restart
 
@@ -229,7 +229,7 @@ def to_yaml(schedule: Schedule) -> str:
 def parse_yaml(text: str | bytes, source: str = "schedule") -> Schedule:
     """Parse a schedule. Raises MalformedScheduleError, which says where and what is wrong."""
     try:
-        data = yaml.load(text, Loader=StrictLoader)  # noqa: S506  a SafeLoader's subclass
+        data = strict_yaml.load(text)
     except yaml.MarkedYAMLError as e:
         mark = e.problem_mark or e.context_mark
         line = f":{mark.line + 1}" if mark else ""
@@ -238,7 +238,7 @@ def parse_yaml(text: str | bytes, source: str = "schedule") -> Schedule:
     except (yaml.YAMLError, UnicodeDecodeError) as e:
         raise MalformedScheduleError(f"{source}: not YAML: {_one_line(e)}") from e
     try:
-        schedule = msgspec.convert(data, Schedule)
+        schedule = strict_yaml.convert(data, Schedule)
     except msgspec.ValidationError as e:
         raise MalformedScheduleError(f"{source}: {_one_line(e)}") from e
     check_faults(schedule.faults, f"{source}: faults")

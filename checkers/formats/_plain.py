@@ -13,7 +13,6 @@ import lzma
 import mmap
 import os
 import re
-import shutil
 import tempfile
 import zipfile
 import zlib
@@ -22,7 +21,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import IO, Any, BinaryIO
 
-from checkers.formats._input import unmarked
+from checkers.formats._input import OP_BYTES_MAX, PIECE_BYTES, unmarked
 from checkers.history import MalformedHistoryError
 from checkers.text_files import as_utf8, encoding_of
 
@@ -62,7 +61,7 @@ def _plain(path: Path, scratch: Path) -> Path:
     found = path
     if path.exists() and not path.is_file() and not path.is_dir():  # a pipe can be read once only
         with path.open("rb") as pipe:
-            found = _copy(pipe, scratch)
+            found = _copy(pipe, scratch, path)
     for _ in range(LAYERS_MAX):
         with found.open("rb") as file:
             opener = _opener(file, path)
@@ -70,16 +69,41 @@ def _plain(path: Path, scratch: Path) -> Path:
                 break
             try:
                 with opener(file) as inner:
-                    found = _copy(inner, scratch)
+                    found = _copy(inner, scratch, path)
             except DAMAGED as e:
                 raise MalformedHistoryError(f"{path}: compressed, and damaged or cut off: {e}") from e
     return _recoded(found, path, scratch)
 
 
-def _copy(source: IO[bytes], scratch: Path) -> Path:
+def _copy(source: IO[bytes], scratch: Path, path: Path) -> Path:
     with tempfile.NamedTemporaryFile(dir=scratch, delete=False) as copy:
-        shutil.copyfileobj(source, copy)
+        copy.writelines(_pieces(source, path))
     return Path(copy.name)
+
+
+def _pieces(source: IO[bytes], path: Path) -> Iterator[bytes]:
+    """Yield the content of a file. Raises MalformedHistoryError as soon as a line is longer than ``OP_BYTES_MAX``.
+
+    A JSON or EDN list may have all its ops on one line, so there the limit is that of each op.
+    """
+    piece = source.read(PIECE_BYTES)
+    is_binary = piece.startswith((ZIP, *DECOMPRESSORS))
+    is_list = unmarked(piece).replace(b"\0", b"").lstrip(b" \t\r\n\xff\xfe")[:1] in (
+        b"[",
+        b"{",
+        b"(",
+        b";",
+        b"#",
+    )
+    ends = (b"\n", b"\r", b"}") if is_list else (b"\n", b"\r")
+    length = 0
+    while piece:
+        end = next((at for byte in ends if (at := piece.rfind(byte)) >= 0), -1)
+        length = length + len(piece) if end < 0 else len(piece) - end - 1
+        if length > OP_BYTES_MAX and not is_binary:
+            raise MalformedHistoryError(f"{path}:1:1: a line is longer than {OP_BYTES_MAX >> 20} MB")
+        yield piece
+        piece = source.read(PIECE_BYTES)
 
 
 def _opener(file: BinaryIO, path: Path) -> Callable[[BinaryIO], Any] | None:
@@ -117,14 +141,14 @@ def _recoded(found: Path, path: Path, scratch: Path) -> Path:
         ):
             return found
         file.seek(0)
-        text = file.read()
+        text = b"".join(_pieces(file, path))
     try:
         text = COLOUR.sub(b"", as_utf8(text))
     except UnicodeDecodeError as e:
         raise MalformedHistoryError(f"{path}:1:1: begins as UTF-16 and goes on otherwise: {e.reason}") from e
     if has_cr_endings:
         text = text.replace(b"\r", b"\n")
-    return _copy(io.BytesIO(STAMP.sub(b"", text) if STAMP.match(text) else text), scratch)
+    return _copy(io.BytesIO(STAMP.sub(b"", text) if STAMP.match(text) else text), scratch, path)
 
 
 def _has_colours(file: BinaryIO) -> bool:

@@ -12,6 +12,7 @@ from rich.table import Table
 from rich.text import Text
 
 from harness.campaigns.journal_entry import Entry, Figures, figures
+from harness.printable import printable
 from nemeses.words import count
 
 LINES_MAX = 200
@@ -73,7 +74,7 @@ class PlainProgress:
         total = self._done + remaining
         every = max(1, self._total // LINES_MAX)
         if surprising(entry) or self._done % every == 0 or not remaining:
-            print(f"{self._done:>5}/{total}  {run_line(entry)}", file=self._out, flush=True)
+            print(f"{self._done:>5}/{total}  {printable(run_line(entry))}", file=self._out, flush=True)
 
     def end(self) -> None:
         pass

@@ -13,7 +13,7 @@
 | `aliases` | names of models and workloads in other tools |
 | `histories` | reads the history of a file or a run's folder |
 | `init_templates` | the files that `init` writes |
-| `common` | shared options, and how a verdict is printed |
+| `common`, `screen` | shared options, and how a verdict is printed; the console, which escapes control characters |
 
 | code | means |
 |---|---|

@@ -20,6 +20,7 @@ from harness.cli.check_request import Found, Request
 from harness.cli.common import say, say_results
 from harness.cli.histories import FORMATS
 from harness.errors import VERDICT_CODES, UsageError, nearest
+from harness.printable import printable
 
 
 def register(app: typer.Typer) -> None:
@@ -76,7 +77,7 @@ def check(
     request = Request(history, model, workload, format, trace, engine, budget_s, budget_mb, option, report)
     found = checked(request)
     if json:
-        sys.stdout.write(as_json(found) + "\n")
+        sys.stdout.write(printable(as_json(found)) + "\n")
     else:
         say_found(found, report)
     return VERDICT_CODES[merge(found.results)]

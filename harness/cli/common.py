@@ -13,6 +13,7 @@ import typer
 
 from checkers.result import Result, Verdict
 from harness.errors import UsageError
+from harness.printable import printable
 from harness.storage.store import Store
 
 if TYPE_CHECKING:
@@ -34,12 +35,14 @@ STYLES: dict[Verdict, str] = {"valid": "bold green", "invalid": "bold red", "unk
 
 def console() -> Console:
     """Return a Rich console for standard output, with no line wrapping, and with colour only on a terminal."""
-    from rich.console import Console  # noqa: PLC0415 (slow to import)
+    from harness.cli.screen import Screen  # noqa: PLC0415 (Rich is slow to import)
 
-    return Console(soft_wrap=True, highlight=False, markup=False, emoji=False)
+    return Screen(soft_wrap=True, highlight=False, markup=False, emoji=False)
 
 
 def say(text: str = "", style: str | None = None) -> None:
+    """Print on standard output, with control characters escaped."""
+    text = printable(text)
     if not (sys.stdout.isatty() or os.environ.get("FORCE_COLOR")):
         sys.stdout.write(f"{text}\n")
         sys.stdout.flush()  # otherwise a pipe or a CI log shows no progress until the command exits
@@ -51,7 +54,7 @@ def say(text: str = "", style: str | None = None) -> None:
 
 def say_error(line: str) -> None:
     """Print one line on standard error."""
-    sys.stderr.write(f"splitbrain: {line}\n")
+    sys.stderr.write(f"splitbrain: {printable(line)}\n")
     sys.stderr.flush()
 
 
@@ -73,7 +76,7 @@ def result_lines(
     """Yield the lines of ``say_results``, each with its style."""
     yield f"verdict: {verdict}", STYLES[verdict]
     for line in first:
-        yield line, "bold"
+        yield line.replace("\n", "\\n"), "bold"
     for result in results:
         why = f": {result.why}" if result.why else ""
         yield (f"  {result.verdict:<8}{result.checker}{why}", STYLES[result.verdict].removeprefix("bold "))

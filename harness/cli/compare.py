@@ -9,6 +9,7 @@ from typing import Annotated
 import typer
 
 from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say
+from harness.printable import printable
 
 COLOURS = {"worse": "red", "better": "green", "unsure": "yellow", "same": ""}
 
@@ -57,7 +58,7 @@ def compare(
     if report is not None:
         comparison_report(found, report)
     if json:
-        sys.stdout.write(msgspec.json.encode(found).decode() + "\n")
+        sys.stdout.write(printable(msgspec.json.encode(found).decode()) + "\n")
         return found.code
     say(
         sentences.headline(found),

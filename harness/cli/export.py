@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from io import BytesIO
 from pathlib import Path
 from typing import Annotated
 
@@ -12,6 +13,7 @@ from checkers import formats
 from harness.cli import histories
 from harness.cli.common import say_error
 from harness.errors import UsageError, nearest, refused_file
+from harness.printable import printable
 
 FORMATS = ("edn", "elle-json", "porcupine", "jsonl", "columns")
 
@@ -44,6 +46,11 @@ def export(
     path, found = histories.load(history, from_)
     name = _MODULES.get(format, format)
     try:
+        if output is None and sys.stdout.isatty():
+            shown = BytesIO()
+            formats.write(found, shown, name)
+            sys.stdout.write(printable(shown.getvalue().decode()))
+            return 0
         if output is None:
             formats.write(found, sys.stdout.buffer, name)
             sys.stdout.buffer.flush()

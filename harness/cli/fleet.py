@@ -22,6 +22,7 @@ from harness.cli.common import say
 from harness.cli.fleet_status import as_text, show, status, usage_errors
 from harness.cli.fleet_up import up
 from harness.errors import INVALID, OK, UsageError, nearest
+from harness.printable import printable
 from nodes.daemon import end
 from nodes.tcp.settings import address
 
@@ -93,7 +94,8 @@ def note(
                 raise UsageError(f"fleet note: no note is called {key!r}{nearest(key, fleet.keys())}")
             result, lines = found._asdict(), [as_text(found.value)]
     for line in [as_text(result)] if json else lines:
-        sys.stdout.write(f"{line}\n")
+        # A note that goes to a pipe or file is data, and must arrive unchanged.
+        sys.stdout.write(f"{printable(line) if sys.stdout.isatty() else line}\n")
     return OK
 
 
@@ -135,7 +137,7 @@ def work(
     worker_name = name or f"{socket.gethostname()}-{os.getpid()}"
 
     def log(line: str) -> None:
-        sys.stderr.write(f"{worker_name}: {line}\n")
+        sys.stderr.write(f"{worker_name}: {printable(line)}\n")
 
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, _stop)

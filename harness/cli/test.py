@@ -17,8 +17,8 @@ from harness.errors import VERDICT_CODES, UsageError, nearest, one_line
 from harness.planning.spec import SECOND, EnvName, RunSpec, known
 from harness.storage.store import slug
 from harness.user_input import decode, in_words, read_text
+from nemeses import strict_yaml
 from nemeses.schedule import Schedule, parse_yaml
-from nemeses.strict_yaml import StrictLoader
 
 if TYPE_CHECKING:
     from harness.planning.plan import Plan
@@ -309,7 +309,7 @@ def options(pairs: list[str]) -> dict[str, Any]:
         if not equals or not name:
             raise UsageError(f"test: --option: expected NAME=VALUE, got {pair!r}")
         try:
-            found[name] = yaml.load(value, StrictLoader)  # noqa: S506 (a SafeLoader's subclass)
+            found[name] = strict_yaml.load(value)
         except (yaml.YAMLError, ValueError) as e:
             why = f" ({e.problem})" if isinstance(e, yaml.MarkedYAMLError) and e.problem else ""
             raise UsageError(f"test: --option {name}: not a value: {value!r}{why}") from e

@@ -16,6 +16,7 @@ from harness.diagnosis import words
 from harness.diagnosis.run_summary import MORE, why
 from harness.diagnosis.severity import signs
 from harness.storage.store import RUN_FILE
+from nemeses import strict_yaml
 
 _FIELD = re.compile(r"^(\w+):", re.MULTILINE)
 _WANTED = ("system", "bin", "bug", "workload", "nemesis", "faults", "env", "seed")
@@ -131,7 +132,7 @@ def _fields(path: Path) -> dict[str, Any]:
         parts = (
             text[match.start() : end] for match, end in zip(starts, ends, strict=False) if match[1] in _WANTED
         )
-        found = yaml.load("".join(parts), getattr(yaml, "CSafeLoader", yaml.SafeLoader))  # noqa: S506 (both are safe)
+        found = strict_yaml.load("".join(parts))
     except (OSError, UnicodeDecodeError, yaml.YAMLError):
         return {}
     return found if isinstance(found, dict) else {}

@@ -18,6 +18,7 @@ from checkers.result import NOT_CHECKED, Result
 from harness.errors import UsageError
 from harness.planning.spec import RunSpec
 from harness.storage.history_cache import read_run
+from nemeses import strict_yaml
 
 
 class Run(msgspec.Struct):
@@ -146,9 +147,8 @@ def _json(path: Path, notes: list[str]) -> dict[str, Any]:
 
 
 def _yaml(path: Path, notes: list[str]) -> Any:
-    loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
     try:
-        return yaml.load(path.read_text("utf-8"), Loader=loader)  # noqa: S506 - both are safe loaders
+        return strict_yaml.load(path.read_text("utf-8"))
     except FileNotFoundError:
         notes.append(f"{path.name} is missing.")
     except (yaml.YAMLError, UnicodeDecodeError):

@@ -35,6 +35,7 @@ from harness.live.remote.port import RemoteError
 from harness.live.settings import latency
 from harness.live.signing_keys import SIGNING_KEYS
 from harness.planning.subject import Subject
+from harness.printable import printable
 
 LOOK_S = 1.0
 
@@ -273,7 +274,7 @@ async def clustered(
 
 def warn(line: str) -> None:
     """Print one line on standard error."""
-    sys.stderr.write(f"splitbrain: {line}\n")
+    sys.stderr.write(f"splitbrain: {printable(line)}\n")
     sys.stderr.flush()
 
 
