@@ -14,6 +14,8 @@
 | own | loading user-defined checkers from Python files |
 | options | the options of all checkers |
 | functions | normalizes operation names (``Op.f``) and rejects unsupported ones |
+| synonyms | the everyday names of operations |
+| unused, attempts, answers | evidence is checked or reported; one check; values that checkers skip |
 | selftest, pairs | tries every checker on pairs of histories that differ in one op |
 | online, running, stepwise, following | online checking (during a run): its interface and three implementations |
 | operations, micro_ops, requests | paired invocations and completions; their reads and writes; log entries |
@@ -35,18 +37,21 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from contextlib import ExitStack
+from functools import partial
 from os import PathLike
 from pathlib import Path
 from typing import Any
 
 from checkers import options as options_of_checkers
-from checkers.formats import Meant, translated
+from checkers.formats import Meant, reader, translated
 from checkers.formats import read_in_order as read_history
 from checkers.history import MalformedHistoryError, Op
 from checkers.models import Model
 from checkers.record import Checker, Record, TraceEvent
 from checkers.registry import UnknownCheckerError, create, names
 from checkers.result import Anomaly, Result, merge
+from checkers.unused import Checked, Options, settle
 
 __all__ = [
     "Anomaly",
@@ -77,20 +82,34 @@ def check(
     ``model`` and ``options`` go to the checker as ``record.options``. The options ``names``, ``fields`` and ``keys``
     translate a history that names its functions or fields differently (``checkers.formats.Meant``). Raises
     MalformedHistoryError, UnknownCheckerError, OSError, and ValueError for a model, a function or an option that the
-    checker does not know.
+    checker does not know. What was assumed or not used is in ``coverage["notes"]``.
     """
-    from checkers.columns import columnar  # noqa: PLC0415 (listing the names of checkers needs no numpy)
-    from checkers.functions import fitted  # noqa: PLC0415
+    from checkers.attempts import attempt, remembering  # noqa: PLC0415 (listing the names of checkers needs no numpy)
+    from checkers.columns import History, columnar  # noqa: PLC0415
 
     judge = create(checker) if isinstance(checker, str) else checker
-    meant = Meant(*(options.pop(name, None) for name in Meant._fields))
     if isinstance(checker, str):
-        options_of_checkers.check(options, (checker,))
-        options_of_checkers.check_read([*options, *(["model"] if model is not None else [])], (checker,))
-    if isinstance(history, str | PathLike):
-        ops = read_history(Path(history), meant=meant)
-    else:
-        ops = translated(columnar(list(history)), meant)
+        own = {name: value for name, value in options.items() if name not in Meant._fields}
+        options_of_checkers.check(own, (checker,))
+        options_of_checkers.check_read([*own, *(["model"] if model is not None else [])], (checker,))
     if model is not None:
         options["model"] = model
-    return judge.check(Record(fitted(ops, (judge,), model, options, keys=meant.keys), options=options))
+    with ExitStack() as stack:
+        if isinstance(history, str | PathLike):
+            read = remembering(stack.enter_context(reader(Path(history))))
+        else:
+            read = remembering(partial(translated, columnar(list(history))))
+
+        def run(ops: History, passed: dict[str, Any]) -> list[Result]:
+            return [judge.check(Record(ops, options=passed))]
+
+        def once(given: Options) -> Checked:
+            if given.get("model") != model and judge.name != "linearizability":
+                raise ValueError(f"{judge.name} has no such model")
+            return attempt(read(given), (judge,), given, run)
+
+        found = settle(once, options)
+    (result,) = found.results
+    if notes := [*found.history.notes, *found.notes]:
+        result.coverage = {**result.coverage, "notes": notes}
+    return result

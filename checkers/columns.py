@@ -23,7 +23,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from copy import copy
-from typing import Any, NamedTuple, overload
+from typing import TYPE_CHECKING, Any, NamedTuple, overload
 
 import numpy as np
 import numpy.typing as npt
@@ -31,6 +31,9 @@ import numpy.typing as npt
 from checkers.history import MalformedHistoryError, Op, OpType
 from checkers.kernels import dense, view
 from checkers.kernels.packing import FIXED, VALUES, Packing
+
+if TYPE_CHECKING:
+    from checkers.unused import Unused
 
 INVOKE, OK, FAIL, INFO = range(4)
 TYPES: tuple[OpType, ...] = ("invoke", "ok", "fail", "info")
@@ -83,6 +86,14 @@ class History(Sequence[Op]):
 
     notes: tuple[str, ...] = ()
     """messages from the parser about what it assumed or skipped in the source file"""
+    unused: tuple[Unused, ...] = ()
+    """parts of the source file that were not read, and could change a verdict"""
+    form = ""
+    """the format of the source file"""
+    order = "real time, by the order of the ops in the file"
+    """what is assumed about the order of the operations"""
+    is_timed = True
+    """false if nothing shows when operations began, so that only the order within each process is known"""
 
     def __init__(
         self,

@@ -2,13 +2,13 @@
 
 | in a history | what happens |
 |---|---|
+| everyday names, such as ``get`` for ``read`` | renamed (checkers/synonyms.py) |
 | functions with other names | the option ``names`` maps them; those mapped to null are left out |
 | functions that a checker does not know | rejected: for example, reads cannot be judged without the writes |
 | values that are lists of reads, writes and appends | they are transactions, whatever the function's name |
 | a value that only the completion has | it becomes the invocation's value |
 | reads or lock ops whose argument looks like a key | rejected as ambiguous unless the option ``keys`` is set |
 | an update that returns ``false`` | the update counts as failed |
-| a completion that does not match its invocation | rejected |
 
 A checker class lists its supported functions in ``functions``; without that attribute it accepts all. It may also set
 ``bearing`` to a field name, to accept any op whose value is a map containing that field.
@@ -16,7 +16,6 @@ A checker class lists its supported functions in ``functions``; without that att
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterable, Mapping
 from copy import copy
 from typing import Any
@@ -29,6 +28,8 @@ from checkers.keys import check_keys
 from checkers.micro_ops import is_transaction
 from checkers.models import MODELS
 from checkers.operations import Pairs, pair
+from checkers.synonyms import meant, synonym, usual
+from checkers.unused import flags
 from checkers.words import listing
 
 NAMES = "names"
@@ -42,21 +43,6 @@ REMOVE = "remove"
 """the function whose value is an element that it removes from a set"""
 WITHOUT_ARGUMENT = ("acquire", "get", "read")
 """functions that need no value; if they have one, it may be a key"""
-OTHERS = {
-    **dict.fromkeys(("lock", "trylock", "tryacquire"), "acquire"),
-    **dict.fromkeys(("unlock", "tryrelease"), "release"),
-    **dict.fromkeys(("inc", "incr"), "increment"),
-    **dict.fromkeys(("dec", "decr"), "decrement"),
-    **dict.fromkeys(("offer", "produce", "publish", "push"), "enqueue"),
-    **dict.fromkeys(("consume", "pop", "take"), "dequeue"),
-    "get": "read",
-    "set": "write",
-}
-"""Other tools' names, in lower case without dashes -> the checkers' names. The checkers do not rename functions by
-this table: they only propose the name to the user.
-"""
-OF_STACKS = ("push", "pop")
-"""names that only the user can declare to be a queue's: judged as a queue, a sound stack is invalid"""
 DONE = ("acquire", "append", "cas", "enqueue", "insert", "push", "put", "release", "write")
 """functions that answer false if they changed nothing"""
 
@@ -89,6 +75,26 @@ def renamed(history: History, names: Any) -> History:
     result = copy(history)
     result.fs, result.f = fs, np.where(client, codes[history.f], history.f)
     return result.rows(~(client & np.isin(history.f, gone))) if gone else result
+
+
+def in_words_of(history: History, known: Collection[str]) -> History:
+    """Rename the functions that are everyday names for ones in ``known``, and say so in the history's notes."""
+    names = {f: other for f in history.fs if f not in known and (other := synonym(f, known))}
+    names = {
+        f: other
+        for f, other in names.items()
+        if ((history.f == history.code_of(f)) & (history.process != NEMESIS)).any()
+    }
+    if not names:
+        return history
+    result = renamed(history, names)
+    result.notes += (f"functions (guessed): {', '.join(f'{f} is {other}' for f, other in names.items())}",)
+    return result
+
+
+def proposal(unknown: Iterable[str], known: Collection[str], given: Mapping[str, Any] | None = None) -> str:
+    """Return the option that renames the ``unknown`` functions to ``known`` ones, or to NAME without a guess."""
+    return flags({NAMES: given or {}}, {NAMES: {f: meant(f, known) or "NAME" for f in unknown}})
 
 
 def fitted(
@@ -128,7 +134,8 @@ def fitted(
     pairs = pair(history)
     history = _fill_write_values(history, pairs, puts)
     _check_written(history, pairs, puts)
-    return _check_completions(_false_as_failure(history, pairs), pairs, puts)
+    returns = {usual(f) for f, meaning in (options or {}).get("returns", {}).items() if meaning != "ignored"}
+    return _false_as_failure(history, pairs, [f for f in DONE if usual(f) not in returns])
 
 
 def as_transactions(history: History, besides: Collection[str] = ()) -> History:
@@ -189,17 +196,9 @@ def _check_known(history: History, judge: Any, known: Collection[str]) -> None:
         if isinstance(op.value, dict) and getattr(judge, "bearing", None) in op.value:
             continue
         raise ValueError(
-            f"op {op.index}: {judge.name} does not know {name!r}, only {', '.join(sorted(known))}; the option "
-            f'{NAMES}={{"{name}": "{meant(name, known) or "NAME"}"}} says what it is, null leaves it out'
+            f"op {op.index}: {judge.name} does not know {name!r}, only {', '.join(sorted(known))}; "
+            f"{proposal([name], known)} says what it is, null leaves it out"
         )
-
-
-def meant(name: str, known: Collection[str]) -> str | None:
-    """Suggest the operation in ``known`` that ``name`` probably means ("acquire" for "tryLock"), or return None."""
-    plain = re.sub(r"[\W_]", "", name).lower()
-    same = [other for other in sorted(known) if re.sub(r"[\W_]", "", other).lower() == plain]
-    other = same[0] if same else None if plain in OF_STACKS else OTHERS.get(plain)
-    return other if other in known else None
 
 
 def _mask_of(history: History, pairs: Pairs, names: Iterable[str], outcome: int) -> Any:
@@ -264,10 +263,10 @@ def _check_written(history: History, pairs: Pairs, puts: list[str]) -> None:
         )
 
 
-def _false_as_failure(history: History, pairs: Pairs) -> History:
+def _false_as_failure(history: History, pairs: Pairs, names: list[str]) -> History:
     """Mark updates that returned false as failed, unless their argument was itself a boolean."""
     kind, word = history.value
-    done = _mask_of(history, pairs, DONE, OK) & (kind[pairs.begin] != BOOL)
+    done = _mask_of(history, pairs, names, OK) & (kind[pairs.begin] != BOOL)
     answered = done & (kind[pairs.end] == BOOL)
     if not answered.any():
         return history
@@ -280,27 +279,3 @@ def _false_as_failure(history: History, pairs: Pairs) -> History:
         word[pairs.begin[answered]],
     )
     return result
-
-
-def _check_completions(history: History, pairs: Pairs, puts: list[str]) -> History:
-    """Check that write completions match their invocations, and return the history unchanged.
-
-    Raises MalformedHistoryError if a completion's value differs from the written value. The check applies only if the
-    system echoes written values, meaning that at least half of the completions match.
-    """
-    kind, word = history.value
-    done = np.flatnonzero(_mask_of(history, pairs, puts, OK))
-    begin, end = pairs.begin[done], pairs.end[done]
-    comparable = (kind[begin] == kind[end]) & (kind[end] != NIL)
-    begin, end = begin[comparable], end[comparable]
-    other = np.flatnonzero(word[begin] != word[end])
-    if len(other):
-        codes, _ = history.codes(history.value, np.concatenate((begin[other], end[other])))
-        other = other[codes[: len(other)] != codes[len(other) :]]
-    if 0 < 2 * len(other) <= len(begin):
-        invocation, completion = history[int(begin[other[0]])], history[int(end[other[0]])]
-        raise MalformedHistoryError(
-            f"op {completion.index}: the answer to another {invocation.f}: {completion.value!r}, "
-            f"but op {invocation.index} asked for {invocation.value!r}; expected the same, or no value"
-        )
-    return history

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Mapping
 from difflib import get_close_matches
 from typing import Any, NamedTuple
 
+from checkers.models.returning import MEANINGS
 from checkers.registry import BUILT_IN
 
 
@@ -41,6 +42,10 @@ COUNTS = OptionType(
         type(n) is int and n >= 0 for n in (value if value and isinstance(value, list | tuple) else [value])
     ),
 )
+RETURNS = OptionType(
+    f"a map of functions to {', '.join(MEANINGS)}",
+    lambda value: isinstance(value, Mapping) and all(meaning in MEANINGS for meaning in value.values()),
+)
 ANYTHING = OptionType("a value", lambda _: True)
 
 OPTIONS: dict[str, OptionType] = {
@@ -67,6 +72,7 @@ OPTIONS: dict[str, OptionType] = {
     "drained": DRAINED,
     "final_from": INDEX,
     "initial": ANYTHING,
+    "returns": RETURNS,
     "min_ok_fraction": FRACTION,
 }
 
@@ -111,7 +117,7 @@ READ: dict[str, tuple[str, ...]] = {
     "kafka": ("allow", "ww_deps"),
     "leadership": ("epoch", "leader", "lease_s", "one_clock", "patience_s"),
     "leases": ("drift_ppm", "grace_ms"),
-    "linearizability": ("engine", "initial", "model"),
+    "linearizability": ("engine", "initial", "model", "returns"),
     "list-append": ("model",),
     "lock": ("leases",),
     "long-fork": ("initial",),

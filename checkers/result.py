@@ -16,6 +16,8 @@ NOT_CHECKED = "not-checked"
 """the ``reason`` of a valid result whose checker found nothing to check"""
 UNREADABLE = "unreadable"
 """the ``reason`` of an unknown result whose checker rejected the history as malformed"""
+UNUSED = "unused-evidence"
+"""the ``reason`` of an unknown result that a part of the history could change (checkers/unused.py)"""
 
 
 class Anomaly(msgspec.Struct, omit_defaults=True):

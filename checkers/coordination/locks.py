@@ -24,6 +24,7 @@ from typing import Any
 import msgspec
 
 from checkers.history import MalformedHistoryError, Op
+from checkers.models.locks import token_in
 from checkers.result import Result
 from checkers.running import Running, conclude
 from checkers.words import canonical, identity, moment, who
@@ -187,7 +188,7 @@ class Lock(Running):
 
 
 def _token(op: Op) -> int | None:
-    value = op.value.get("token") if isinstance(op.value, dict) else op.value
+    value = token_in(op.value) if isinstance(op.value, dict) else op.value
     if value is None or type(value) is int:
         return value
     raise MalformedHistoryError(f"op {op.index}: a fencing token is an integer, not {value!r}")

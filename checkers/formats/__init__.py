@@ -10,13 +10,13 @@ wrong, what was expected``.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from contextlib import nullcontext
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, nullcontext
 from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, BinaryIO, NamedTuple
 
-from checkers.formats._beginnings import BEGINNINGS
+from checkers.formats._beginnings import BEGINNINGS, uncommented
 from checkers.formats._errors import CannotWriteError
 from checkers.formats._input import unmarked
 from checkers.formats._plain import plain
@@ -44,6 +44,7 @@ NAMES = ("jsonl", "columns", "edn", "jepsen-log", "porcupine-kv", "elle-json", "
 WRITTEN = ("jsonl", "columns", "edn", "elle-json", "porcupine-kv", "maelstrom")
 
 HEAD_BYTES = 4096
+COMMENTS_BYTES = 1 << 16
 
 
 def module(name: str) -> Any:
@@ -56,7 +57,7 @@ def detect(path: Path) -> str:
     if path.is_dir():
         return "etcd"
     with path.open("rb") as file:
-        head = unmarked(file.read(HEAD_BYTES))
+        head = uncommented(unmarked(file.read(COMMENTS_BYTES)))[:HEAD_BYTES]
     return next((name for name, begins in BEGINNINGS.items() if begins(head)), "jsonl")
 
 
@@ -69,6 +70,8 @@ class Meant(NamedTuple):
     """Maps field names in the file to the standard names. A field mapped to None is ignored."""
     keys: bool | None = None
     """True if values have the form ``[key value]``, False if not, None to detect it."""
+    types: Mapping[str, str] | None = None
+    """Maps the file's words for outcomes to invoke, ok, fail or info."""
 
 
 OURS = Meant()
@@ -81,30 +84,63 @@ def read(path: Path, form: str = AUTO, meant: Meant = OURS) -> History:
     Raises MalformedHistoryError for invalid content, OSError for an unreadable file, KeyError for an unknown format,
     and ValueError if the options do not match the file. Messages are one line long.
     """
+    with reader(path, form, in_order=False) as read_as:
+        return read_as(meant)
+
+
+@contextmanager
+def reader(path: Path, form: str = AUTO, *, in_order: bool = True) -> Iterator[Callable[[Meant], History]]:
+    """Yield a function that reads the history with given options. It can be called again, even for a pipe."""
+    from checkers.formats._ordered import ordered  # noqa: PLC0415 (it needs numpy)
+
+    with nullcontext(path) if path.is_dir() else plain(path) as file:
+
+        def read_as(meant: Meant) -> History:
+            try:
+                history = _read(file, detect(file) if form == AUTO else form, meant)
+            except MalformedHistoryError as e:
+                raise MalformedHistoryError(str(e).replace(str(file), str(path), 1)) from e
+            return ordered(history, path) if in_order else history
+
+        yield read_as
+
+
+def _read(file: Path, name: str, meant: Meant) -> History:
     from checkers.formats._fields import Fields  # noqa: PLC0415 (it needs numpy)
 
-    fields = Fields(meant.fields)
-    with nullcontext(path) if path.is_dir() else plain(path) as file:
+    fields = Fields(meant.fields, meant.types, meant.names)
+    if fields.named and name == "jsonl":
+        name = "elle-json"  # unlike jsonl, this reader accepts ops that lack standard fields
+    found: History | None = None
+    if fields.is_literal:
         try:
-            name = detect(file) if form == AUTO else form
-            if fields.named and name == "jsonl":
-                name = "elle-json"  # unlike jsonl, this reader accepts ops that lack standard fields
-            found: History = module(name).read(file, fields)
-            fields.check(found, file)
-            return _normalize(found, fields, meant, register=name == "maelstrom")
-        except MalformedHistoryError as e:
-            raise MalformedHistoryError(str(e).replace(str(file), str(path), 1)) from e
+            found = module(name).read(file, fields)
+        except MalformedHistoryError:
+            if not fields.is_foreign:
+                raise
+    if found is None or fields.is_foreign:
+        from checkers.formats import _records  # noqa: PLC0415
+
+        if not hasattr(module(name), "records"):
+            raise ValueError(f"fields, types: the format {name} has fixed fields")
+        fields = Fields(meant.fields, meant.types, meant.names)
+        found = _records.read(file, module(name).records(file, fields), fields)
+    found.form = name + found.form
+    fields.check(found, file)
+    return _normalize(found, fields, meant, register=name == "maelstrom")
 
 
 def _normalize(history: History, fields: Fields, meant: Meant, *, register: bool) -> History:
     """Normalize a parsed history: rename functions, add missing invocations and processes, and split off keys."""
-    from checkers.formats._begun import apart, begun  # noqa: PLC0415 (they need numpy)
+    from checkers.formats._begun import apart, begun, without_markers  # noqa: PLC0415 (they need numpy)
     from checkers.formats._drained import drained  # noqa: PLC0415
     from checkers.formats._keyed import keyed  # noqa: PLC0415
 
-    if fields.unread:
-        history.notes = (f"fields not read: {', '.join(fields.unread)}",)
-    history = begun(translated(history, meant._replace(keys=None)))
+    size, history = len(history), without_markers(history)
+    fields.markers += size - len(history)
+    history.notes += tuple(fields.notes())
+    history.unused += tuple(fields.unused())
+    history = begun(translated(history, meant._replace(keys=None)), has_processes="process" in fields.met)
     if "process" not in fields.met:
         history = apart(history)
     history = keyed(history, meant.keys, register=register)
@@ -129,9 +165,8 @@ def translated(history: History, meant: Meant) -> History:
 
 def read_in_order(path: Path, form: str = AUTO, meant: Meant = OURS) -> History:
     """Read a history and, if necessary, sort its ops into real-time order (see ``_ordered``)."""
-    from checkers.formats._ordered import ordered  # noqa: PLC0415 (it needs numpy)
-
-    return ordered(read(path, form, meant), path)
+    with reader(path, form) as read_as:
+        return read_as(meant)
 
 
 def write(history: History, out: BinaryIO, form: str) -> None:
@@ -149,6 +184,7 @@ __all__ = [
     "detect",
     "read",
     "read_in_order",
+    "reader",
     "translated",
     "write",
 ]

@@ -4,18 +4,28 @@ from __future__ import annotations
 
 import re
 
+from checkers.formats._input import COMMENT
+
 _OBJECT = re.compile(rb'\s*\{\s*"')
 _LIST = re.compile(rb'\s*\[\s*(\{\s*("|\})|\]|$)')
 _REPORT = re.compile(
     rb'\s*\{\s*(?:"(?:ClientI[dD]|Call|Return|Metadata)"\s*:\s*[\w.-]+\s*,\s*)*'
     rb'"(?:Input|Output|Request|Responses)"\s*:\s*[\[{]'
 )
+_OF_ETCD = re.compile(rb'"(?:Txn|Range|Lease\w+|Compact|Defragment|Responses|WithPrefix|Revision)"')
 _PORCUPINE = re.compile(rb"\s*\{:process \d+, :type :(invoke|ok), :f :(get|put|append), :key ")
 _LOG = re.compile(rb"\s*(?:INFO\b|\d{4}-\d\d-\d\d[^\n]*\b(?:DEBUG|INFO|WARN|ERROR)\b)")
 _BARE = re.compile(rb"\s*(?:\[\s*)?:?[\w.-]+\s+:(?:invoke|ok|fail|info)\s+:")
 _CELL = rb"[^\n,;\t|{}()\[\]:]*"
 _HEADER = re.compile(rb"(?im)^(?:%b[,;\t|])*[ \"]*type[ \"]*(?:[,;\t|]%b)*\r?$" % (_CELL, _CELL))
 _CELLS = re.compile(rb"\s*%b([,;\t|])%b\1%b(?:\1|\r?\n)" % (_CELL, _CELL, _CELL))
+
+
+def uncommented(head: bytes) -> bytes:
+    """Remove the comment lines from the beginning of a file, unless nothing else is there."""
+    lines = head.split(b"\n")
+    first = next((n for n, line in enumerate(lines) if line.strip() and not COMMENT.match(line)), 0)
+    return b"\n".join(lines[first:])
 
 
 def _columns(head: bytes) -> bool:
@@ -25,7 +35,7 @@ def _columns(head: bytes) -> bool:
 
 def _etcd(head: bytes) -> bool:
     """Return whether the file looks like an etcd report, which starts with a Porcupine operation or watch request."""
-    return _REPORT.match(head) is not None
+    return _REPORT.match(head) is not None and _OF_ETCD.search(head) is not None
 
 
 def _elle_json(head: bytes) -> bool:
@@ -39,10 +49,8 @@ def _elle_json(head: bytes) -> bool:
     line = head.lstrip().split(b"\n", 1)[0]
     if line.strip() == b"{":
         return True
-    return (
-        _OBJECT.match(line) is not None
-        and b'"type"' in line
-        and not all(name in line for name in (b'"index"', b'"time"', b'"f"', b'"process"'))
+    return _OBJECT.match(line) is not None and not all(
+        name in line for name in (b'"index"', b'"time"', b'"f"', b'"process"')
     )
 
 

@@ -6,7 +6,7 @@ from copy import copy
 
 import numpy as np
 
-from checkers.columns import INVOKE, NEMESIS, OK, History
+from checkers.columns import INFO, INVOKE, LIST, NEMESIS, OK, History
 from checkers.history import Op
 
 TXN = "txn"
@@ -40,15 +40,16 @@ def apart(history: History) -> History:
         del opened[fit[0]]
     result = copy(history)
     result.process = process
+    result.order += "; no process is named, so each operation has its own"
     return result
 
 
-def begun(history: History) -> History:
-    """Add invocations to a history of transactions that has only completions.
+def begun(history: History, *, has_processes: bool) -> History:
+    """Add invocations to a history of transactions that has only completions. Other histories are returned unchanged.
 
-    Their real-time order is unknown, so all transactions are treated as concurrent, and each invocation gets the
-    index of its completion. If a process has more than one transaction, each transaction gets a process of its own.
-    Other histories are returned unchanged.
+    Their real-time order is unknown. Each transaction begins as early as it can, with the index of its completion:
+    when the previous one of its process ended, or before all completions. If the file names no processes, each
+    transaction gets one of its own.
     """
     client = history.process != NEMESIS
     kinds, fs = (
@@ -58,12 +59,29 @@ def begun(history: History) -> History:
     if fs != {TXN} or not bool((kinds == OK).any()) or bool((kinds == INVOKE).any()):
         return history
     places = np.flatnonzero(client)
-    order = np.concatenate((places, np.arange(len(history))))
-    process = history.process
-    if len(np.unique(process[places])) < len(places):
-        process = np.where(client, np.cumsum(client) - 1, process)
-    result = history.rows(order)
-    result.process = process[order]
-    result.type[: len(places)] = INVOKE
-    result.time[: len(places)] = history.time.min()
+    # If only the nemesis has a process, the clients are all process 0 by default.
+    has_processes &= bool(history.process[places].any() or client.all())
+    process = history.process if has_processes else np.where(client, np.cumsum(client) - 1, history.process)
+    by_process = places[np.argsort(process[places], kind="stable")]
+    previous = np.full(len(history), -1)
+    previous[by_process[1:]] = np.where(np.diff(process[by_process]) == 0, by_process[:-1], -1)
+    order = np.argsort(np.concatenate((2 * previous[places] + 1, 2 * np.arange(len(history)))), kind="stable")
+    source = np.concatenate((places, np.arange(len(history))))[order]
+    result, added = history.rows(source), order < len(places)
+    result.process = process[source]
+    result.type[added] = INVOKE
+    result.time[added] = np.where(previous < 0, history.time.min(), history.time[previous])[source[added]]
+    result.is_timed = False
+    known = "only the order within each process is checked" if has_processes else "no order is checked"
+    result.order = f"no invocations are recorded, so {known}, and not real time"
     return result
+
+
+def without_markers(history: History) -> History:
+    """Remove records such as ``{"type": "info", "value": "healed"}``, which parsers take for transactions."""
+    code = history.code_of(TXN)
+    if code < 0:
+        return history
+    txn = (history.f == code) & (history.process != NEMESIS)
+    markers = txn & (history.type == INFO) & (history.process == 0) & (history.value.kind != LIST)
+    return history.rows(~markers) if markers.any() and (markers == txn).all() else history

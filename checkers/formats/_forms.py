@@ -9,7 +9,7 @@ from typing import Any
 from checkers.columns import TYPE_CODES, History
 from checkers.formats._edn_text import Tuple
 from checkers.formats._fields import Fields, NotAnOpError
-from checkers.formats._input import Input
+from checkers.formats._input import COMMENT, Input
 from checkers.formats._rows import Rows
 from checkers.history import Op
 from checkers.kernels import text, view
@@ -47,7 +47,12 @@ def read_forms(
                 elif status == text.ROOM:
                     rows.flush()
                 elif status == text.BAD:
-                    _fail_not_an_op(source, parser.at)
+                    if not COMMENT.match(source.data, parser.at):
+                        _fail_not_an_op(source, parser.at)
+                    if (end := source.data.find(b"\n", parser.at, source.size)) < 0:
+                        break
+                    rows.fields.markers += 1
+                    parser.at = end
                 else:
                     begin = parser.at
                     end = int(parser.extent(begin)) if extent is None else extent(source, begin)
@@ -69,6 +74,16 @@ def read_forms(
 def _fail_not_an_op(source: Input, at: int) -> None:
     what = bytes(source.data[at : at + 20]).decode("utf-8", "replace").split("\n")[0]
     source.fail(at, f"expected an op, got {what!r}")
+
+
+def take(form: Any, rows: Rows) -> None:
+    """Append the op in a parsed record, unless it is a marker.
+
+    Raises NotAnOpError and MalformedHistoryError.
+    """
+    if not rows.fields.is_marker(form, is_first=not len(rows)):
+        rows.add(op_of(form, len(rows), rows.fields))
+        rows.pass_over()
 
 
 def eased(form: dict[str, Any]) -> dict[str, Any]:
@@ -113,8 +128,8 @@ def op_of(form: Any, number: int, fields: Fields) -> Op:
     for name, value in (("index", index), ("time", time)):
         if isinstance(value, bool) or not isinstance(value, int):
             unit = " in nanoseconds" if name == "time" else ""
-            fix = ": multiply seconds by 1000000000 and round" if unit and isinstance(value, float) else ""
-            raise NotAnOpError(f"expected an integer as {name}{unit}, got {value!r:.40}{fix}")
+
+            raise NotAnOpError(f"expected an integer as {name}{unit}, got {value!r:.40}")
     key, value, node = form.get("key"), form.get("value"), form.get("node")
     if isinstance(value, Tuple) and key is None:
         key, value = value

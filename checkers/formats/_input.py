@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 from typing import BinaryIO, NoReturn
 
@@ -10,6 +11,9 @@ from checkers.history import MalformedHistoryError
 PIECE_BYTES = 1 << 20
 OP_BYTES_MAX = 1 << 26
 """a longer op is refused, so that a file without line ends is not read completely into memory"""
+
+COMMENT = re.compile(rb"[ \t]*(?:#(?![_{a-z]+[.{])|//|;|--|==|\*\*)")
+"""the beginning of a comment line"""
 
 MARK = b"\xef\xbb\xbf"
 """the byte-order mark that some editors write before UTF-8 text"""

@@ -58,6 +58,14 @@ def keyed(history: History, keys: bool | None = None, *, register: bool = False)
         return history
     parts = _parts(history)
     bare = invoke & (parts.size == 0) & np.isin(history.value.kind, KEY_KINDS)
+    if (alone := invoke & (parts.size == 1) & np.isin(parts.first.kind, KEY_KINDS)).any():
+        # ``[key]`` is a key alone if that lets all values be split.
+        unwrapped = copy(history)
+        (kind, word), first = history.value, parts.first
+        unwrapped.value = Column(np.where(alone, first.kind, kind), np.where(alone, first.word, word))
+        split = keyed(unwrapped, keys, register=register)
+        if (split.key.kind != NIL).any():
+            return split
     listed = invoke & (parts.size > 1) & np.isin(parts.first.kind, KEY_KINDS)
     if keys and not (bare | listed)[invoke].all():
         op = history[int(np.argmax(invoke & ~bare & ~listed))]

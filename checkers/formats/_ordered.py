@@ -21,10 +21,14 @@ from checkers.history import MalformedHistoryError
 def ordered(history: History, path: Path) -> History:
     """Return the history in real-time order. Raises MalformedHistoryError if clients shared a process number."""
     index, time = history.index, history.time
+    if not history.is_timed:
+        return history
     if (index[1:] <= index[:-1]).any():
         by_index = np.argsort(index, kind="stable")
         if (np.diff(index[by_index]) > 0).all():
-            return history.rows(by_index)
+            history = history.rows(by_index)
+            history.order = "real time, by the indexes of the ops and not by their lines"
+            return history
     if (time[1:] >= time[:-1]).all() or not _has_usable_times(history):
         return history
     _check_processes(history, path)
@@ -33,7 +37,7 @@ def ordered(history: History, path: Path) -> History:
         return history
     merged = history.rows(_order_by_time(clock, history))
     merged.index = np.arange(len(merged))
-    merged.notes = (*history.notes, "ops are ordered by their times, not by their lines")
+    merged.order = "real time, by the times of the ops and not by their lines"
     return merged
 
 

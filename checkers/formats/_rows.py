@@ -26,7 +26,8 @@ from checkers.columns import (
     Column,
     History,
 )
-from checkers.formats._fields import FIELDS, Fields
+from checkers.formats._fields import Fields
+from checkers.formats._vocabulary import FIELDS
 from checkers.history import NEMESIS as NEMESIS_NAME
 from checkers.history import MalformedHistoryError, Op
 from checkers.kernels import text, view
@@ -164,7 +165,7 @@ class Rows:
 
     def pass_over(self) -> None:
         """Tell the fast parser to skip the unknown fields seen so far."""
-        names = self.fields.passed
+        names = self.fields.skipped
         if len(names) != self._passed and self._passed < SKIPPED_FIELDS_MAX:
             self._passed = len(names)
             codes = np.array([self.string(name) for name in islice(names, SKIPPED_FIELDS_MAX)], np.int32)

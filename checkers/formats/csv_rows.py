@@ -13,24 +13,26 @@ from __future__ import annotations
 import ast
 import csv
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Iterator, Sequence
+from itertools import islice
 from pathlib import Path
-from typing import Any, BinaryIO, NoReturn
+from typing import Any, BinaryIO, NoReturn, TextIO
 
 import msgspec
 
 from checkers.columns import History
 from checkers.formats._errors import CannotWriteError
-from checkers.formats._fields import FIELDS, Fields, NotAnOpError
-from checkers.formats._forms import op_of
+from checkers.formats._fields import Fields, NotAnOpError
+from checkers.formats._forms import take
+from checkers.formats._input import COMMENT, OP_BYTES_MAX
 from checkers.formats._rows import Rows
+from checkers.formats._vocabulary import FIELDS, role_of, time_of
 from checkers.history import MalformedHistoryError
 
 SEPARATORS = ",;\t|"
 HEADER_ROWS = 20
 """the header must be among this many first lines of the file"""
 EXPECTED = "time,process,type,f,key,value"
-CELL_CHARS_MAX = 1 << 26
 
 _INTEGER = re.compile(r"-?(0|[1-9]\d*)")
 _FLOAT = re.compile(r"-?\d+\.\d+([eE][+-]?\d+)?")
@@ -46,37 +48,59 @@ _WORDS: dict[str, Any] = {"": None, "nil": None, "null": None, "none": None, "tr
 def read(path: Path, fields: Fields | None = None) -> History:
     """Read a history. Raises MalformedHistoryError and OSError."""
     rows = Rows(fields=fields)
-    csv.field_size_limit(CELL_CHARS_MAX)
+    for line, form in records(path, rows.fields):
+        try:
+            take(form, rows)
+        except (NotAnOpError, MalformedHistoryError) as e:
+            _fail(path, line, str(e))
+    return rows.history()
+
+
+def records(path: Path, fields: Fields) -> Iterator[tuple[int, Any]]:
+    """Yield each row as a map without its empty cells, with its line. Raises MalformedHistoryError."""
+    csv.field_size_limit(OP_BYTES_MAX)
     with path.open(encoding="utf-8-sig", newline="") as file:
         line = 0
         try:
-            head = [next(file, "") for _ in range(HEADER_ROWS)]
-            skipped, separator = _header(head, rows.fields)
+            skipped, separator = _header(list(islice(_lines(file), HEADER_ROWS)), fields)
             file.seek(0)
-            table = csv.reader(file, delimiter=separator, skipinitialspace=True, strict=True)
-            names = next(row for row in table if table.line_num > skipped)
-            names = [_name(cell) for cell in names]
-            rows.fields.known(dict.fromkeys(filter(None, names)))
+            table = csv.reader(_lines(file), delimiter=separator, skipinitialspace=True, strict=True)
+            names = [_name(cell) for cell in next(row for row in table if table.line_num > skipped)]
+            fields.declare(filter(None, names))
+            times = {
+                name
+                for name in names
+                if time_of(name) or fields.named.get(name) in ("time", "call", "return")
+            }
             while True:
                 line = table.line_num + 1
                 row = next(table, None)
                 if row is None:
                     break
-                if any(cell.strip() for cell in row) and [_name(cell) for cell in row] != names:
-                    rows.add(op_of(_form(names, row), len(rows), rows.fields))
-        except (csv.Error, NotAnOpError, MalformedHistoryError) as e:
+                if row and COMMENT.match(row[0].encode()) and sum(map(bool, row)) < max(len(names) - 2, 2):
+                    fields.markers += 1
+                elif any(cell.strip() for cell in row) and [_name(cell) for cell in row] != names:
+                    yield line, _form(names, row, times)
+        except (csv.Error, NotAnOpError) as e:
             _fail(path, line or 1, str(e))
         except UnicodeDecodeError as e:
             _fail(path, line + 1, f"not UTF-8 text: {e.reason}; save it as UTF-8")
-    return rows.history()
+
+
+def _lines(file: TextIO) -> Iterator[str]:
+    while line := file.readline(OP_BYTES_MAX + 1):
+        if len(line) > OP_BYTES_MAX:
+            raise NotAnOpError(f"a line is longer than {OP_BYTES_MAX >> 20} MB")
+        yield line
 
 
 def _header(head: Sequence[str], fields: Fields) -> tuple[int, str]:
     """Find the header: (lines before it, separator). Raises NotAnOpError."""
     for number, line in enumerate(head):
         separator = max(SEPARATORS, key=line.count)
-        named = {fields.named.get(name, name) for name in map(_name, line.split(separator))}
-        if {"type", "process"} <= named or ("type" in named and len(named & {*FIELDS}) > 2):
+        names = [_name(cell) for cell in line.split(separator)]
+        roles = {fields.named.get(name) or (time_of(name) or (role_of(name),))[0] for name in names} - {None}
+        if {"type", "process"} <= roles or (len(roles) > 2 and roles & {"type", "f", "call"}):
             return number, separator
     raise NotAnOpError(f"no header with the names of the fields; expected {EXPECTED}")
 
@@ -87,7 +111,7 @@ def _name(cell: str) -> str:
     return name.lower() if name.lower() in FIELDS else name
 
 
-def _form(names: Sequence[str], row: Sequence[str]) -> dict[str, Any]:
+def _form(names: Sequence[str], row: Sequence[str], times: Collection[str]) -> dict[str, Any]:
     if any(cell.strip() for cell in row[len(names) :]):
         raise NotAnOpError(
             f"{len(row)} cells, and the header has {len(names)}; expected quotes around a value that has a separator"
@@ -95,7 +119,8 @@ def _form(names: Sequence[str], row: Sequence[str]) -> dict[str, Any]:
     return {
         name: value
         for name, cell in zip(names, row, strict=False)
-        if name and (value := _value(cell)) is not None
+        if name
+        and (value := cell if name in times and _GROUPED.fullmatch(cell) else _value(cell)) is not None
     }
 
 

@@ -8,15 +8,15 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any, BinaryIO
 
 from checkers.columns import NIL, History
-from checkers.formats._edn_text import NOTHING, EdnError, first
+from checkers.formats._edn_text import NOTHING, EdnError, first, parse
 from checkers.formats._errors import CannotWriteError
 from checkers.formats._fields import Fields, NotAnOpError
-from checkers.formats._forms import op_of, read_forms
+from checkers.formats._forms import read_forms, take
 from checkers.formats._input import Input
 from checkers.formats._rows import Rows
 from checkers.history import MalformedHistoryError, Op
@@ -28,6 +28,18 @@ def read(path: Path, fields: Fields | None = None) -> History:
     return read_forms(path, EdnParser(), _parse_op, fields)
 
 
+def records(path: Path, fields: Fields) -> Iterator[tuple[int, Any]]:
+    """Yield each top-level form, or each item of a top-level list, with its number. Raises MalformedHistoryError."""
+    del fields
+    text = path.read_text("utf-8-sig", "replace")
+    try:
+        forms = [item for form in parse(text) for item in (form if isinstance(form, list) else [form])]
+    except EdnError as e:
+        line = text.count("\n", 0, e.offset) + 1
+        raise MalformedHistoryError(f"{path}:{line}:1: {e}") from e
+    return enumerate(forms, 1)
+
+
 def _parse_op(source: Input, begin: int, end: int, rows: Rows) -> None:
     raw = bytes(source.data[begin:end])
     try:
@@ -37,8 +49,7 @@ def _parse_op(source: Input, begin: int, end: int, rows: Rows) -> None:
     try:
         form = first(text)
         if form is not NOTHING:
-            rows.add(op_of(form, len(rows), rows.fields))
-            rows.pass_over()
+            take(form, rows)
     except EdnError as e:
         source.fail(begin + len(text[: e.offset].encode()), str(e))
     except (NotAnOpError, MalformedHistoryError) as e:

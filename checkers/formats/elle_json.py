@@ -6,16 +6,19 @@ Unlike in Splitbrain's own JSON format, ops may lack index, time, process and f,
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
+from json import JSONDecodeError, JSONDecoder
+from operator import ne
 from pathlib import Path
-from typing import BinaryIO
+from typing import Any, BinaryIO
 
 import msgspec
 
 from checkers.columns import History
 from checkers.formats._errors import check_finite
 from checkers.formats._fields import Fields, NotAnOpError
-from checkers.formats._forms import op_of, read_forms
-from checkers.formats._input import Input
+from checkers.formats._forms import read_forms, take
+from checkers.formats._input import COMMENT, Input, unmarked
 from checkers.formats._rows import Rows
 from checkers.formats.edn import uniform_keys
 from checkers.history import MalformedHistoryError
@@ -23,12 +26,36 @@ from checkers.kernels.json_ops import JsonParser
 
 _decoder = msgspec.json.Decoder()
 _encoder = msgspec.json.Encoder()
+_BETWEEN = re.compile(r"[\s,\[\]]*")
 _BYTE = re.compile(r" \(byte (\d+)\)")
 
 
 def read(path: Path, fields: Fields | None = None) -> History:
     """Read a history. Raises MalformedHistoryError and OSError."""
     return read_forms(path, JsonParser(), _take, fields)
+
+
+def records(path: Path, fields: Fields) -> Iterator[tuple[int, Any]]:
+    """Yield each top-level value, or each item of a top-level array, with its line. Raises MalformedHistoryError."""
+    lines = unmarked(path.read_bytes()).split(b"\n")
+    kept = [b"" if COMMENT.match(line) else line for line in lines]
+    fields.markers += sum(map(ne, kept, lines))
+    decoder, at, line = JSONDecoder(), 0, 1
+    try:
+        text = b"\n".join(kept).decode()
+        while (begin := _BETWEEN.match(text, at).end()) < len(text):  # type: ignore[union-attr]  # it always matches
+            line += text.count("\n", at, begin)
+            form, at = decoder.raw_decode(text, begin)
+            yield line, form
+            line += text.count("\n", begin, at)
+    except JSONDecodeError as e:
+        raise MalformedHistoryError(f"{path}:{e.lineno}:{e.colno}: not JSON: {e.msg}") from e
+    except (ValueError, RecursionError) as e:
+        raise MalformedHistoryError(
+            f"{path}:{line}:1: not UTF-8, nested too deeply, or a number too long"
+        ) from e
+    if text.lstrip()[:1] == "[" and text.rstrip()[-1:] != "]":
+        raise MalformedHistoryError(f"{path}:{line}:1: the file ends before the ']' of its list of ops")
 
 
 def _take(source: Input, begin: int, end: int, rows: Rows) -> None:
@@ -43,8 +70,7 @@ def _take(source: Input, begin: int, end: int, rows: Rows) -> None:
         place = _BYTE.search(str(e))
         source.fail(begin + (int(place[1]) if place else 0), _BYTE.sub("", str(e)))
     try:
-        rows.add(op_of(form, len(rows), rows.fields))
-        rows.pass_over()
+        take(form, rows)
     except (NotAnOpError, MalformedHistoryError) as e:
         source.fail(begin, str(e))
 

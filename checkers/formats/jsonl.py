@@ -16,10 +16,11 @@ from typing import BinaryIO
 import msgspec
 
 from checkers.columns import History
+from checkers.formats import elle_json
 from checkers.formats._errors import check_finite
 from checkers.formats._fields import Fields
 from checkers.formats._forms import eased
-from checkers.formats._input import Input
+from checkers.formats._input import COMMENT, Input
 from checkers.formats._rows import Rows
 from checkers.history import MalformedHistoryError, Op, encode
 from checkers.kernels import COMPILED, text, view
@@ -37,6 +38,8 @@ EXPECTED = '{"index": 0, "time": 0, "process": 0, "type": "invoke", "f": "read"}
 
 PARSED = COMPILED
 """Whether to use the parser in checkers/kernels. It is faster than msgspec only when compiled."""
+
+records = elle_json.records
 
 
 def read(path: Path, fields: Fields | None = None) -> History:
@@ -75,8 +78,10 @@ def _parse_chunk(source: Input, rows: Rows, parser: JsonParser, timeless: list[i
             end = source.data.index(b"\n", parser.at)
             line = bytes(source.data[parser.at : end])
             try:
-                if line.strip():
-                    rows.add(_op(line, len(rows), timeless, rows.fields))
+                if COMMENT.match(line):
+                    rows.fields.markers += 1
+                elif line.strip() and (op := _op(line, len(rows), timeless, rows.fields)) is not None:
+                    rows.add(op)
                     rows.pass_over()
             except (ValueError, RecursionError) as e:
                 what, offset = _describe_error(line, e)
@@ -86,8 +91,11 @@ def _parse_chunk(source: Input, rows: Rows, parser: JsonParser, timeless: list[i
     return size
 
 
-def _op(line: bytes, number: int, timeless: list[int], fields: Fields) -> Op:
-    """Decode a JSON line into an op, tolerating third-party variations such as a null time. Raises ValueError."""
+def _op(line: bytes, number: int, timeless: list[int], fields: Fields) -> Op | None:
+    """Decode a JSON line into an op, tolerating third-party variations such as a null time.
+
+    Returns None for a marker. Raises ValueError.
+    """
     try:
         return _exact.decode(line)
     except msgspec.ValidationError:
@@ -98,6 +106,8 @@ def _op(line: bytes, number: int, timeless: list[int], fields: Fields) -> Op:
         form = msgspec.json.decode(line)
         if not isinstance(form, dict):
             raise
+        if fields.is_marker(form, is_first=not number):
+            return None
         form = fields.known(form)
         given = repr(form)
         if form.get("index", 0) is None:

@@ -5,4 +5,5 @@ from __future__ import annotations
 from checkers.formats import edn
 
 read = edn.read
+records = edn.records
 write = edn.write

@@ -17,6 +17,7 @@ from checkers.linearizability.engine_choice import NAME, judge
 from checkers.linearizability.engines import engine_named
 from checkers.memory import peak_mb
 from checkers.models import CAS_REGISTER, MODELS, Model, ModelError, beginning, own
+from checkers.models.returning import returning
 from checkers.record import Record
 from checkers.result import Cost, Result
 
@@ -41,12 +42,13 @@ def model_named(name: str) -> Model:
 
 def model_of(options: Mapping[str, Any], given: Model | None = None) -> Model:
     """Return the model ``given``, or else the one in ``options["model"]``. If ``options["initial"]`` is set, it
-    becomes the model's initial value.
+    becomes the model's initial value. ``options["returns"]`` says what its updates return.
     """
     model = given or options.get("model", CAS_REGISTER)
     if not isinstance(model, Model):
         model = model_named(str(model))
-    return beginning(model, options["initial"]) if "initial" in options else model
+    model = beginning(model, options["initial"]) if "initial" in options else model
+    return returning(model, options.get("returns", {}))
 
 
 class Linearizability:

@@ -21,6 +21,7 @@ To judge by it, run ``splitbrain check history.jsonl --model ./mymodel.py:MODEL`
 | values | key-value entry, versioned register, multi-register, append-only list, counter, set |
 | containers | queues, stack, priority queue |
 | locks | mutexes: with owner, reentrant, fenced; semaphore |
+| returning | makes a model check what its updates return |
 | tabled | builds a model from one function per operation |
 """
 

@@ -1,7 +1,7 @@
 """Models of locks: acquire and release.
 
 A lock's owner is the ``client`` field of the op's value if there is one, and otherwise the process. A fenced lock
-issues increasing fencing tokens. Acquire returns the token, either directly or in the field ``fence`` of a map; nil
+issues increasing fencing tokens. Acquire returns the token, directly or in the field ``fence`` or ``token``; nil
 and 0 mean that the token is unknown. (The models are those of Hazelcast's suite for Jepsen, described in "Testing the
 CP subsystem with Jepsen".)
 """
@@ -90,10 +90,18 @@ def _owner(invoked: Any) -> Any:
     return ("client", str(named["client"])) if "client" in named else ("process", process)
 
 
+def token_in(answer: dict[str, Any]) -> Any:
+    """Return the fencing token in the result of an acquire, or None."""
+    return next(
+        (answer[name] for name in ("fence", "token", "fencing_token", "fencing-token") if name in answer),
+        None,
+    )
+
+
 def _fence(invoked: Any, completed: Any) -> int:
     answer = thaw(completed)
     if isinstance(answer, dict):
-        answer = answer.get("fence")
+        answer = token_in(answer)
     elif completed == invoked:
         answer = None  # the completion repeats the request, and so has no token
     if answer is None:

@@ -68,6 +68,7 @@ class Model:
     - ``owned``: whether ``step`` receives (process, argument) instead of just the argument.
     - ``puts``: blind writes, whose results reveal nothing about the state. If only these succeeded, nothing was
       checked.
+    - ``functions``: the names of all its operations, if they are known.
     """
 
     name: str
@@ -79,6 +80,7 @@ class Model:
     refusals: Mapping[str, str] | None = None
     owned: bool = False
     puts: frozenset[str] = frozenset()
+    functions: frozenset[str] = frozenset()
 
     def known(self) -> list[str]:
         """Return the operations that clients can invoke on a register model; empty for other models."""
@@ -189,7 +191,7 @@ def register_model(
 
     reads = frozenset(f for f, role in roles.items() if role in (Role.READ, Role.MISMATCH))
     puts = frozenset(f for f, role in roles.items() if role == Role.WRITE)
-    model = Model(name, initial, step, reads, roles, engines, refusals, puts=puts)
+    model = Model(name, initial, step, reads, roles, engines, refusals, puts=puts, functions=frozenset(roles))
     return model
 
 

@@ -42,6 +42,7 @@ def tabled(
         engines=engines,
         owned=owned,
         puts=frozenset(puts),
+        functions=frozenset(functions),
     )
 
 

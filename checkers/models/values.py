@@ -43,18 +43,24 @@ def _append(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
 
 
 def kv(name: str, initial: Any) -> Model:
-    """Build a model of one key in a key-value store, supporting get, put, cas [from, to], append and delete.
+    """Build a model of one key in a key-value store, with get, put, cas [from, to], append, delete and contains.
 
     ``initial`` is the value of an absent key. Appending concatenates strings. Appending to an absent key creates a
     string if the argument is a string, and a list otherwise.
     """
     absent = freeze(initial)
+
+    def contains(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
+        del invoked
+        return state if not known or completed == freeze(state != absent) else INCONSISTENT
+
     roles = {
         "get": Role.READ,
         "put": Role.WRITE,
         "cas": Role.CAS,
         "delete": Role.DELETE,
         "append": Role.OTHER,
+        "contains": Role.OTHER,
     }
     functions = {
         "get": _get,
@@ -62,10 +68,11 @@ def kv(name: str, initial: Any) -> Model:
         "cas": _cas,
         "delete": lambda *_: absent,
         "append": _append,
+        "contains": contains,
     }
     engines = ("zones", "append", "search", "table")
     puts = ("put", "append", "delete")
-    return tabled(name, absent, functions, reads=("get",), roles=roles, engines=engines, puts=puts)
+    return tabled(name, absent, functions, reads=("get", "contains"), roles=roles, engines=engines, puts=puts)
 
 
 KV = kv("kv", None)
@@ -94,7 +101,10 @@ def _put_version(state: Versioned, value: Any, completed: Any, known: bool) -> A
 
 
 def _write_version(state: Versioned, invoked: Any, completed: Any, known: bool) -> Any:
-    return _put_version(state, _versioned(invoked)[1], completed, known)
+    value = _versioned(invoked)[1]
+    if known and _versioned(completed)[1] not in (None, value):
+        return INCONSISTENT
+    return _put_version(state, value, completed, known)
 
 
 def _cas_version(state: Versioned, invoked: Any, completed: Any, known: bool) -> Any:

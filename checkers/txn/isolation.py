@@ -172,6 +172,11 @@ ANOMALIES = (
 """all anomalies, in the order of reports"""
 
 
+def without_real_time(model: str) -> str:
+    """Return the strongest model that ``model`` implies and that does not need to know when transactions began."""
+    return STRONGER[model][0] if "G0-realtime" in FORBIDDEN[model] else model
+
+
 def known(model: str) -> str:
     """Resolve an alias such as ``PL-3`` to the consistency model's canonical name. Raises ValueError if it is
     unknown.

@@ -26,7 +26,7 @@ from checkers.record import Record
 from checkers.result import Result
 from checkers.txn.cycles import search
 from checkers.txn.graph import build
-from checkers.txn.isolation import ANOMALIES, DEFAULT, FORBIDDEN, known
+from checkers.txn.isolation import ANOMALIES, DEFAULT, FORBIDDEN, known, without_real_time
 from checkers.txn.list_reasons import ListReasons
 from checkers.txn.lists import CONTRADICTS, GARBAGE, NOTHING, TWICE, Lists, edges, reads_from, versions
 from checkers.txn.micro import APPEND, Bools, Micro, extract, scratch
@@ -62,6 +62,7 @@ def judge(checker: str, micro: Micro, options: Mapping[str, Any]) -> Result:
     ``checker``.
     """
     model = known(str(options.get("model") or DEFAULT))
+    model = model if micro.history.is_timed else without_real_time(model)
     forbidden = FORBIDDEN[model]
     found = versions(micro, contradictions="internal" not in forbidden, dirty="G1a" not in forbidden)
     src, dst, cls, nodes = edges(found)

@@ -26,7 +26,7 @@ from checkers.result import Result
 from checkers.txn.cycles import Found, search
 from checkers.txn.evidence import Pairs, edges, order, sources
 from checkers.txn.graph import build
-from checkers.txn.isolation import ANOMALIES, DEFAULT, FORBIDDEN, known
+from checkers.txn.isolation import ANOMALIES, DEFAULT, FORBIDDEN, known, without_real_time
 from checkers.txn.micro import Micro, W, extract
 from checkers.txn.register_reasons import RegisterReasons
 from checkers.txn.registers import CONTRADICTS, EXTERNAL, Registers, reads, reads_from, registers
@@ -64,6 +64,7 @@ def judge(checker: str, micro: Micro, options: Mapping[str, Any], *, converging:
     If ``converging`` is false, replicas may order concurrent writes differently.
     """
     model = known(str(options.get("model") or DEFAULT))
+    model = model if micro.history.is_timed else without_real_time(model)
     forbidden = FORBIDDEN[model]
     used = sources(options, forbidden)
     found = registers(micro, options.get("initial"), contradictions="internal" not in forbidden)

@@ -9,7 +9,7 @@
 | `advise`, `fleet` | commands that size and operate a cluster for coordinating agents |
 | `catalogue` | the command `list` |
 | `check_request`, `checker_choice` | selects and runs the checkers for `check` |
-| `inference` | infers the workload or model of a history from its operations |
+| `inference`, `guesses` | infers the workload or model of a history; says what was guessed, and what else fits |
 | `aliases` | names of models and workloads in other tools |
 | `histories` | reads the history of a file or a run's folder |
 | `init_templates` | the files that `init` writes |

@@ -111,7 +111,7 @@ def say_found(found: Found, report: Path | None) -> None:
     names = ", ".join(found.checkers)
     say(f"{found.path}: {found.operations:,} operations, checked by {names}; {seconds}")
     for note in found.notes:
-        say(f"  {note}")
+        say("  " + note.replace("\n", "\\n"))
     if not COMPILED:
         say(
             "the checkers' inner loops are not compiled here (installed without a C compiler, or with "

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import shlex
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
-from checkers import functions, registry
 from checkers import options as of_checkers
+from checkers import registry
+from checkers.attempts import attempt, remembering
 from checkers.columns import History, columnar
 from checkers.formats import AUTO, Meant
 from checkers.lost_disks import excused
@@ -19,10 +20,11 @@ from checkers.record import Checker, Record, TraceEvent
 from checkers.result import Result
 from checkers.stepwise import Stepwise
 from checkers.testimony import Testimony
-from harness.cli import inference, run_folder
+from checkers.unused import Checked, Options, settle
+from harness.cli import guesses, inference, run_folder
 from harness.cli.aliases import MEASURES, checker_of_model
 from harness.cli.check_request import Found, Request
-from harness.cli.histories import load
+from harness.cli.histories import opened
 from harness.errors import UsageError, refused_file
 from harness.storage.trace_file import load_trace
 
@@ -42,45 +44,81 @@ def judge(request: Request) -> Found:
     """Check a history. Raises UsageError if it is unreadable or the requested check does not apply to it."""
     started = time.perf_counter()
     given = given_options(request.option or ())
-    meant = Meant(*(given.pop(name, None) for name in Meant._fields))
-    path, ops = load(request.history, request.form, meant)
-    loaded = time.perf_counter()
-    of_run = run_options(request.history)
-    if not of_run:
-        ops = inference.with_transactions(ops)
-    trace = request.trace or trace_beside(request.history)
-    model, names = choose_checkers(request, path, ops, traced=trace is not None)
-    check_options(request, given, names)
-    options = {**of_run, **given, **flag_options(request, model)}
-    if "pn-counter" in names and (marked := inference.final_from(path)) is not None:
-        options.setdefault("final_from", marked)
-    try:
-        judges = [registry.create(name) for name in names]
-        # A history from another tool may name its operations differently. Map them to the names the checkers expect.
-        if not of_run:
-            ops = functions.fitted(ops, judges, model, options, keys=meant.keys)
-        testimony = Testimony(_Trace(trace)) if trace is not None else ()
-        record = excused(Record(ops, testimony, tuple(options.get("nodes", ())), options))
-        results = [judge.check(_record_for(judge, record, names)) for judge in judges]
-        if request.model is None and model is not None and inference.is_unwritten(ops):
-            results = [Result("unknown", names[0], why=UNWRITTEN)]
-    except (ValueError, registry.UnknownCheckerError) as e:
-        raise UsageError(f"{path}: {' '.join(str(e).split())}") from e
+    chosen = {"workload": request.workload} if request.workload is not None else {}
+    with opened(request.history, request.form) as (path, read):
+        check = _Check(request, path, remembering(read))
+        check.read(given)
+        loaded = time.perf_counter()
+        try:
+            found = settle(check.attempt, {**given, **flag_options(request, request.model), **chosen})
+        except (ValueError, registry.UnknownCheckerError) as e:
+            raise UsageError(f"{path}: {' '.join(str(e).split())}") from e
     checked = time.perf_counter()
+    ops, results, trace = found.history, found.results, check.trace
     if request.report is not None:
-        command = command_of(request._replace(model=model))
+        command = command_of(
+            request._replace(model=request.model or (None if chosen else found.options.get("model")))
+        )
         write_page(request.report, ops, results, history=request.history, command=command, trace=trace)
+    names = tuple(check.names.get(result.checker, result.checker) for result in results)
+    notes = (*(() if check.of_run else guesses.described(request, found, given)), *ops.notes, *found.notes)
     return Found(
-        path,
-        names,
-        results,
-        inference.operations(ops),
-        loaded - started,
-        checked - loaded,
-        (*ops.notes, *inference.caveats(ops, model)),
-        ops,
-        trace,
+        path, names, results, inference.operations(ops), loaded - started, checked - loaded, notes, ops, trace
     )
+
+
+class _Check:
+    """The checks of one history: with the user's options, and with others that use more of it."""
+
+    def __init__(self, request: Request, path: Path, read: Callable[[Options], History]) -> None:
+        self.read = read
+        self.of_run = run_options(request.history)
+        self.trace = request.trace or trace_beside(request.history)
+        self._request, self._path = request, path
+        self.names: dict[str, str] = {}
+        """a checker's own name -> the name by which it was asked for, such as that of its file"""
+        self._is_first = True
+
+    def attempt(self, given: Options) -> Checked:
+        """Choose checkers and run them. Errors of usage end the command in the first attempt only."""
+        is_first, self._is_first = self._is_first, False
+        ops = self.read(given)
+        request = self._request._replace(model=given.get("model"), workload=given.get("workload"))
+        if not self.of_run:
+            ops = inference.with_transactions(ops)
+        try:
+            model, names = choose_checkers(request, self._path, ops, traced=self.trace is not None)
+        except UsageError as e:
+            if is_first and not ops.unused:
+                raise
+            return Checked(ops, [], ops.unused, error=ValueError(str(e).removeprefix(f"{self._path}: ")))
+        if is_first:
+            skipped = (*Meant._fields, *flag_options(request, request.model), "workload")
+            check_options(
+                request, {name: value for name, value in given.items() if name not in skipped}, names
+            )
+        options = {**self.of_run, **given, **({} if model is None else {"model": model})}
+        if "pn-counter" in names and (marked := inference.final_from(self._path)) is not None:
+            options.setdefault("final_from", marked)
+        judges = [registry.create(name) for name in names]
+        self.names.update({judge.name: name for judge, name in zip(judges, names, strict=True)})
+
+        def run(fitted: History, passed: dict[str, Any]) -> list[Result]:
+            testimony = Testimony(_Trace(self.trace)) if self.trace is not None else ()
+            record = excused(Record(fitted, testimony, tuple(passed.get("nodes", ())), passed))
+            results = [judge.check(_record_for(judge, record, names)) for judge in judges]
+            if request.model is None and model is not None and inference.is_unwritten(fitted):
+                return [Result("unknown", names[0], why=UNWRITTEN)]
+            return results
+
+        if self.of_run:  # its clients recorded what its checkers read
+            return Checked(ops, run(ops, options), options=options)
+        guessed = self._request.model is None and self._request.workload is None
+        found = attempt(
+            ops, judges, options, run, guessed=guessed and request.model is request.workload is None
+        )
+        others = guesses.alternatives(names[0], model, found.history) if guessed and names else ()
+        return found._replace(unused=[*found.unused, *others])
 
 
 def _record_for(judge: Checker, record: Record, names: Sequence[str]) -> Record:
@@ -112,7 +150,9 @@ def choose_checkers(
         return model, (name, inference.WATCH) if watched else (name,)
     if workload is None:
         workload = workload_of(request.history, path, ops)
-    return None, checkers_of(workload, ops, traced=traced)
+    names = checkers_of(workload, ops, traced=traced)
+    is_open = names[:1] == ("linearizability",) and not run_folder.is_run(request.history)
+    return inference.model_of(ops) if is_open else None, names
 
 
 def check_options(request: Request, given: dict[str, Any], names: Sequence[str]) -> None:

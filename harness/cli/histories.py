@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -28,6 +31,16 @@ def load(
 
     Raises UsageError if it cannot be read.
     """
+    with opened(history, form) as (path, read):
+        return path, read(meant)
+
+
+@contextmanager
+def opened(history: Path, form: str) -> Iterator[tuple[Path, Callable[[formats.Meant], History]]]:
+    """Yield the path of a history's file, and a function that reads it with given options.
+
+    Turns the errors of reading, also those raised within the block, into UsageError.
+    """
     if history == Path("-"):
         history = Path("/dev/stdin")
     path = history / HISTORY if history.is_dir() else history
@@ -36,11 +49,15 @@ def load(
         path = history if any(history.glob(ETCD_REPORT_GLOB)) else path
     ours = path != history and path.name == HISTORY
     try:
-        if ours and form == formats.AUTO and meant == formats.OURS:
-            return path, read_run(history)
         if ours and form == "columns":
             path = history / TWIN
-        return path, formats.read_in_order(path, form, meant)
+        with ExitStack() as stack:
+            reader = cache(lambda: stack.enter_context(formats.reader(path, form)))
+            is_cached = ours and form == formats.AUTO
+            yield (
+                path,
+                lambda meant: read_run(history) if is_cached and meant == formats.OURS else reader()(meant),
+            )
     except OSError as e:
         raise refused_file(path, e, "a history") from e
     except MalformedHistoryError as e:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 from mmap import ACCESS_READ, mmap
 from pathlib import Path
@@ -10,11 +9,15 @@ from pathlib import Path
 import numpy as np
 
 from checkers.columns import FLOAT, INT, INVOKE, LIST, MAP, NEMESIS, NIL, OK, STR, History
-from checkers.functions import NAMES, OTHERS, as_transactions, meant
+from checkers.functions import as_transactions, in_words_of, proposal
+from checkers.synonyms import LIKELY, SYNONYMS, meant
+from checkers.unused import flags
 from checkers.words import canonical
 from harness.errors import UsageError
 
 REGISTER = frozenset({"read", "write", "cas"})
+STORE = REGISTER | {"put", "append", "delete", "contains"}
+SET = frozenset({"add", "insert", "delete", "contains", "read"})
 WATCH = "watch"
 
 # (operation name, workload that it implies); the first match wins
@@ -25,6 +28,7 @@ WORKLOAD_BY_FUNCTION = (
     ("txn", "txn-list-append"),
     ("claim", "tasks"),
     ("grant", "lease"),
+    ("acquire", "lock"),
     ("broadcast", "broadcast"),
     ("increment", "pn-counter"),
     ("decrement", "pn-counter"),
@@ -41,8 +45,17 @@ WORKLOAD_BY_FUNCTION = (
 # Maps a transaction's write micro-operation to the workload that it implies.
 WORKLOAD_BY_WRITE = {"append": "txn-list-append", "w": "txn-rw-register"}
 
-# (operation name, model that it implies), for operations that belong to no built-in workload
-MODEL_BY_FUNCTION = (("acquire", "mutex"), ("append", "kv"), ("put", "kv"))
+KNOWN = {
+    *dict(WORKLOAD_BY_FUNCTION),
+    "inc",
+    "dec",
+    "dequeue",
+    "release",
+    "delete",
+    "remove",
+    "append",
+    "contains",
+}
 
 
 def functions(ops: History) -> set[str]:
@@ -57,8 +70,7 @@ def functions(ops: History) -> set[str]:
 
 def model_of(ops: History) -> str | None:
     """Infer the history's model, such as ``cas-register``, from its operation names. Return None if ambiguous."""
-    from checkers.models import MODELS  # noqa: PLC0415
-
+    ops = in_words_of(ops, {group[0] for group in SYNONYMS} | {"put", "insert"})
     seen = functions(ops)
     micro = _first_micro_op(ops, ("txn", "read", "write"))
     if micro in ("read", "write") or (micro in ("r", "w") and "txn" not in seen and not _writes_once(ops)):
@@ -67,7 +79,15 @@ def model_of(ops: History) -> str | None:
         return "versioned-register"
     if seen <= REGISTER and not {LIST, MAP} & (_kinds(ops, "read", OK) | _kinds(ops, "write", INVOKE)):
         return "cas-register" if seen else None
-    return next((model for f, model in MODEL_BY_FUNCTION if f in seen and model in MODELS), None)
+    if seen == {"append", "read"} and _kinds(ops, "read", OK) == {LIST}:
+        return "append-list"
+    if seen <= SET and ("contains" in seen or {"insert", "delete"} <= seen) and seen & {"add", "insert"}:
+        return "set"
+    if seen <= STORE and "write" in seen and not seen <= REGISTER:
+        return "kv"
+    if "acquire" in seen:
+        return "mutex" if seen <= {"acquire", "release"} else None
+    return "kv" if seen & {"put", "append"} else None
 
 
 def with_transactions(ops: History) -> History:
@@ -90,24 +110,14 @@ def is_unwritten(ops: History) -> bool:
     return functions(ops) == {"read"} and bool(_kinds(ops, "read", OK))
 
 
-def caveats(ops: History, model: str | None) -> tuple[str, ...]:
-    """Return notes for the user about properties of the history that can make the verdict of ``model`` misleading."""
-    if model == "mutex" and _kinds(ops, "acquire", OK) == {INT}:
-        return (
-            "acquire returns numbers, which are not checked; --workload lock checks them as fencing tokens",
-        )
-    if _kinds(ops, "write", INVOKE) == {INT} and _kinds(ops, "read", OK) == {STR}:
-        return (
-            'all writes are numbers and all reads are strings: "7" is not 7; let the client convert them',
-        )
-    return ()
-
-
 def workload_of(path: Path, ops: History) -> str:
     """Infer the workload from the names of the operations and the types of their values. Raises UsageError if it is
     unclear.
     """
+    ops = in_words_of(ops, KNOWN)
     seen = functions(ops)
+    if "inc" in seen and _kinds(ops, "read", OK) <= {INT, FLOAT}:
+        return "counter"
     for f, workload in WORKLOAD_BY_FUNCTION:
         if f not in seen:
             continue
@@ -130,15 +140,13 @@ def workload_of(path: Path, ops: History) -> str:
     if seen == {"push", "pop"}:
         raise UsageError(
             f"{path}: a stack or a queue? Give --model stack, or if push and pop are a queue's, say what they are: "
-            f"--option '{NAMES}={json.dumps({f: OTHERS[f] for f in sorted(seen)})}'"
+            + flags({}, {"names": {f: LIKELY[f] for f in sorted(seen)}})
         )
     what = ", ".join(sorted(seen)[:8])
-    known = {*dict(WORKLOAD_BY_FUNCTION), *dict(MODEL_BY_FUNCTION), *OTHERS.values()}
-    named = {f: other for f in sorted(seen - known) if (other := meant(f, known))}
-    says = json.dumps(named) if named else f'{{"{min(seen - known or seen)}": NAME}}'
+    unknown = [f for f in sorted(seen - KNOWN) if meant(f, KNOWN)] or [min(seen - KNOWN or seen)]
     raise UsageError(
         f"{path}: cannot tell the workload from its functions ({what}); give --workload or --model, "
-        f"or say what they are: --option '{NAMES}={says}'"
+        f"or say what they are: {proposal(unknown, KNOWN)}"
     )
 
 
@@ -210,6 +218,7 @@ def absent_is_text(ops: History) -> bool:
     """Return whether the history represents a missing key as "" rather than nil, as Porcupine's histories do."""
     if "" not in ops.strings:
         return False
+    ops = in_words_of(ops, {"get"})
     empty = (ops.value.kind == STR) & (ops.value.word == ops.strings.index(""))
     got = (ops.type == OK) & (ops.f == ops.code_of("get"))
     put = (ops.type == INVOKE) & (ops.f != ops.code_of("get"))

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 import checkers
-from checkers.functions import meant
+from checkers.synonyms import meant
 from tests.checkers.histories import History
 
 Step = tuple[Any, ...]

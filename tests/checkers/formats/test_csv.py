@@ -75,10 +75,7 @@ def test_what_cells_stand_for(tmp_path: Path) -> None:
 def test_other_names_of_columns(tmp_path: Path) -> None:
     text = TABLE.replace("process,type", "client,kind").replace("\n", ",3\n").replace("value,3", "value,took")
     assert read(tmp_path, text, {"client": "process", "kind": "type"}) == OPS
-    with pytest.raises(
-        MalformedHistoryError, match=r"h.csv:1:1: no header .* expected time,process,type,f,key,value"
-    ):
-        read(tmp_path, text)
+    assert read(tmp_path, text) == OPS
     with pytest.raises(
         MalformedHistoryError, match=r'no op has a process; fields not read: client, took; .*"client": "pro'
     ):
@@ -91,8 +88,8 @@ def test_other_names_of_columns(tmp_path: Path) -> None:
         ("x,1\n2", "x,[1,2]\n2", "h.csv:2:1: 7 cells, and the header has 6; expected quotes"),
         ("x,2", "x,1.23457E+12", "h.csv:5:1: 1.23457E.12: a spreadsheet has rounded this number"),
         ("4000", "4.000", r"h.csv:5:1: 4.000: expected 4000, or 4.0000 if this is a decimal point"),
-        ("4000", "0.004", "h.csv:5:1: expected an integer as time in nanoseconds, got 0.004: multiply"),
-        ("ok,read", "end,read", "h.csv:5:1: expected the type invoke, ok, fail or info, got 'end'"),
+        ("4000", "soon", "h.csv:5:1: expected an integer as time in nanoseconds, got 'soon'"),
+        ("ok,read", "odd,read", "h.csv:5:1: expected the type invoke, ok, fail or info, got 'odd'"),
         ("x,2", 'x,"2', "h.csv:5:1: unexpected end of data"),
     ],
 )

@@ -33,9 +33,9 @@ def test_what_means_the_same(tmp_path: Path, form: str) -> None:
     assert [op.time for op in told(tmp_path, form, time=lambda _: None, index=lambda _: None)] == [0, 0]
     assert [op.node for op in told(tmp_path, form, node=lambda _: 2)] == ["2", "2"]
     with pytest.raises(MalformedHistoryError):
-        told(tmp_path, form, time=lambda time: time + 0.5)
+        told(tmp_path, form, time=lambda _: "soon")
     with pytest.raises(MalformedHistoryError):
-        told(tmp_path, form, type=lambda _: "done")
+        told(tmp_path, form, type=lambda _: "odd")
 
 
 def test_one_op_without_a_time_among_others_is_refused(tmp_path: Path) -> None:
@@ -50,6 +50,11 @@ def test_the_lines_of_a_log_end_as_they_will(tmp_path: Path, end: str) -> None:
     assert [op.value for op in formats.read(path)] == [None, 1]
 
 
-def test_times_in_seconds_are_refused_with_what_to_do(tmp_path: Path) -> None:
-    with pytest.raises(MalformedHistoryError, match=r"got 0\.5: multiply seconds by 1000000000"):
-        told(tmp_path, "elle-json", time=lambda _: 0.5)
+@pytest.mark.parametrize("form", ["jsonl", "elle-json"])
+@pytest.mark.parametrize(
+    "spelled", ["0.5 1", '"500ms" "1s"', '"2024-05-01T10:00:00.5Z" "2024-05-01T12:00:01+02:00"']
+)
+def test_times_may_be_seconds_or_texts(form: str, spelled: str, tmp_path: Path) -> None:
+    times = map(json.loads, spelled.split())
+    first, second = told(tmp_path, form, time=lambda _: next(times))
+    assert second.time - first.time == 500_000_000

@@ -114,6 +114,8 @@ def test_what_is_no_report(old: str, new: str, words: str, tmp_path: Path) -> No
 
 def test_a_request_of_an_unknown_type_is_not_skipped(tmp_path: Path) -> None:
     path = tmp_path / "operations.json"
-    path.write_text('{"Call": 1, "ClientId": 1, "Input": {"Type": "swap"}, "Output": {}, "Return": 2}')
+    path.write_text(
+        '{"Call": 1, "ClientId": 1, "Input": {"Type": "swap", "Txn": null}, "Output": {}, "Return": 2}'
+    )
     with pytest.raises(MalformedHistoryError, match="a request of type 'swap'; expected range, txn"):
         formats.read(path)

@@ -38,6 +38,21 @@ CASES = [
         "are they keys?",
     ),
     ("31-", "history.edn", [], (0,), ""),
+    ("32-", "history.edn", [], (1,), "G-single-process"),
+    ("32-", "history.edn", ["--model", "strong-session-serializable"], (1,), "G-single-process"),
+    ("33-", "history.edn", [], (1,), "model (guessed): fenced-mutex"),
+    ("34-", "history.jsonl", [], (1,), "previous"),
+    ("36-", "history.jsonl", ["--option", "initial=100"], (2,), "or is its initial state"),
+    ("37-", "history.jsonl", [], (0,), '{"result": "value"}'),
+    ("38-", "history.txt", [], (1,), "--workload pn-counter"),
+    ("39-", "history.jsonl", [], (1,), "one record per operation"),
+    ("40-", "history.jsonl", [], (0,), "marker"),
+    ("41-", "history.edn", [], (1,), "dirty read"),
+    ("42-", "history.jsonl", [], (1,), ""),
+    ("42-", "history.jsonl", ["--workload", "store"], (1,), ""),
+    ("42-", "history.jsonl", ["--model", "kv"], (1,), ""),
+    ("43-", "history.jsonl", [], (0,), ""),
+    ("44-", "escapes.jsonl", [], (1,), "\\u001b"),
 ]
 
 

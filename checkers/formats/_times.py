@@ -1,0 +1,64 @@
+"""Times as recorders write them: numbers in any unit, numbers in quotes, ISO 8601 dates, and durations."""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Sequence
+from datetime import datetime
+from decimal import Decimal
+from typing import Any, NamedTuple
+
+SECOND = 10**9
+SPAN_MAX = 1 << 62
+
+_NUMBER = re.compile(r"(-?\d{1,25}(?:\.\d{1,25})?(?:[eE][+-]?\d{1,2})?) ?(ns|us|µs|ms|s)?")
+_UNITS = {"ns": 1, "us": 10**3, "µs": 10**3, "ms": 10**6, "s": SECOND}
+_DATE = re.compile(
+    r"(?:(\d{4})[-/](\d\d)[-/](\d\d)[T ])?(\d\d?):(\d\d):(\d\d)(?:[.,](\d{1,18}))? ?(Z|[+-]\d\d:?(?:\d\d)?)?"
+    r"(?: [A-Z]{3,5})?(?: m=\S+)?"
+)
+
+
+class Time(NamedTuple):
+    """A number, and its unit in nanoseconds if that is known."""
+
+    number: Decimal | int
+    unit: int | None
+
+
+def parsed(value: Any, unit: int | None = None) -> Time | None:
+    """Parse a time. ``unit`` applies to a bare number. Return None if ``value`` is not a time."""
+    if type(value) is int:
+        return Time(value, unit)
+    if type(value) is float:
+        return Time(Decimal(repr(value)), unit) if math.isfinite(value) else None
+    if not isinstance(value, str):
+        return None
+    if found := _NUMBER.fullmatch(value.strip()):
+        return Time(Decimal(found[1]), _UNITS.get(found[2], unit))
+    if found := _DATE.fullmatch(value.strip()):
+        year, month, day, hour, minute, second, fraction, zone = found.groups()
+        text = f"{year or 1970}-{month or '01'}-{day or '01'}T{hour:0>2}:{minute}:{second}{zone or 'Z'}"
+        try:
+            return Time(int(datetime.fromisoformat(text).timestamp()) + Decimal(f"0.{fraction or 0}"), SECOND)
+        except ValueError:
+            return None
+    return None
+
+
+def nanoseconds(times: Sequence[Time]) -> list[int]:
+    """Convert the times of one file to nanoseconds, counted from the earliest if they are far from 0.
+
+    Bare numbers are seconds if some have a fraction, and otherwise nanoseconds. Only their order matters to most
+    checkers. Raises ValueError if they are too far apart for 64 bits.
+    """
+    bare = [time.number for time in times if time.unit is None]
+    unit = SECOND if any(number != int(number) for number in bare) else 1
+    while unit > 1 and (max(bare) - min(bare)) * unit >= SPAN_MAX:
+        unit //= 1000
+    found = [int(time.number * (time.unit or unit)) for time in times]
+    start = min(found, default=0)
+    if max(found, default=0) - start >= SPAN_MAX:
+        raise ValueError("its times are more than 64 bits apart; expected times from one clock")
+    return found if 0 <= start < 10**15 else [time - start for time in found]

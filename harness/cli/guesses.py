@@ -1,0 +1,78 @@
+"""Says what ``splitbrain check`` guessed, and names the models that fit the same operations as a guessed one."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from checkers.columns import History
+from checkers.formats import AUTO
+from checkers.linearizability.tell import value
+from checkers.models import MODELS, thaw
+from checkers.unused import INVALID, VALID, Checked, Options, Then, Unused
+from harness.cli.check_request import Request
+
+_REPLICAS: list[Options] = [{"workload": "causal"}, {"workload": "sessions"}]
+_COUNTERS: list[Options] = [{"workload": "pn-counter", "quiet": True}]
+_LEVELS: list[Options] = [
+    {"model": name}
+    for name in ("strong-session-serializable", "serializable", "snapshot-isolation", "read-committed")
+]
+WEAKER: dict[str, list[Options]] = {
+    **dict.fromkeys(("cas-register", "kv"), _REPLICAS),
+    **dict.fromkeys(("list-append", "rw-register"), _LEVELS),
+    "counter": _COUNTERS,
+    "mutex": [{"model": "reentrant-mutex"}],
+    "fenced-mutex": [{"model": "reentrant-fenced-mutex"}, {"model": "mutex"}],
+    "set": [{"workload": "set-full"}],
+    "total-queue": [{"at_least_once": True}],
+}
+"""model or checker -> weaker ones for the same operations, the strongest first"""
+
+STRONGER = {
+    "counter": ("whether reads agree on one order of the additions", "counter"),
+    "pn-counter": ("whether reads are up to date", "counter"),
+    "set-full": ("whether reads are up to date", "set"),
+    "total-queue": ("the order of the elements", "fifo-queue"),
+}
+"""checker -> what it does not check, and the model that does"""
+
+STARTS = {
+    **dict.fromkeys(("counter", "pn-counter"), "0"),
+    **dict.fromkeys(("list-append", "set", "set-full", "total-queue", "unordered-queue"), "empty"),
+    **dict.fromkeys(("causal", "long-fork", "rw-register", "sessions"), "nil"),
+    **dict.fromkeys(("fenced-mutex", "lock", "reentrant-fenced-mutex"), "free"),
+    **dict.fromkeys(("bank", "multi-register"), "what the first read shows"),
+}
+"""model or checker -> its initial state in words"""
+
+
+def alternatives(checker: str, model: str | None, history: History) -> Iterator[Unused]:
+    """Describe a guessed checker or model by the others that the user may have meant."""
+    if (model or checker) in WEAKER:
+        yield Unused("a weaker model fits these operations", INVALID, Then.HINT, WEAKER[model or checker])
+    if checker in STRONGER:
+        what, stronger = STRONGER[checker]
+        yield Unused(f"not checked: {what}", VALID, Then.TELL, [{"model": stronger}], quiet=True)
+    if model == "cas-register" and "cas" in history.fs and history.error.kind.any():
+        yield Unused(
+            "failed compare-and-sets are not checked", VALID, Then.HINT, [{"model": "cas-register-strict"}]
+        )
+
+
+def described(request: Request, found: Checked, given: Options) -> Iterator[str]:
+    """Yield a line for each thing that the user did not say: format, model, initial state and order."""
+    history = found.history
+    if request.form == AUTO and history.form:
+        yield f"format (guessed): {history.form}"
+    if not found.results:
+        return
+    checker = found.results[0].checker
+    model = str(found.results[0].coverage.get("model") or found.options.get("model") or checker)
+    if request.model is None and (request.workload is None or model != checker):
+        yield f"model (guessed): {model}"
+    if not given.keys() & {"initial", "balance", "total"}:
+        if checker == "linearizability" and model in MODELS:
+            yield f"initial state (assumed): {STARTS.get(model) or value(thaw(MODELS[model].initial))}"
+        elif checker in STARTS:
+            yield f"initial state (assumed): {STARTS[checker]}"
+    yield f"order (assumed): {history.order}"

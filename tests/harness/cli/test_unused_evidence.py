@@ -1,0 +1,318 @@
+"""``splitbrain check`` gives no verdict on evidence that it ignored."""
+
+from __future__ import annotations
+
+import csv
+import json
+import re
+import shlex
+from collections.abc import Callable
+from pathlib import Path
+from random import Random  # noqa: TID251 - seeded, and it decides only which histories are tried
+from typing import Any
+
+import pytest
+
+from harness.cli.check_request import Found, Request
+from harness.cli.checker_choice import judge
+from harness.errors import UsageError
+from tests.command_line import Call
+from tests.sample_size import sized
+
+Step = tuple[str, Any, Any, Any]
+"""function, key, argument, result; a result in a tuple is one that the history is wrong without"""
+Records = list[dict[str, Any]]
+
+REGISTER: list[Step] = [
+    ("write", "a", 1, 1),
+    ("write", "b", 2, 2),
+    ("read", "a", None, (1,)),
+    ("read", "b", None, (2,)),
+]
+CAS: list[Step] = [*REGISTER, ("cas", "a", [1, 3], [1, 3]), ("read", "a", None, (3,))]
+STORE: list[Step] = [
+    ("put", "a", "x", "x"),
+    ("put", "b", "y", "y"),
+    ("append", "a", "z", "z"),
+    ("get", "a", None, ("xz",)),
+]
+QUEUE: list[Step] = [
+    ("enqueue", None, 1, 1),
+    ("enqueue", None, 2, 2),
+    ("dequeue", None, None, (1,)),
+    ("dequeue", None, None, (2,)),
+]
+LOCK: list[Step] = [("acquire", None, None, None), ("release", None, None, None)] * 2
+FENCED: list[Step] = [("acquire", None, None, 5), LOCK[1], ("acquire", None, None, (6,)), LOCK[1]]
+
+
+def transactions(write: str, seen: Any) -> list[Step]:
+    return [
+        ("txn", None, [[write, "x", 1]], [[write, "x", 1]]),
+        ("txn", None, [["r", "x", None]], ([["r", "x", seen]],)),
+    ]
+
+
+# (the model to ask for, or None to let it be guessed; a valid serial history)
+HISTORIES: list[tuple[str | None, list[Step]]] = [
+    ("register", REGISTER),
+    ("cas-register-strict", CAS),
+    (None, CAS),
+    (None, STORE),
+    ("append-kv", STORE),
+    (
+        None,
+        [
+            ("put", "a", 1, None),
+            ("put", "b", 5, None),
+            ("put", "a", 2, (1,)),
+            ("put", "a", 3, (2,)),
+            ("get", "a", None, (3,)),
+        ],
+    ),
+    (
+        None,
+        [
+            ("set", "a", 1, 1),
+            ("contains", "a", None, (True,)),
+            ("del", "a", None, (True,)),
+            ("del", "a", None, (False,)),
+        ],
+    ),
+    (None, [("write", None, [None, 3], ([1, 3],)), ("read", None, [None, None], ([1, 3],))]),
+    ("multi-register", transactions("w", 1)),
+    (None, [("append", None, 1, 1), ("append", None, 2, 2), ("read", None, None, ([1, 2],))]),
+    (None, [("add", None, 2, 2), ("add", None, 3, (5,)), ("add", None, 4, (9,)), ("read", None, None, (9,))]),
+    (
+        None,
+        [
+            ("add", None, 1, (True,)),
+            ("contains", None, 1, (True,)),
+            ("remove", None, 1, (True,)),
+            ("contains", None, 1, (False,)),
+        ],
+    ),
+    *((name, QUEUE) for name in (None, "fifo-queue", "unordered-queue", "priority-queue")),
+    ("stack", [("push", None, 1, 1), ("push", None, 2, 2), ("pop", None, None, (2,))]),
+    *((name, LOCK) for name in (None, "owner-aware-mutex", "reentrant-mutex")),
+    *((name, FENCED) for name in (None, "reentrant-fenced-mutex")),
+    (None, transactions("append", [1])),
+    (None, transactions("w", 1)),
+]
+
+
+def events(steps: list[Step]) -> Records:
+    found: Records = []
+    for number, (f, key, *values) in enumerate(steps):
+        for kind, value in zip(("invoke", "ok"), values, strict=True):
+            op = {
+                "index": len(found),
+                "time": 10 * len(found) + 10,
+                "process": number // 2,
+                "type": kind,
+                "f": f,
+            }
+            found.append({**op, "key": key, "value": value[0] if isinstance(value, tuple) else value})
+    return found
+
+
+def operations(steps: list[Step]) -> Records:
+    ops = events(steps)
+    return [
+        {
+            "client": a["process"],
+            "op": a["f"],
+            "key": a["key"],
+            "input": a["value"],
+            "output": b["value"],
+            "call": a["time"],
+            "return": b["time"],
+        }
+        for a, b in zip(ops[::2], ops[1::2], strict=True)
+    ]
+
+
+def as_lines(records: Records, path: Path) -> None:
+    path.write_text("".join(json.dumps(record) + "\n" for record in records))
+
+
+def as_array(records: Records, path: Path) -> None:
+    path.write_text(json.dumps(records, indent=1))
+
+
+def as_edn(records: Records, path: Path) -> None:
+    lines = (
+        " ".join(f":{name} {json.dumps(item).replace('null', 'nil')}" for name, item in r.items())
+        for r in records
+    )
+    path.write_text("".join(f"{{{line}}}\n" for line in lines))
+
+
+def as_csv(records: Records, path: Path) -> None:
+    with path.open("w", newline="") as file:
+        table = csv.DictWriter(file, list({name: None for record in records for name in record}))
+        table.writeheader()
+        table.writerows(records)
+
+
+def checked(
+    records: Records, write: Callable[[Records, Path], None], path: Path, model: str | None
+) -> Found | None:
+    write(
+        [
+            {name: item for name, item in record.items() if item is not None or name == "output"}
+            for record in records
+        ],
+        path,
+    )
+    try:
+        return judge(Request(path, model))
+    except UsageError:
+        return None
+
+
+def verdict(found: Found | None) -> str:
+    """Return the verdict, unless a note says that another reading makes a valid history invalid."""
+    if found is None:
+        return "rejected"
+    is_doubted = any(note.endswith("the history is invalid") for note in found.notes)
+    return "doubted" if is_doubted else found.results[0].verdict
+
+
+def corrupted(value: Any) -> Any:
+    if isinstance(value, list):
+        return [*value[:-1], corrupted(value[-1])]
+    return not value if isinstance(value, bool) else -value if isinstance(value, int) else value + "?"
+
+
+@pytest.mark.parametrize("write", [as_lines, as_array, as_edn, as_csv])
+@pytest.mark.parametrize("layout", [events, operations])
+def test_a_wrong_result_is_never_bare_valid_and_a_renamed_field_never_invalid(
+    layout: Any, write: Any, tmp_path: Path
+) -> None:
+    random, path = Random(f"{layout.__name__} {write.__name__}"), tmp_path / "h"
+    for model, steps in HISTORIES:
+        assert verdict(checked(layout(steps), write, path, model)) == "valid", " ".join(
+            path.read_text().split()
+        )
+        for at, (f, key, argument, result) in enumerate(steps):
+            if isinstance(result, tuple):
+                wrong = [*steps[:at], (f, key, argument, corrupted(result[0])), *steps[at + 1 :]]
+                assert verdict(checked(layout(wrong), write, path, model)) != "valid", " ".join(
+                    path.read_text().split()
+                )
+        for _ in range(sized(3, 30)):
+            records = layout(steps)
+            one = random.choice(records)
+            name = random.choice([name for name, item in one.items() if item is not None])
+            other = random.choice(("extra", f"my_{name}", "result", "x"))
+            for record in random.choice(
+                ([one], records, [r for r in records if r.get("type") == one.get("type")])
+            ):
+                record[other] = record.pop(name)
+            assert verdict(checked(records, write, path, model)) != "invalid", " ".join(
+                path.read_text().split()
+            )
+
+
+def ended(process: int, *micro: Any) -> dict[str, Any]:
+    return {"process": process, "type": "ok", "f": "txn", "value": list(micro)}
+
+
+def span(client: int, op: str, value: Any, call: Any, end: Any, **more: Any) -> dict[str, Any]:
+    return {"client": client, "op": op, "value": value, "start": call, "end": end, **more}
+
+
+LAGGING: list[Step] = [
+    ("add", None, 4, 4),
+    ("add", None, 1, 1),
+    ("read", None, None, 4),
+    ("read", None, None, 5),
+]
+APPENDED = ended(3, ["append", "x", 1])
+
+
+@pytest.mark.parametrize(
+    ("records", "code", "words"),
+    [
+        ([APPENDED, ended(3, ["r", "x", []]), ended(4, ["r", "x", [1]])], 1, "G-single-process"),
+        ([APPENDED, ended(4, ["r", "x", []]), ended(4, ["r", "x", [1]])], 0, "and not real time"),
+        (
+            events([*FENCED[:2], ("acquire", None, None, {"fence": 4})]),
+            1,
+            "--model mutex the history is valid",
+        ),
+        (events(LAGGING), 1, "--workload pn-counter"),
+        (events([*QUEUE[:2], QUEUE[3], QUEUE[2]]), 0, "--model fifo-queue the history is invalid"),
+        (
+            [{"stage": "begin"}, *events(REGISTER), {"type": "info", "note": "healed"}],
+            0,
+            "2 comment or marker lines",
+        ),
+        (
+            events(
+                [
+                    ("write", None, ["a", 1], None),
+                    ("write", None, ["b", 2], None),
+                    ("read", None, ["a"], ["a", 1]),
+                ]
+            ),
+            0,
+            "[key value]",
+        ),
+        (
+            events([("write", "a", 1, 1), ("delete", "a", None, None), ("read", "a", None, 1)]),
+            1,
+            "write is put",
+        ),
+        ([span(0, "put", 1, 1, 2), span(1, "get", None, 2, 3)], 0, "one record per operation"),
+        ([span(0, "put", 1, 1, 2), span(0, "get", None, 2, 3)], 1, "one record per operation"),
+        ([span(0, "put", 1, 1, None), span(0, "get", None, 2, 3), span(1, "get", 1, 4, 5)], 0, ""),
+        ([span(0, "put", 1, 1, 2, status="timeout"), span(1, "get", None, 3, 4, status="ok")], 0, ""),
+        ([span(0, "put", 1, 1, 2, status="failed"), span(1, "get", 1, 3, 4, status="ok")], 1, ""),
+    ],
+)
+def test_a_history_without_options(records: Records, code: int, words: str, call: Call) -> None:
+    as_lines(records, Path("h"))
+    called = call("check", "h")
+    assert (called.code, words in called.out) == (code, True), called
+    assert all(f"  {guess} (" in called.out for guess in ("format", "model", "initial state", "order"))
+
+
+@pytest.mark.parametrize(
+    ("comment", "write"), [(";; a, b; c", as_edn), ("# a, b, c", as_lines), ("# a", as_csv)]
+)
+def test_comments_are_skipped(comment: str, write: Any, call: Call) -> None:
+    write(events(REGISTER), Path("h"))
+    Path("h").write_text(f"{comment}\n{Path('h').read_text()}{comment}\n")
+    assert call("check", "h").code == 0
+
+
+@pytest.mark.parametrize(
+    ("records", "code", "codes"),
+    [
+        (
+            [
+                {"shelf" if name == "key" else name: item for name, item in op.items()}
+                for op in events(REGISTER)
+            ],
+            254,
+            [0, 1],
+        ),
+        (events([("put", "a", 1, 41), ("put", "a", 2, 42), ("get", "a", None, 2)]), 2, [1, 0]),
+        (events([("read", "a", None, 0), *REGISTER]), 2, [0]),
+    ],
+)
+def test_the_options_that_are_printed_work(records: Records, code: int, codes: list[int], call: Call) -> None:
+    as_lines(records, Path("h"))
+    called = call("check", "h")
+    options = re.findall(r"--option (?:'[^']*'|\S+)", called.out + called.err)
+    assert (called.code, [call("check", "h", *shlex.split(one)).code for one in options]) == (code, codes), (
+        called
+    )
+
+
+def test_a_model_that_the_user_names_is_kept(call: Call) -> None:
+    as_lines(events([*FENCED[:2], ("acquire", None, None, 4)]), Path("h"))
+    called = call("check", "h", "--model", "mutex")
+    assert (called.code, "--model fenced-mutex the history is invalid" in called.out) == (0, True)
