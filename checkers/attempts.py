@@ -60,6 +60,8 @@ def attempt(
     }
     history = functions.in_words_of(history, known | spec.functions if isinstance(spec, Model) else known)
     unused = list(history.unused)
+    if not history.has_processes and ("lock" in names or (isinstance(spec, Model) and spec.owned)):
+        unused.append(Unused("no op has a process, so the holders of locks are unknown", INVALID, Then.ASK))
     try:
         is_built_in = isinstance(spec, Model) and MODELS.get(spec.name) is spec
         if all(name in registry.BUILT_IN for name in names) and (is_built_in or LINEARIZABILITY not in names):

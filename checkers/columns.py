@@ -92,6 +92,8 @@ class History(Sequence[Op]):
     """the format of the source file"""
     order = "real time, by the order of the ops in the file"
     """what is assumed about the order of the operations"""
+    has_processes = True
+    """false if the source file names no processes, so that each operation was given its own"""
     is_timed = True
     """false if nothing shows when operations began, so that only the order within each process is known"""
 

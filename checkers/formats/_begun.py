@@ -40,6 +40,7 @@ def apart(history: History) -> History:
         del opened[fit[0]]
     result = copy(history)
     result.process = process
+    result.has_processes = False
     result.order += "; no process is named, so each operation has its own"
     return result
 

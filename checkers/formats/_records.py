@@ -103,6 +103,7 @@ class _Reader:
         }
         history.notes = (f"fields (guessed): {json.dumps(guesses, ensure_ascii=False)}",) if guesses else ()
         history.unused = tuple(self._unused.values())
+        history.has_processes = "process" in self._names
         if is_whole:
             history.order = (
                 "real time, by the times of call and return; operations that meet at one time overlap"
