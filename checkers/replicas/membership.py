@@ -133,6 +133,10 @@ class Membership(Stepwise):
         self._allowed = self.options.get("false_positives_max")
         self._liars = frozenset(names(self.options, "byzantine"))
         self._relays = frozenset(names(self.options, "relays"))
+        self._outsiders: set[str] = set()
+        """nodes that started outside the cluster; who has heard nothing of them holds them absent"""
+        self._removed: list[tuple[str, int]] = []
+        """(member, time) whenever a node learned that another one has left or was removed"""
         self._deaths: list[_Claim] = []
         """each time that a member began to take a running member for dead, by its own verdict or another's"""
         self._nemesis = Disturbances()
@@ -177,6 +181,8 @@ class Membership(Stepwise):
         if member == event.node:
             lives = self._lives.get(member)
             if state == LEFT:
+                if not incarnation and lives and lives[-1].up and lives[-1].event == event.index - 1:
+                    self._outsiders.add(member)
                 self._stopped(member, event, "left")
             elif lives and lives[-1].how == "left":  # the member was outside the cluster and has now joined
                 lives.append(_Process(True, event.time, event.index))
@@ -190,6 +196,8 @@ class Membership(Stepwise):
         if state in GONE and incarnation > view.dead_incarnation:
             view.dead_incarnation, view.declared_dead = incarnation, (event.index, event.time)
         views[member] = view
+        if state == LEFT:
+            self._removed.append((member, event.time))
         process = self._lives[member][-1] if member in self._lives else None
         running = process is not None and process.up and not process.paused
         if state == ALIVE:
@@ -361,6 +369,11 @@ class Membership(Stepwise):
         """
         if death.member in self._liars:
             return False
+        if any(
+            member in (death.by, death.member) and death.since <= time <= death.time
+            for member, time in self._removed
+        ):
+            return False  # nobody gossips to a removed member, so the refutation had no way to arrive
         cut_off: set[str] = set()
         for fault in self._nemesis.faults():
             is_over = fault.stop is not None and fault.stop.time + self._settle < death.since
@@ -402,7 +415,8 @@ class Membership(Stepwise):
             if member in self._liars:
                 continue
             views = {o: self._views.get(o, {}).get(member) for o in observers if o != member}
-            wrong = {o: v for o, v in views.items() if ((v.state if v else ALIVE) in GONE) == process.up}
+            initial = LEFT if member in self._outsiders else ALIVE
+            wrong = {o: v for o, v in views.items() if ((v.state if v else initial) in GONE) == process.up}
             if wrong:
                 found.append(
                     self._mistaken(member, process, wrong, f"{len(wrong)} of the {len(views)} others", end)

@@ -51,6 +51,23 @@ def test_a_split_that_heals_brings_nobody_back_from_the_dead() -> None:
     assert found(told("n0", "n2", "suspect", 1, 59_000)) == []  # it is not dead yet
 
 
+@pytest.mark.parametrize(("state", "expected"), [("left", []), ("alive", ["dead-seen-alive"])])
+def test_a_node_that_never_joined_is_not_taken_for_alive(state: str, expected: list[str]) -> None:
+    assert (
+        found(("n3", "started", {}, 700), told("n3", "n3", state, 0, 700), ("n3", "killed", {}, 710))
+        == expected
+    )
+
+
+@pytest.mark.parametrize(("removed", "expected"), [("n1", []), ("n0", ["false-positive"])])
+def test_a_removed_node_is_not_expected_to_hear_a_refutation(removed: str, expected: list[str]) -> None:
+    history = ops(("partition", ["n0"], 1000, 9000))
+    history[0].value["detail"] = {"groups": [["n0"], ["n1", "n2"]]}
+    claims = [told("n1", "n2", "suspect", 1, 9100, "n0"), told("n2", removed, "left", 2, 9200)]
+    claims += [told("n1", "n2", "dead", 1, 9300), told("n1", "n2", "alive", 2, 9500)]
+    assert found(*claims, told("n2", removed, "alive", 3, 9600), history=history) == expected
+
+
 def test_the_dead_are_known_to_be_dead() -> None:
     gone: list[Event] = [("n2", "killed", {}, 1000)]
     assert found(*gone, told("n0", "n2", "dead", 1, 6000)) == ["dead-seen-alive"]  # n1 has not heard of it
