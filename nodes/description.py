@@ -30,6 +30,10 @@ Invariant = Callable[[Mapping[str, Any]], object]
 """``(cores)``: checks the state of the running, honest nodes, given by name. It fails by returning False or a
 message, or by raising an exception, as ``assert`` does. It must change nothing.
 """
+StepInvariant = Callable[[str, Any, Any, Any, Any], object]
+"""``(node, core, event, effects, now)``: checks one step, before its effects are performed. It fails as an
+``Invariant`` does. ``event`` is a list for a batch, and None for a shutdown.
+"""
 
 C = TypeVar("C", bound=Core)
 
@@ -259,6 +263,8 @@ class System(msgspec.Struct, frozen=True):
     """
     monotonic_replicas: bool = False
     """whether each node serves reads from its own durable replica, so that it never goes back; for ``crdt``"""
+    step_invariants: tuple[Callable[[], StepInvariant], ...] = ()
+    """classes of invariants that need a step's effects or the run's past; each run makes its own instances"""
 
     def core(
         self,

@@ -166,7 +166,8 @@ class Recording:
         planned, ops = self._planned, self._recorder.ops
         testimony = Testimony(self._trace)
         record = excused(Record(ops, testimony, planned.spec.member_names(), self._options))
-        stated = planned.spec.simulated and planned.system is not None and planned.system.invariants
+        system = planned.system if planned.spec.simulated else None
+        stated = system is not None and (system.invariants or system.step_invariants)
         names = (*planned.checkers, *watchers(planned.system), *(["invariants"] if stated else []), "bite")
         results = judge(names, record, self._monitors.all)
         if planned.adapter is not None:

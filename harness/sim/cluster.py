@@ -125,7 +125,7 @@ class SimCluster:
         """type of request -> the first one that a client sent"""
         self._armed: list[Armed] = []
         self._drain_ns = max(DRAIN_NS, int((spec.recovery_s or 0.0) * SECOND))
-        self.invariants = Invariants(self.world, system.invariants, self._nodes)
+        self.invariants = Invariants(self.world, system, self._nodes)
 
         def link(src: str, dst: str) -> SimLink:
             # To save memory in large clusters, all links from one node share a random number stream.
@@ -156,6 +156,7 @@ class SimCluster:
                     book,
                     stepped,
                     on_message,
+                    self.invariants.check_step if system.step_invariants else None,
                 ),
                 OutgoingLinks(partial(link, name)),
                 self._in_force,

@@ -5,20 +5,24 @@ The checker ``invariants`` turns these events into anomalies.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping
+from typing import Any
 
 from harness.errors import one_line
 from harness.sim.event_loop import World
 from harness.sim.node import SimNode
-from nodes.description import Invariant
+from nodes.description import System
+from nodes.kernel import Core, Now
 
 
 class Invariants:
     """The invariants of one run. Each is reported once, at the first step after which it does not hold."""
 
-    def __init__(self, world: World, invariants: Sequence[Invariant], nodes: Mapping[str, SimNode]) -> None:
+    def __init__(self, world: World, system: System, nodes: Mapping[str, SimNode]) -> None:
         self._world = world
-        self._holding = list(invariants)
+        self._holding = list(system.invariants)
+        self._stepwise = [make() for make in system.step_invariants]
+        self._counts_steps = not system.invariants
         self._nodes = nodes
         self._steps = 0
 
@@ -30,8 +34,22 @@ class Invariants:
             why = _violation(invariant, cores)
             if why is not None:
                 self._holding.remove(invariant)
-                name = getattr(invariant, "__name__", type(invariant).__name__)
-                self._world.trace(node, "invariant", {"name": name, "why": one_line(why)})
+                self._report(node, invariant, why)
+
+    def check_step(self, node: str, core: Core | None, event: Any, effects: list[Any], now: Now) -> None:
+        """Check the step invariants. They end with the first step of a Byzantine node, whose ``core`` is None."""
+        if core is None:
+            self._stepwise = []
+        for invariant in self._stepwise:
+            why = _violation(invariant, node, core, event, effects, now)
+            if why is not None:
+                self._stepwise = [other for other in self._stepwise if other is not invariant]
+                self._report(node, invariant, why)
+        self._steps += self._counts_steps and core is not None
+
+    def _report(self, node: str, invariant: object, why: str) -> None:
+        name = getattr(invariant, "__name__", type(invariant).__name__)
+        self._world.trace(node, "invariant", {"name": name, "why": one_line(why)})
 
     def conclude(self) -> None:
         """Record how many steps were checked, without which the checker cannot say that the invariants held."""
@@ -39,10 +57,10 @@ class Invariants:
             self._world.trace(next(iter(self._nodes)), "invariants", {"steps": self._steps})
 
 
-def _violation(invariant: Invariant, cores: Mapping[str, object]) -> str | None:
+def _violation(invariant: Callable[..., object], *given: object) -> str | None:
     """Return None if the invariant holds, and otherwise its message, which may be empty."""
     try:
-        result = invariant(cores)
+        result = invariant(*given)
     except AssertionError as e:
         return str(e).partition("\n")[0]  # pytest adds lines with memory addresses
     except Exception as e:  # noqa: BLE001  state that an invariant cannot even read does not satisfy it

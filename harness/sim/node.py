@@ -57,6 +57,8 @@ class Program(msgspec.Struct, frozen=True):
     """called with the name of the node after each step of its core"""
     on_message: Callable[[int, str, Any], None] | None = None
     """called with the time, the name of the node and each message that it sends"""
+    stepping: Callable[[str, Core | None, Any, list[Any], kernel.Now], None] | None = None
+    """called with the name, honest core, event, effects and time of each step, before the effects are performed"""
 
 
 class SimNode:
@@ -371,10 +373,13 @@ class SimNode:
     def _step(self, call: Callable[[Any, kernel.Now], list[Any]], given: Any) -> None:
         """Call the core with an event or a batch and the present time, and perform its effects."""
         try:
-            effects = call(given, self.clock.read(self._world.time))
+            now = self.clock.read(self._world.time)
+            effects = call(given, now)
         except Exception as e:  # noqa: BLE001  a node dies of any exception of its core
             self._die(PANIC, panics.KIND, panics.raised(e))
             return
+        if self._program.stepping is not None:
+            self._program.stepping(self.name, self.honest_core, given, effects, now)
         self._perform_all(effects)
         if self._program.stepped is not None:
             self._program.stepped(self.name)

@@ -22,5 +22,6 @@ names and defaults are those of HashiCorp's memberlist. Data are delta-state CRD
 | `outbox` | collects outgoing messages, writes and timers |
 | `core` | dispatches events to the other modules |
 | `lies`, `bugs` | gossip-specific Byzantine behaviour; planted bugs |
+| `invariants`, `specification` | the rules that the simulator checks at every step; their model of the data |
 | `system` | protocol metadata for the harness |
 """

@@ -12,6 +12,7 @@ from nodes.gossip import config
 from nodes.gossip.bugs import BUGS
 from nodes.gossip.config import GossipConfig
 from nodes.gossip.core import Gossip
+from nodes.gossip.invariants import Steps
 from nodes.gossip.lies import LIES
 from nodes.gossip.messages import GossipMessage, GossipRecord
 from nodes.gossip.overlay import cuts
@@ -51,6 +52,7 @@ SYSTEM = System(
     tuned=config.tuned,
     small=config.small,
     monotonic_replicas=True,
+    step_invariants=(Steps,),
     recovery_s=config.recovery_s,
     cache_bytes=lambda n: 1_000_000 + 1000 * n,
     standstill_s=config.standstill_s,
