@@ -161,8 +161,14 @@ class Ledger:
         return self._offer
 
     def chunk(self, height: int, number: int) -> str | None:
-        """Return part ``number`` of the snapshot at ``height``; None if this member does not have that snapshot."""
-        for checkpoint in self.certified:
+        """Return part ``number`` of the snapshot at ``height``; None if this member does not have that snapshot.
+
+        One that awaits certification is served too: this member may have offered it, and then lost the certifying
+        decision in a power loss.
+        """
+        pending = [] if self.pending is None else [self.pending]
+        held: list[Checkpoint | Snapshot] = [*self.certified, *pending]
+        for checkpoint in held:
             if checkpoint.height == height and 0 <= number < len(checkpoint.chunks):
                 return checkpoint.chunks[number]
         return None

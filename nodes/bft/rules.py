@@ -85,8 +85,8 @@ class Rules:
         self.kept: set[str] = set()
         """ids of values whose batch is already in the log"""
         self.proposed = NO_ROUND
-        self.shared = NO_ROUND
-        """the last round in which this member passed on a quorum of prevotes unasked"""
+        self.shared = (NO_ROUND, NO_ROUND)
+        """the last round in which this member passed on a quorum of prevotes unasked, and the round of that quorum"""
         self.timed: dict[str, int] = {}
         """timer -> the last round for which it was set"""
         self.speakers: set[str] = set()
@@ -217,12 +217,12 @@ class Rules:
         The paper's gossip brings it there before the round ends (Lemma 6). Otherwise a Byzantine member that
         votes for some members only can split the locks again in every round.
         """
-        if self.valid is None or self.round <= self.shared or not self._shares_locks():
+        if self.valid is None or (self.round, self.valid.round) <= self.shared or not self._shares_locks():
             return False
         said = self.tally.said(self.round, PRECOMMIT)
         if len(said) < self.tally.quorum:
             return False
-        self.shared = self.round
+        self.shared = self.round, self.valid.round
         to = self._proposer(self.height, self.round + 1)
         if to != self.id and not any(s.by == to and s.value == self.valid.value for s in said):
             self._out.append(Send(to, self.valid))
