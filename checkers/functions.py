@@ -22,7 +22,22 @@ from typing import Any
 
 import numpy as np
 
-from checkers.columns import BOOL, FAIL, INFO, INT, INVOKE, LIST, MAP, NEMESIS, NIL, OK, STR, Column, History
+from checkers.columns import (
+    BOOL,
+    FAIL,
+    INFO,
+    INT,
+    INVOKE,
+    LEN,
+    LIST,
+    MAP,
+    NEMESIS,
+    NIL,
+    OK,
+    STR,
+    Column,
+    History,
+)
 from checkers.history import MalformedHistoryError
 from checkers.keys import check_keys
 from checkers.micro_ops import is_transaction
@@ -113,6 +128,7 @@ def fitted(
     judges = list(checkers)
     seen = frozenset((options or {}).get("fs", ()))
     check_keys(history, history.key)
+    history = _pad_reads(history)
     for judge in judges:
         known = getattr(judge, "functions", None)
         if known is not None:
@@ -205,6 +221,25 @@ def _mask_of(history: History, pairs: Pairs, names: Iterable[str], outcome: int)
     """Return a boolean mask of the operations whose name is in ``names`` and that ended with ``outcome``."""
     codes = [code for name in names if (code := history.code_of(name)) >= 0]
     return np.isin(history.f[pairs.begin], codes) & (pairs.outcome == outcome)
+
+
+def _pad_reads(history: History) -> History:
+    """Complete the reads of transactions that are requested as ``[r key]``, without a place for the value."""
+    if TXN not in history.fs or "r" not in history.strings:
+        return history
+    kind, word = history.pool
+    pairs = np.flatnonzero((kind == LEN) & (word == 2))
+    if not ((kind[pairs + 1] == STR) & (word[pairs + 1] == history.strings.index("r"))).any():
+        return history
+    ops = list(history)
+    for op in ops:
+        if op.f == TXN and op.type != "ok" and isinstance(op.value, list):
+            op.value = [
+                [*m, None] if isinstance(m, list) and len(m) == 2 and m[0] == "r" else m for m in op.value
+            ]
+    result = copy(history)
+    vars(result).update(vars(History.from_ops(ops)))
+    return result
 
 
 def _fill_transaction_values(history: History, pairs: Pairs) -> History:

@@ -113,7 +113,7 @@ def _settled(attempt: Attempt, options: Options, found: Checked, *, remarks: boo
             found = _withheld(found, options, part, part.readings[0])
         elif not part.readings:
             found = _withheld(found, options, part)
-        elif (other := _differing(attempt, options, found, part.readings)) is not None:
+        elif (other := _differing(attempt, options, found, part.readings, _doubts(part))) is not None:
             found = _withheld(found, options, part, *other)
         elif not part.quiet:
             notes.append(part.what)
@@ -143,13 +143,25 @@ def _used(attempt: Attempt, options: Options, part: Unused, *, remarks: bool) ->
     return chosen
 
 
+def _doubts(part: Unused) -> frozenset[str]:
+    """Return the verdicts of another reading that put the first one in doubt.
+
+    A field that is tried in a wrong place often makes the verdict unknown, which is no reason to reject a file.
+    """
+    return VALID | INVALID if part.then is Then.REFUSE else NOT_INVALID | INVALID
+
+
 def _differing(
-    attempt: Attempt, options: Options, found: Checked, readings: Sequence[Options]
+    attempt: Attempt,
+    options: Options,
+    found: Checked,
+    readings: Sequence[Options],
+    verdicts: frozenset[str] = VALID | INVALID,
 ) -> tuple[Options, str] | None:
-    """Return the first reading that gives valid or invalid where ``found`` does not, and that verdict."""
+    """Return the first reading that gives one of ``verdicts`` where ``found`` does not, and that verdict."""
     for reading in readings:
         other = _tried(attempt, merged(options, reading))
-        if other is not None and other.verdict in {"valid", "invalid"} - {found.verdict}:
+        if other is not None and other.verdict in verdicts - {found.verdict}:
             return reading, other.verdict
     return None
 

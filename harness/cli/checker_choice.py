@@ -117,7 +117,7 @@ class _Check:
         found = attempt(
             ops, judges, options, run, guessed=guessed and request.model is request.workload is None
         )
-        others = guesses.alternatives(names[0], model, found.history) if guessed and names else ()
+        others = guesses.alternatives(names[0], model, found.history, given) if guessed and names else ()
         return found._replace(unused=[*found.unused, *others])
 
 

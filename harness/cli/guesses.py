@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from checkers.columns import History
+import numpy as np
+
+from checkers.columns import OK, History
 from checkers.formats import AUTO
 from checkers.linearizability.tell import value
 from checkers.models import MODELS, thaw
@@ -46,10 +48,13 @@ STARTS = {
 """model or checker -> its initial state in words"""
 
 
-def alternatives(checker: str, model: str | None, history: History) -> Iterator[Unused]:
+def alternatives(checker: str, model: str | None, history: History, given: Options) -> Iterator[Unused]:
     """Describe a guessed checker or model by the others that the user may have meant."""
     if (model or checker) in WEAKER:
         yield Unused("a weaker model fits these operations", INVALID, Then.HINT, WEAKER[model or checker])
+    if checker == "rw-register" and "initial" not in given and (first := _read_first(history)) is not None:
+        what = f"{value(first)} is read before any write has ended, so it may be the initial value"
+        yield Unused(what, INVALID, Then.ASK, [{"initial": first}], quiet=True)
     if checker in STRONGER:
         what, stronger = STRONGER[checker]
         yield Unused(f"not checked: {what}", VALID, Then.TELL, [{"model": stronger}], quiet=True)
@@ -57,6 +62,15 @@ def alternatives(checker: str, model: str | None, history: History) -> Iterator[
         yield Unused(
             "failed compare-and-sets are not checked", VALID, Then.HINT, [{"model": "cas-register-strict"}]
         )
+
+
+def _read_first(history: History) -> int | str | None:
+    """Return what the first successful transaction read first, if it begins with a read."""
+    done = np.flatnonzero((history.type == OK) & (history.f == history.code_of("txn")))
+    match history[int(done[0])].value if len(done) else None:
+        case [["r", _, int() | str() as first], *_]:
+            return first
+    return None
 
 
 def described(request: Request, found: Checked, given: Options) -> Iterator[str]:

@@ -69,3 +69,14 @@ def test_the_answer_is_right(
     called = call("check", file, *options)
     assert called.code in codes, called
     assert words in called.out + called.err
+
+
+@pytest.mark.nightly
+@pytest.mark.external
+@pytest.mark.skipif(not FIELD.is_dir(), reason="the cases are not beside the repository")
+def test_nodes_that_all_fall_silent(call: Call) -> None:
+    Path("ids.py").write_bytes((next(FIELD.glob("35-*")) / "ids.py").read_bytes())
+    Path("ids.py").chmod(0o755)
+    run = "--env process --bin ./ids.py --workload unique-ids --nodes 2 --time-limit 10 --rate 40 --seed 1"
+    called = call("test", *run.split())
+    assert (called.code, "said nothing more" in called.out) == (1, True), called

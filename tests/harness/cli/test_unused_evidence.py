@@ -242,6 +242,12 @@ APPENDED = ended(3, ["append", "x", 1])
             1,
             "--model mutex the history is valid",
         ),
+        (events([("txn", None, [["r", "x"]], [["r", "x", [1]]])]), 1, "garbage-read"),
+        (
+            events([("txn", None, [["r", "x", None], ["w", "x", 2]], [["r", "x", 2], ["w", "x", 2]])]),
+            2,
+            "initial=2",
+        ),
         (events(LAGGING), 1, "--workload pn-counter"),
         (events([*QUEUE[:2], QUEUE[3], QUEUE[2]]), 0, "--model fifo-queue the history is invalid"),
         (
