@@ -45,10 +45,20 @@ class Voters:
         if self._held.get(event.node) != new:
             self._reports.setdefault(event.node, []).append((event.time, new))
         self._held[event.node] = new
+        if self._agreed and new.index < self._agreed[-1][1].index:
+            self._reconsider(event.time)
         if self._agreed and self._agreed[-1][1].index >= new.index:
             return
         if 2 * sum(self._held.get(name) == new for name in voters) > len(voters):
             self._agreed.append((event.time, new))
+
+    def _reconsider(self, time: int) -> None:
+        """Go back to the configuration before, if a majority has lost the latest one before it was durable."""
+        latest = self._agreed[-1][1]
+        holding = sum(name in self._held and self._held[name].index >= latest.index for name in latest.voters)
+        earlier = [c for _, c in self._agreed if c.index < latest.index]
+        if earlier and 2 * holding <= len(latest.voters):
+            self._agreed.append((time, earlier[-1]))
 
     def at(self, time: int) -> frozenset[str]:
         """Return the voting members at ``time``, or an empty set if they are unknown."""

@@ -25,6 +25,7 @@ import msgspec
 from checkers.faults import LIFE, MESSAGES, MOTION, Fault
 from checkers.history import Op
 from checkers.liveness.held import Held
+from checkers.liveness.quorums import CONTESTED
 from checkers.record import TraceEvent
 from checkers.result import Result, Verdict
 from checkers.runs.stats import answers, refused
@@ -56,7 +57,7 @@ class Takeover(Stepwise):
     """Checks that another member takes over after a fault has hit the leader.
 
     Options: ``leader`` ("leader"): the trace's word for the leader's role. ``patience_s`` (5, at least 2): how
-    long a system may take to serve again.
+    long a system may take to serve again; three times that while elections keep failing. ``epoch`` ("term").
     """
 
     name = "takeover"
@@ -66,6 +67,9 @@ class Takeover(Stepwise):
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
         self._leader = str(self.options.get("leader", "leader"))
+        self._epoch = str(self.options.get("epoch", "term"))
+        self._terms: list[tuple[int, int]] = []
+        """(time, term) of each new term"""
         self._led: list[tuple[int, str]] = []
         """(time, member) of each event with which a member became the leader"""
         self._asked: dict[int | str, str | None] = {}
@@ -125,6 +129,10 @@ class Takeover(Stepwise):
         if event.kind != "role":
             return
         self._events += 1
+        if type(term := event.data.get(self._epoch)) is int and (
+            not self._terms or term > self._terms[-1][1]
+        ):
+            self._terms.append((event.time, term))
         if event.data.get("role") == self._leader:
             self._led.append((event.time, event.node))
 
@@ -196,7 +204,8 @@ class Takeover(Stepwise):
             return
         for silence in self._silences:
             first, last = max(start, silence.start), min(stop, silence.end)
-            if last - first > self._patience:
+            contested = len({term for time, term in self._terms if first < time < last}) > 1
+            if last - first > self._patience * (CONTESTED if contested else 1):
                 assert fault.start is not None
                 self._report(
                     "standstill",

@@ -50,6 +50,8 @@ find more than a few long ones in the same time
 """
 OPERATIONS_LIVE = ((300, 1), (1_000, 1), (2_000, 1))
 """``OPERATIONS`` for runs on real clusters, which take as long with few operations as with many"""
+ATTEMPT_TRIPS = 9
+"""a client's timeout is at least this many one-way delays"""
 ANSWER_BROADCASTS = 8
 """Clients of a system that decides in batches wait at least this many broadcasts: four for the batch that is under
 way, and four for their own. With less, requests time out although nothing is wrong.
@@ -78,9 +80,11 @@ def varied(spec: RunSpec, stated: Container[str] = ()) -> RunSpec:
         config = tuned_config(spec, system, draws, latest_us, sync_us)
         spec = msgspec.structs.replace(spec, options={**spec.options, "config": config})
         options |= {"retries": draws.below(3) > 0, "burst": weighted(draws, BURSTS)}
+        # A client gives each attempt a quarter of its timeout, and a refusal takes a round trip.
+        answer_s = round(ATTEMPT_TRIPS * latest_us / 1e6, 3)
         if system.serves is not None:
             served = system.serves(config, (latest_us + sync_us) // 1000)
-            answer_s = round(ANSWER_BROADCASTS * (latest_us + sync_us) / 1e6, 3)
+            answer_s = max(answer_s, round(ANSWER_BROADCASTS * (latest_us + sync_us) / 1e6, 3))
         if system.recovery_s is not None:
             elected_s = system.recovery_s(config)
             # Recovery takes as long as an election or a node restart, whichever is slower.

@@ -118,3 +118,21 @@ def test_a_change_that_a_survivor_has_begun_to_use_needs_its_majority_too(
     new = {"index": 7, "voters": ["n0", "n2"], "learners": []}
     members = [*((node, "members", old, 200) for node in old["voters"]), (holder, "members", new, 2000)]
     assert types(judge(Takeover(), LED, *members, ops=ops(13_000))) == found
+
+
+@pytest.mark.parametrize(("until_ms", "found"), [(8000, []), (13_000, ["standstill"])])
+def test_split_votes_get_more_time(until_ms: int, found: list[str]) -> None:
+    splits = [("n1", "role", {"role": "candidate", "term": term}, 2000 * term) for term in (2, 3)]
+    assert types(judge(Takeover(), LED, *splits, ops=ops(until_ms), patience_s=2)) == found
+    assert types(judge(Takeover(), LED, splits[0], ops=ops(until_ms), patience_s=2)) == ["standstill"]
+
+
+@pytest.mark.parametrize(("losers", "found"), [(("n1", "n2"), []), ((), ["standstill"])])
+def test_a_configuration_that_a_majority_lost_in_a_crash_is_not_in_force(losers, found) -> None:
+    old = {"index": 0, "voters": ["n0", "n1"], "learners": ["n2"]}
+    new = {"index": 7, "voters": ["n0", "n1", "n2"], "learners": []}
+    members = [
+        (node, "members", told, at) for told, at in ((old, 200), (new, 1500)) for node in new["voters"]
+    ]
+    members += [(node, "members", old, 2000) for node in losers]
+    assert types(judge(Takeover(), LED, *members, ops=ops(13_000))) == found
