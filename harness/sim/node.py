@@ -253,12 +253,14 @@ class SimNode:
     def damage(self, damage: Damage) -> int:
         """Kill the node and corrupt its files. Return the number of bytes changed."""
         self.kill()
+        self._storage.forget()
         changed = self._storage.files.damage(damage)
         if damage.how == LOST:
             self._world.trace(self.name, "disk_lost", {"lost_bytes": changed})
         return changed
 
     def mend(self) -> None:
+        self._storage.forget()
         self._storage.files.mend(down=not self.up)
 
     def limit_cpu(self, percent: int) -> None:

@@ -16,6 +16,7 @@ from nodes.kernel import Compaction
 from nodes.wal import Wal
 
 WAL = "wal"
+_encode = msgspec.msgpack.Encoder().encode
 
 MakeWal = Callable[[SimFiles, Any, str], Wal]
 
@@ -74,6 +75,8 @@ class Storage:
         """the number (token) under which the node last asked for a sync; ``stored`` gets it when the sync is done"""
         self._syncing = False
         self._syncs = self._sync_ns = self._sync_begun = 0
+        self._last_written = self._last_syncing = self._last_durable = b""
+        """the last record that was written, that a sync covers, and that is durable; empty if it may be gone"""
 
     @property
     def syncs(self) -> int:
@@ -93,15 +96,27 @@ class Storage:
         return self._wal.snapshots
 
     def open(self, make_wal: MakeWal, records: Any) -> tuple[Any, ...]:
-        """Open the write-ahead log and return its records. Raises WalCorruptError or OSError."""
+        """Open the write-ahead log and return its records. Raises WalCorruptError or OSError.
+
+        Raises AssertionError if the log silently lacks the last record that was synced.
+        """
         self._syncs = self._sync_ns = self._token = 0
         self.files.deferred = False
         self._during = RECOVERY
         self._wal = make_wal(self.files, records, WAL)
+        self._last_written = self._last_syncing = b""
         recovered = tuple(self._wal.recover())
+        if self._last_durable:
+            durable = _encode(msgspec.msgpack.decode(self._last_durable, type=records))
+            if durable not in map(_encode, reversed(recovered)):
+                raise AssertionError("the log has lost a record that was synced")
         self._during = ANY
         self.files.deferred = True
         return recovered
+
+    def forget(self) -> None:
+        """Stop expecting the records so far at the next start: a snapshot replaces them, or the disk is damaged."""
+        self._last_written = self._last_syncing = self._last_durable = b""
 
     def close(self) -> None:
         """Abandon the fsync in progress because the node has died. The files are left unchanged."""
@@ -123,6 +138,9 @@ class Storage:
         size = self._wal.size
         if compaction:
             self._during, self._snapshot_written = SNAPSHOT, compaction in ("ends", "whole")
+            self.forget()
+        elif records:
+            self._last_written = _encode(records[-1])
         self._wal.write(records, compaction)
         return self._wal.size - size
 
@@ -138,7 +156,7 @@ class Storage:
 
     def _begin_sync(self) -> None:
         self._wal.sync()
-        self._syncing = True
+        self._syncing, self._last_syncing = True, self._last_written
         self._sync_begun = self._world.time
         draw, latency = self._sync_stream, self._latency
         delay = draw.between(latency.min_us, latency.max_us)
@@ -154,6 +172,7 @@ class Storage:
         if opening != self._openings:
             return
         self.files.finish_syncs()
+        self._last_durable = self._last_syncing or self._last_durable
         self._syncing = False
         self._syncs += 1
         self._sync_ns += self._world.time - self._sync_begun

@@ -14,6 +14,7 @@ from nemeses.step import Trap
 from nodes import kernel
 from nodes.raft.core import Raft
 from nodes.systems import RAFT, SYSTEMS
+from nodes.wal import Wal
 from tests.harness.plugins.variants import made
 from tests.harness.sim.puppet import MS, SECOND, Puppet, Stage
 
@@ -248,3 +249,20 @@ def test_invariants_are_checked_after_every_step(tmp_path, monkeypatch):
     assert anomaly.data["invariant"] == "nobody_leads"
     assert anomaly.explanation.endswith("somebody leads")
     assert trace[anomaly.trace_indexes[0]].time == elections(trace)[0].time
+
+
+class Forgetful(Wal):
+    def recover(self):
+        return super().recover()[:-1]
+
+
+@pytest.mark.parametrize(("log", "lost"), [(Wal, False), (Forgetful, True)])
+def test_a_log_must_recover_the_last_record_that_was_synced(log, lost, monkeypatch):
+    bug = msgspec.structs.replace(RAFT.bugs["no-checksums"], log=log)
+    monkeypatch.setitem(SYSTEMS, "mine", msgspec.structs.replace(RAFT, name="mine", bugs={bug.name: bug}))
+    crash = Fault(start_ms=600, stop_ms=700, family="kill", shape="explicit", target=("n0",))
+    spec = RunSpec(system="mine", bug=bug.name, nodes=3, time_limit=0.8, quiet=0.0, rate=5, faults=[crash])
+    recording = Recording(make_plan(spec), None)
+    recording.make(None)
+    found = [a.explanation for result in recording.results() for a in result.anomalies]
+    assert any("lost a record that was synced" in text for text in found) == lost
