@@ -3,8 +3,11 @@
 | module | what |
 |---|---|
 | `space` | determines which workloads and faults a system supports |
-| `generate_long_run`, `generate_short_run` | generate the specification of a long run, and of a short one, from
-a seed | | `mutate_run` | derives a short run from the one before, by a fault at one of its moments |
+| `generate_long_run` | generates the specification of a long run from a seed |
+| `generate_short_run` | the same for a short run |
+| `situations` | finds the situations that a short run passed through |
+| `frontier` | remembers them, and chooses the one from which the search goes on |
+| `mutate_run` | derives a short run from an earlier one, by faults at one of its moments |
 | `execute_short_runs` | executes a batch of short runs in memory |
 | `code_coverage` | measures which lines and branches of the protocol the runs execute |
 | `hunter` | executes runs until a limit is reached |

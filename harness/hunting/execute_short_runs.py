@@ -18,18 +18,21 @@ from harness.campaigns.hunt_coverage import Reason, ShortRuns, add_counts
 from harness.campaigns.limits import Limits, SpentError, within
 from harness.diagnosis.severity import signs
 from harness.hunting import code_coverage
+from harness.hunting.frontier import Frontier
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.generate_short_run import short_run
-from harness.hunting.mutate_run import Aim, Moments
+from harness.hunting.mutate_run import FAULTS_MAX, RECOVERIES_MAX, derived_run
+from harness.hunting.situations import Situations
 from harness.hunting.space import SearchSpace
 from harness.planning.plan import Plan, make_plan
-from harness.planning.spec import RunSpec
+from harness.planning.random_streams import Stream, Streams
+from harness.planning.spec import MS, RunSpec
 from harness.running.run import Recording, bite_counts
 from nemeses import request
 
 LIMITS = Limits(real_s=60)
-DERIVED_PPM = 750_000
-"""how often the next run is derived from the one before"""
+DERIVED_PPM = 700_000
+"""how often the next run is derived from an earlier one"""
 BROKEN = ""
 """in place of an anomaly: the harness raised an error"""
 
@@ -38,6 +41,7 @@ class Made(msgspec.Struct):
     """The result of a batch. ``failed`` has pairs of a run and its worst anomaly, as ``checker:type``."""
 
     totals: ShortRuns
+    frontier: Frontier
     failed: list[tuple[RunSpec, str]] = []
     arcs: code_coverage.Arcs = {}
     elapsed_s: float = 0.0
@@ -46,31 +50,33 @@ class Made(msgspec.Struct):
 
 
 def batch(
-    space: SearchSpace, stated: frozenset[str], seeds: range, *, first: bool = False, measure: bool = False
+    space: SearchSpace,
+    stated: frozenset[str],
+    seeds: range,
+    frontier: Frontier | None = None,
+    *,
+    first: bool = False,
+    measure: bool = False,
 ) -> Made:
     """Execute as many short runs as there are ``seeds``, or with ``first`` those up to the first failure.
 
-    A run is either drawn from its seed, or derived from the one before (mutate_run.py), whose seed it then keeps.
+    A run is either drawn from its seed, or derived from an earlier one (mutate_run.py), whose seed it then keeps.
+    ``frontier`` is that of the batch before, if this one continues a series.
 
     With ``measure``, code coverage is measured. One long run is then added to the sample, for the code that only a
     burst or a large state reaches.
     """
-    made, began, started = Made(ShortRuns()), time.process_time(), time.monotonic()
+    made = Made(ShortRuns(), frontier or Frontier())
+    began, started = time.process_time(), time.monotonic()
     files = code_coverage.sources(space.base) if measure else {}
     with _seldom_collecting(), code_coverage.measuring(files, made.arcs) if files else nullcontext():
-        aim, derived = Aim(space), None
         for seed in seeds:
-            spec, moments = derived or short_run(space, seed, stated), Moments()
-            # A derived run's next fault comes after its last one, which has changed what happens from there on.
-            after_ms, derived = spec.faults[-1].start_ms if derived else 0, None
+            draws = Streams(seed).stream("derive")
+            start = made.frontier.choose(draws) if draws.chance(DERIVED_PPM) else None
+            derived = derived_run(space, start, draws) if start else None
+            spec = derived or short_run(space, seed, stated)
             try:
-                planned = make_plan(spec)
-                planned.on_message = moments.sent
-                recording = Recording(planned, None)
-                sign = _counted(planned, recording, moments, made.totals)
-                if sign is None and planned.streams.stream("derive", str(seed)).chance(DERIVED_PPM):
-                    origin_ns = next((op.time for op in recording.history if op.f == PHASE), 0)
-                    derived = aim.next_run(planned, moments, origin_ns, after_ms)
+                sign = _explored(spec, start.ms if start and derived else 0, made, draws)
             except Exception:  # noqa: BLE001  the error shows again, and is reported, when the run is repeated
                 sign = BROKEN
             if sign is not None:
@@ -97,12 +103,26 @@ def _seldom_collecting() -> Iterator[None]:
         gc.set_threshold(*before)
 
 
-def _counted(planned: Plan, recording: Recording, moments: Moments, totals: ShortRuns) -> str | None:
+def _explored(spec: RunSpec, new_ms: int, made: Made, draws: Stream) -> str | None:
+    """Execute a short run, and add what it reached from ``new_ms`` on to the frontier. Return its worst anomaly."""
+    planned = make_plan(spec)
+    assert planned.system is not None
+    situations, recording = Situations(planned.system), Recording(planned, None)
+    planned.on_message = situations.sent
+    sign = _counted(planned, recording, situations, made.totals)
+    if sign is None and sum(fault.family != request.FAMILY.name for fault in spec.faults) <= FAULTS_MAX:
+        origin_ns = next((op.time for op in recording.history if op.f == PHASE), 0)
+        found = situations.between(origin_ns + new_ms * MS, origin_ns + RECOVERIES_MAX * spec.short_ns)
+        made.frontier.add(spec, found, origin_ns, draws)
+    return sign
+
+
+def _counted(planned: Plan, recording: Recording, situations: Situations, totals: ShortRuns) -> str | None:
     """Execute a short run and add it to ``totals``. Return its worst anomaly if it is invalid."""
     spec = planned.spec
     try:
         with within(LIMITS):
-            recording.make(None, moments.observe)
+            recording.make(None, situations.observe)
             results = recording.results()
     except SpentError as e:
         totals.count_unknown("limits", Reason(1, spec.seed, str(e)))

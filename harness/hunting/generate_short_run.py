@@ -226,8 +226,12 @@ class _Schedule:
         draws = self._draws
         families = [name for name in ("kill", "partition") if name in self._shapes]
         start, target = draws.below(self._limit_ms // 3 + 1), (draws.choice(self._nodes),)
+        # It returns within the main phase, while Byzantine nodes still lie.
+        stop = self._limit_ms - self._recovery_ms // 2
         return [
-            Fault(start_ms=start, stop_ms=self._limit_ms, family=family, shape="explicit", target=target)
+            Fault(
+                start_ms=start, stop_ms=max(stop, start + 1), family=family, shape="explicit", target=target
+            )
             for family in draws.shuffle(families)[:1]
         ]
 

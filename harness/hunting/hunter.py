@@ -24,6 +24,7 @@ from harness.campaigns.runner import Conductor
 from harness.errors import HarnessError
 from harness.hunting import code_coverage, execute_short_runs
 from harness.hunting.display import HuntProgress
+from harness.hunting.frontier import Frontier
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.space import SearchSpace, tried
 from harness.planning.spec import RunSpec
@@ -31,6 +32,10 @@ from harness.storage.store import Store
 
 BATCH = 50
 """short runs in one job for a worker"""
+SERIES, SERIES_MIN, SERIES_AT_ONCE = 100_000, 500, 8
+"""The batches of a series follow one another, and share a frontier. A series has ``SERIES`` short runs. A stated
+number of short runs is divided into ``SERIES_AT_ONCE`` series instead, so that several workers can take part.
+"""
 LONG_SHARE = 0.2
 """the share of a simulated hunt's time that goes into long runs"""
 SHORT_PER_LONG = 25
@@ -80,6 +85,12 @@ class Hunter(Conductor):
         if self._short_max is None and bounds.runs is not None:
             self._short_max = SHORT_PER_LONG * bounds.runs
         self._short_begun = 0
+        """how many short runs belong to the series that have begun"""
+        self._series: deque[tuple[range, Frontier | None]] = deque()
+        """the series that wait for a worker, as their remaining seeds and their frontier"""
+        self._continued: dict[str, range] = {}
+        """the name of a batch that is under way -> the seeds of its series after it"""
+        self._batches = 0
         self.short = ShortRuns()
         self._repeats: deque[RunSpec] = deque()
         """the failed short runs that wait to be repeated with files"""
@@ -111,27 +122,40 @@ class Hunter(Conductor):
             return self._planned(SHORT, self._repeats.popleft())
         if (self._bounds.first and self._failed) or time.monotonic() > self._until:
             return None
-        left = BATCH if self._short_max is None else min(BATCH, self._short_max - self._short_begun)
-        if self._long_is_due(short_left=left > 0):
+        left = bool(self._series) or self._short_max is None or self._short_begun < self._short_max
+        if self._long_is_due(short_left=left):
             run = self._planned("", drawn(self._space, self._seed + self._long, self._stated, self._long))
             self._long += 1
             # Keep only the first and the latest run: ``campaign.json`` records just the range of seeds.
             self.planned = [self.planned[0], run]
             return run
-        if left <= 0:
-            return None
-        begun, self._short_begun = self._short_begun, self._short_begun + left
-        seeds = range(self._seed + begun, self._seed + begun + left)
-        measure = begun // BATCH % MEASURED == 0
+        return self._batch() if left else None
+
+    def _batch(self) -> Batch:
+        """Return the next batch of a series that waits, or the first of a new one."""
+        seeds, frontier = self._series.popleft() if self._series else (self._new_series(), None)
+        name = f"{SHORT} runs from seed {seeds[0]}"
+        self._continued[name] = seeds[BATCH:]
+        self._batches += 1
         work = partial(
             execute_short_runs.batch,
             self._space,
             self._stated,
-            seeds,
+            seeds[:BATCH],
+            frontier,
             first=self._bounds.first,
-            measure=measure,
+            measure=self._batches % MEASURED == 1,
         )
-        return Batch(f"{SHORT} runs from seed {seeds[0]}", work, self._space.base)
+        return Batch(name, work, self._space.base)
+
+    def _new_series(self) -> range:
+        """Return the seeds of the next series. Its runs depend on them alone, not on the number of workers."""
+        begun, most = self._short_begun, self._short_max
+        length = (
+            SERIES if most is None else min(SERIES, max(SERIES_MIN, most // SERIES_AT_ONCE), most - begun)
+        )
+        self._short_begun += length
+        return range(self._seed + begun, self._seed + begun + length)
 
     def _long_is_due(self, *, short_left: bool) -> bool:
         if self._bounds.runs is not None:
@@ -152,6 +176,8 @@ class Hunter(Conductor):
                 raise HarnessError(f"{job.name}: {result.message}")
             assert isinstance(result, execute_short_runs.Made)
             self._add(result)
+            if seeds := self._continued.pop(job.name):
+                self._series.append((seeds, result.frontier))
             return
         super()._finished(job, result)
         if isinstance(result, Entry) and result.number >= 0 and result.group != SHORT:

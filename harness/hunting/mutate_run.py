@@ -1,234 +1,281 @@
-"""Derives a short run from the previous one by adding a fault at a moment that occurred in it.
+"""Derives a short run from an earlier one by adding faults at a moment that occurred in it.
 
-The simulation is deterministic, so the new run repeats the old one's main phase up to that moment, and the
-fault meets it. A moment is a message or a trace event. Each kind is chosen about equally often, however rarely
-it occurs. Several such steps in a row reach states that need several coincidences, which independent random
-faults seldom produce.
+The simulation is deterministic, so the new run repeats the old one up to that moment, and the faults meet it.
 """
 
 from __future__ import annotations
 
-from collections import Counter
-from typing import Any
+from collections.abc import Callable
 
-from msgspec import Struct
-from msgspec.structs import astuple, replace
+from msgspec.structs import replace
 
+from harness.hunting.frontier import Start
 from harness.hunting.generate_long_run import OPERATOR
 from harness.hunting.generate_short_run import span_ms, unreliable
 from harness.hunting.space import SearchSpace
-from harness.planning.plan import Plan
+from harness.planning.plan import looked_up
 from harness.planning.random_streams import Stream
 from harness.planning.spec import MS, RunSpec
 from harness.planning.subject import MEMBERSHIP
-from harness.sim.step_faults import tag_of
 from nemeses import registry as nemeses
 from nemeses import request, step
+from nemeses.disk import DAMAGES
 from nemeses.draws import weighted
 from nemeses.family import Slot
 from nemeses.fault import Fault
 
-ROUTINE = frozenset({"synced", "killed", "power_lost", "paused", "clock"})
-"""kinds of trace events that are no moments: they come with others, or say that the node cannot act"""
-RECOVERIES_MAX = 7
-"""how many recovery times the main phase may grow to"""
-AT_MESSAGE = (
-    ("message", 12),
-    ("unreliable", 4),
-    ("vanish", 2),
-    ("stay down", 2),
-    ("stall", 1),
-    ("operator", 3),
-)
-AT_EVENT = (
-    ("miss", 5),
-    ("crash", 4),
-    ("isolate", 4),
-    ("vanish", 5),
-    ("stay down", 4),
-    ("write", 4),
-    ("stall", 2),
-    ("pause", 1),
-    ("unreliable", 2),
-    ("operator", 4),
-)
-"""what is done at a message and at a trace event, with weights. To *miss* is to lose the message that caused the
-event. To *vanish* is to crash and lose the messages that are still in flight
-"""
+RECOVERIES_MAX, FAULTS_MAX = 4, 10
+"""Runs are derived only from moments within this many recovery times, of runs with no more faults than this."""
+STAY_DOWN_PPM, UNRELIABLE_PPM, SECOND_PPM = 300_000, 150_000, 250_000
+"""how often an action is followed by a node that stays down, by unreliable links, and by another action"""
 TRIES = 8
 
-Kind = tuple[str, Any]
+
+def derived_run(space: SearchSpace, start: Start, draws: Stream) -> RunSpec | None:
+    """Return the run of ``start`` with more faults from its moment on, or None if none fits."""
+    at = _At(space, start, draws)
+    spec, added = at.spec, at.act()
+    if not added:
+        return None
+    if draws.chance(SECOND_PPM):
+        at.move(added)
+        added += at.act()
+    end_ms = max(fault.stop_ms for fault in added)
+    if draws.chance(UNRELIABLE_PPM):
+        at.ms = draws.choice((at.ms, end_ms))
+        added += at.supported(at.unreliable())
+    if draws.chance(STAY_DOWN_PPM) and not any(fault.permanent for fault in added):
+        # The others must then recover from this very state, and all of them are needed.
+        at.ms = draws.choice((start.ms, end_ms - 1))
+        added += at.supported(at.stay_down())
+    end_ms = max(fault.stop_ms for fault in added)
+    # The main phase includes some of the recovery, so that further runs can be derived from that.
+    limit_ms = end_ms + at.recovery_ms * draws.choice((0, 1, 2, 4)) // 4
+    # What was planned for later was drawn without regard to this moment, and is mostly left out.
+    later_ms = start.ms if draws.below(4) else end_ms - 1
+    kept = [_ended_by(f, draws.choice((end_ms, limit_ms))) for f in spec.faults if f.start_ms <= later_ms]
+    # A fault's random choices depend on its place in the list, which stays the same if the list is sorted.
+    faults = sorted([*kept, *added], key=lambda fault: fault.start_ms)
+    return replace(spec, faults=faults, time_limit=limit_ms / 1000)
 
 
-class Moment(Struct, frozen=True, gc=False):
-    time_ns: int
-    node: str
-
-
-class Moments:
-    """The moments of one run by kind: a trace event's kind with its node's role, or a message's tag with its flags.
-
-    The flags are the fields that are true or false, so that a rejection is a kind of its own.
-    """
-
-    def __init__(self) -> None:
-        self._events: dict[Kind, list[Moment]] = {}
-        self._roles: dict[str, Any] = {}
-        self._messages: list[tuple[int, str, Any]] = []
-
-    def observe(self, _index: int, time: int, node: str, kind: str, data: dict[str, Any]) -> None:
-        if kind not in ROUTINE:
-            if kind in ("role", "started"):
-                self._roles[node] = data.get("role")
-            name = kind, self._roles.get(node)
-            self._events.setdefault(("", name), []).append(Moment(time, node))
-
-    def sent(self, time: int, node: str, message: Any) -> None:
-        self._messages.append((time, node, message))
-
-    def between(self, first: int, last: int) -> dict[Kind, list[Moment]]:
-        """Return the moments in an interval, each kind's in their order."""
-        found = {
-            kind: within
-            for kind, moments in self._events.items()
-            if (within := [moment for moment in moments if first <= moment.time_ns < last])
-        }
-        for time, node, message in self._messages:
-            if first <= time < last:
-                fields = astuple(message) if isinstance(message, Struct) else ()
-                flags = tuple([field for field in fields if type(field) is bool])
-                found.setdefault((tag_of(type(message)), flags), []).append(Moment(time, node))
-        return found
-
-
-class Aim:
-    """Chooses moments and faults for a batch of runs. It prefers the kinds of moments that it has used least."""
-
-    def __init__(self, space: SearchSpace) -> None:
-        self._space = space
-        self._used: Counter[Kind] = Counter()
-
-    def next_run(self, planned: Plan, moments: Moments, origin_ns: int, after_ms: int) -> RunSpec | None:
-        """Return the run ``planned`` with more faults, which start at one of its moments from ``after_ms`` on.
-
-        ``origin_ns`` is when its main phase began. Returns None if no moment is left.
-        """
-        spec = planned.spec
-        draws, recovery_ms = planned.streams.stream("aim", str(self._used.total())), spec.short_ns // MS
-        late = moments.between(origin_ns + after_ms * MS, origin_ns + RECOVERIES_MAX * spec.short_ns)
-        if not late:
-            return None
-        kind = weighted(draws, [(kind, 720 // (1 + self._used[kind]) ** 2 + 1) for kind in late])
-        self._used[kind] += 1
-        # The first of a kind begin an exchange or the recovery from a fault, and the last one ends it.
-        found = late[kind]
-        moment = draws.choice(draws.choice((found[:1], found[:3], found[-1:], found, found)))
-        at = _At(planned, draws, (moment.time_ns - origin_ns) // MS, moment.node)
-        choices = (
-            self._faults(at, weighted(draws, AT_MESSAGE if kind[0] else AT_EVENT), kind[0])
-            for _ in range(TRIES)
-        )
-        faults = next((faults for faults in choices if faults and self._supported(faults)), None)
-        if faults is None:
-            return None
-        # What was planned for later was drawn without regard to this moment, so the run ends soon after it.
-        limit_ms = faults[-1].start_ms + 1 + recovery_ms * draws.choice((1, 2, 2, 4)) // 4
-        kept = [_ended_by(fault, limit_ms) for fault in spec.faults if fault.start_ms < limit_ms]
-        return replace(spec, faults=[*kept, *faults], time_limit=limit_ms / 1000)
-
-    def _supported(self, faults: list[Fault]) -> bool:
-        return all(fault.family in self._space.faults for fault in faults)
-
-    def _faults(self, at: _At, action: str, message: str) -> list[Fault]:
-        """Return the faults of an action; none if it does not fit this moment or this system."""
-        draws = at.draws
-        how = draws.choice((step.KILL, step.POWER_LOSS))
-        match action:
-            case "message":
-                shape = draws.choice(
-                    (step.DROP, step.DELAY, step.DUPLICATE, step.DUPLICATE, step.CRASH_ON_SEND)
-                )
-                return [at.trap(shape, message=message, nth=1 + (draws.below(4) == 0))]
-            case "miss" if len(at.nodes) > 1:
-                return [replace(at.lasting("partition", (at.node,)), start_ms=at.ms, stop_ms=at.ms + 1)]
-            case "unreliable" if len(at.nodes) > 1:
-                return [unreliable(draws, at.ms, at.ms + at.recovery_ms, at.recovery_ms)]
-            case "crash":
-                return [at.lasting(how, at.whom(), shorter=4)]
-            case "isolate" if len(at.nodes) > 1:
-                return [at.lasting("partition", (at.node,) if draws.below(3) else (draws.choice(at.nodes),))]
-            case "vanish" if len(at.nodes) > 1:
-                crash = at.lasting(how, (at.node,), shorter=4)
-                return [
-                    replace(crash, family="partition", stop_ms=crash.stop_ms + at.recovery_ms // 8),
-                    crash,
-                ]
-            case "stay down" if at.may_stay_down():
-                return [replace(at.lasting("kill", (draws.choice((at.node, *at.nodes)),)), permanent=True)]
-            case "write":
-                return [at.trap(step.CRASH_ON_WRITE, during=step.ANY)]
-            case "stall":
-                return [at.trap(step.STALL, nth=1, target=at.whom())]
-            case "pause":
-                return [at.lasting("pause", (at.node,))]
-            case "operator":
-                return self._operator(at)
-        return []
-
-    def _operator(self, at: _At) -> list[Fault]:
-        """Return an operator's request, half of them while slow disks keep clients' writes pending."""
-        draws, faults = at.draws, self._space.faults
-        names = [name for name in OPERATOR if name in faults.get(name.partition(":")[0], ())]
-        # Adding spares would change the run from its start.
-        if at.planned.spec.spares and draws.below(2):
-            names = faults.get(MEMBERSHIP, names)
-        if not names:
-            return []
-        if draws.below(2):
-            return at.drawn(draws.choice(names), at.ms)
-        delay_ms = draws.between(at.recovery_ms // 4, at.recovery_ms)
-        stalled = at.trap(step.STALL, nth=1, delay_ms=delay_ms)
-        stalled = replace(stalled, stop_ms=at.ms + 2 * at.recovery_ms)
-        later = at.drawn(draws.choice(names), at.ms + draws.below(delay_ms + 1))
-        return [*(replace(stalled, target=(node,)) for node in at.nodes), *later]
-
-
-def _ended_by(fault: Fault, limit_ms: int) -> Fault:
-    """Return a fault that ends by the time limit. One that times requests lasts just as long as the main phase."""
-    whole = fault.family == request.FAMILY.name and not fault.start_ms
-    return replace(fault, stop_ms=limit_ms if whole else min(fault.stop_ms, limit_ms))
+def _ended_by(fault: Fault, end_ms: int) -> Fault:
+    """Return a fault that ends by ``end_ms``. One that times requests or lies throughout goes on doing so."""
+    goes_on = fault.family == request.FAMILY.name or nemeses.get(fault.family).liars
+    whole = goes_on and not fault.start_ms and fault.shape != request.HAND_OVER
+    return replace(fault, stop_ms=end_ms if whole else min(fault.stop_ms, end_ms))
 
 
 class _At:
-    """A builder of faults that start at one moment of ``node``, in the millisecond ``ms`` of the main phase."""
+    """A builder of faults that start at one moment of ``node``, in the millisecond ``ms`` of the main phase.
 
-    def __init__(self, planned: Plan, draws: Stream, ms: int, node: str) -> None:
-        self.planned = planned
-        self.draws = draws
+    Each action returns its faults; none if it does not fit this moment.
+    """
+
+    def __init__(self, space: SearchSpace, start: Start, draws: Stream) -> None:
+        self.spec = start.spec()
+        self.ms = start.ms
+        self.recovery_ms = max(1, self.spec.short_ns // MS)
+        self._space = space
+        self._draws = draws
+        self._node = start.node
+        self._message = start.message
+        self._nodes = self.spec.node_names()
+        self._members = tuple(n for n in start.members if n in self._nodes) or self.spec.member_names()
+        self._others = tuple(node for node in self._members if node != start.node)
+
+    def act(self) -> list[Fault]:
+        """Choose an action that fits the moment and the system, and return its faults."""
+        actions: list[tuple[Callable[[], list[Fault]], int]] = [
+            (self.crash, 6),
+            (self.vanish, 5),
+            (self.crash_unsynced, 4),
+            (self.crash_on_write, 2),
+            (self.stall, 1),
+            (self.pause, 1),
+            (self.damage, 1),
+            (self.cut, 6),
+            (self.hold_back, 2),
+            (self.unreliable, 2),
+            (self.stay_down, 2),
+            (self.operator, 4),
+            (self.misdeliver, 24) if self._message else (self.miss, 4),
+        ]
+        found = (self.supported(weighted(self._draws, actions)()) for _ in range(TRIES))
+        return next((faults for faults in found if faults), [])
+
+    def supported(self, faults: list[Fault]) -> list[Fault]:
+        return faults if all(fault.family in self._space.faults for fault in faults) else []
+
+    def move(self, faults: list[Fault]) -> None:
+        """Go on to a time at the start or the end of ``faults``, or in between."""
+        end_ms = max(fault.stop_ms for fault in faults)
+        self.ms = self._draws.choice((self.ms, self._draws.between(self.ms, end_ms), end_ms))
+        self._message = ""
+
+    # --- nodes ----------------------------------------------------------------------------------------------
+
+    def crash(self) -> list[Fault]:
+        """Crash nodes, some of them again just after their restart."""
+        whom = self._whom()
+        first = self._lasting(self._how(), whom, shorter=6)
+        if self._draws.below(3):
+            return [first]
+        return [
+            first,
+            self._lasting(self._how(), whom, shorter=6, after_ms=first.stop_ms + self._span(6) // 4),
+        ]
+
+    def vanish(self) -> list[Fault]:
+        """Crash nodes, and lose their messages that are still in flight."""
+        crash = self._lasting(self._how(), self._whom(), shorter=4)
+        cut = replace(
+            crash, family="partition", target=(self._node,), stop_ms=crash.stop_ms + self.recovery_ms // 8
+        )
+        return [cut, crash] if len(self._nodes) > 1 else []
+
+    def crash_unsynced(self) -> list[Fault]:
+        """Stall the node's next sync, and crash the node before it ends."""
+        ms, stalled_ms = self.ms, self._span(2)
+        stall = self._trap(step.STALL, nth=1, delay_ms=stalled_ms + 2, stop_ms=ms + stalled_ms + 2)
+        self.ms += stalled_ms
+        crashes = [replace(fault, target=stall.target) for fault in self.crash()]
         self.ms = ms
-        self.node = node
-        self.nodes = planned.spec.node_names()
-        self.recovery_ms = max(1, planned.spec.short_ns // MS)
+        return [stall, *crashes]
+
+    def crash_on_write(self) -> list[Fault]:
+        return [self._trap(step.CRASH_ON_WRITE, during=step.ANY)]
+
+    def stall(self) -> list[Fault]:
+        stall = self._trap(step.STALL, nth=1)
+        return [replace(stall, target=(node,)) for node in self._whom()]
+
+    def pause(self) -> list[Fault]:
+        return [self._lasting("pause", (self._node,))]
+
+    def damage(self) -> list[Fault]:
+        """Damage the node's data. Only one node of a run is damaged, so that an intact copy remains."""
+        names = [name for name in self._space.faults.get("disk", ()) if name.partition(":")[2] in DAMAGES]
+        earlier = [fault for fault in self.spec.faults if fault.family == "disk"]
+        alone = all(fault.target == (self._node,) and fault.stop_ms < self.ms for fault in earlier)
+        if not names or not alone or len(self._members) < 3 or self.spec.spares:
+            return []
+        [fault] = self._drawn(self._draws.choice(names), self.ms + 1)
+        return [replace(fault, target=(self._node,), stop_ms=fault.start_ms + self._span(6))]
+
+    def stay_down(self) -> list[Fault]:
+        """Kill a member for good, if the others can do without it."""
+        spec, size = self.spec, len(self._members)
+        liars = {node for f in spec.faults if nemeses.get(f.family).liars for node in f.target}
+        gone = sum(fault.permanent for fault in spec.faults)
+        spare = min(looked_up(spec).may_fail(size), size - 2) - len(liars) > gone
+        # Byzantine nodes are faulty already, so they may also stop for good.
+        choices = self._members if spare else () if gone else sorted(liars)
+        return [
+            replace(self._lasting("kill", (n,), shorter=6), permanent=True)
+            for n in self._draws.shuffle(choices)[:1]
+        ]
+
+    # --- messages -------------------------------------------------------------------------------------------
+
+    def misdeliver(self) -> list[Fault]:
+        """Drop, delay or duplicate the message, or crash its sender right after it."""
+        draws = self._draws
+        shape = draws.choice(
+            (step.DROP, step.DELAY, step.DELAY, step.DUPLICATE, step.DUPLICATE, step.CRASH_ON_SEND)
+        )
+        return [self._trap(shape, message=self._message, nth=1 + (draws.below(4) == 0))]
+
+    def miss(self) -> list[Fault]:
+        """Lose the message that caused the event."""
+        cut = replace(self._lasting("partition", (self._node,)), start_ms=self.ms, stop_ms=self.ms + 1)
+        return [cut] if len(self._nodes) > 1 else []
+
+    def cut(self) -> list[Fault]:
+        """Cut off the node or another, or the two of them, or cut one direction or one link."""
+        draws, node = self._draws, self._node
+        if not self._others:
+            return []
+        other = draws.choice(self._others)
+        cut = self._lasting(
+            "partition", weighted(draws, (((node,), 4), ((other,), 2), (tuple(sorted((node, other))), 1)))
+        )
+        if len(cut.target) >= len(self._nodes):
+            return []
+        if cut.target != (node,) or draws.below(2):
+            return [cut]
+        others = draws.choice((other, " ".join(self._others)))
+        return [
+            replace(
+                cut,
+                shape="between",
+                parameters={"others": others, "direction": draws.choice(("both", "in", "out"))},
+            )
+        ]
+
+    def hold_back(self) -> list[Fault]:
+        """Delay what the node sends or receives for a while, so that it arrives when it is out of date."""
+        draws = self._draws
+        if not self._others:
+            return []
+        delay_ms = self._span()
+        parameters: dict[str, int | str] = {
+            "delay_us": delay_ms * 1000,
+            "others": draws.choice((draws.choice(self._others), " ".join(self._others))),
+            "direction": draws.choice(("in", "out")),
+        }
+        fault = self._lasting("link", (self._node,))
+        return [
+            replace(
+                fault,
+                shape="between",
+                start_ms=self.ms,
+                stop_ms=fault.stop_ms + delay_ms,
+                parameters=parameters,
+            )
+        ]
+
+    def unreliable(self) -> list[Fault]:
+        stop_ms = self.ms + self.recovery_ms * self._draws.between(1, 3) // 2 + 1
+        return [unreliable(self._draws, self.ms, stop_ms, self.recovery_ms)] if len(self._nodes) > 1 else []
+
+    # --- requests -------------------------------------------------------------------------------------------
+
+    def operator(self) -> list[Fault]:
+        """Send an operator's request, some of them while slow disks keep clients' writes pending."""
+        draws, faults = self._draws, self._space.faults
+        names = [name for name in OPERATOR if name in faults.get(name.partition(":")[0], ())]
+        # Adding spares would change the run from its start.
+        if self.spec.spares and draws.below(3):
+            names = faults.get(MEMBERSHIP, names)
+        if not names:
+            return []
+        if draws.below(3):
+            return self._drawn(draws.choice(names), self.ms)
+        delay_ms = draws.between(self.recovery_ms // 4, self.recovery_ms)
+        stalled = self._trap(step.STALL, nth=1, delay_ms=delay_ms, stop_ms=self.ms + 2 * delay_ms + 1)
+        later = self._drawn(draws.choice(names), self.ms + draws.below(delay_ms + 1))
+        return [*(replace(stalled, target=(node,)) for node in self._nodes), *later]
+
+    # --- parts of faults ------------------------------------------------------------------------------------
 
     def _span(self, shorter: int = 1) -> int:
-        return max(1, span_ms(self.draws, self.recovery_ms) >> self.draws.below(shorter))
+        return max(1, span_ms(self._draws, self.recovery_ms) >> self._draws.below(shorter))
 
-    def whom(self) -> tuple[str, ...]:
-        """Choose the targets: usually the node of the moment, else another one, all others or all."""
-        others = tuple(node for node in self.nodes if node != self.node) or self.nodes
+    def _how(self) -> str:
+        return self._draws.choice((step.KILL, step.POWER_LOSS))
+
+    def _whom(self) -> tuple[str, ...]:
+        """Choose the targets: usually the node of the moment, else another member, all others or all nodes."""
+        own = (self._node,)
+        others = self._others or own
         return weighted(
-            self.draws, (((self.node,), 5), ((self.draws.choice(others),), 1), (others, 1), (self.nodes, 1))
+            self._draws, ((own, 5), ((self._draws.choice(others),), 1), (others, 1), (self._nodes, 2))
         )
 
-    def may_stay_down(self) -> bool:
-        spec = self.planned.spec
-        liars = {node for f in spec.faults if nemeses.get(f.family).liars for node in f.target}
-        gone = sum(fault.permanent for fault in spec.faults) + len(liars)
-        return gone < min(self.planned.may_fail(spec.nodes), spec.nodes - 2)
-
-    def lasting(self, family: str, target: tuple[str, ...], shorter: int = 1) -> Fault:
-        """Return a fault that starts just after the moment."""
-        start = self.ms + 1
+    def _lasting(self, family: str, target: tuple[str, ...], shorter: int = 1, after_ms: int = 0) -> Fault:
+        """Return a fault that starts just after the moment, or after ``after_ms``."""
+        start = max(self.ms, after_ms) + 1
         return Fault(
             start_ms=start,
             stop_ms=start + self._span(shorter),
@@ -237,25 +284,25 @@ class _At:
             target=target,
         )
 
-    def trap(self, name: str, target: tuple[str, ...] = (), **given: int | str) -> Fault:
-        """Return a fault at a single step, which is armed just before the moment."""
+    def _trap(self, name: str, stop_ms: int = 0, **given: int | str) -> Fault:
+        """Return a fault at a single step of the node, which is armed just before the moment."""
         shape = step.FAMILY.shape(name)
         assert shape is not None
         span = self._span(4)
         given = {"delay_ms": span, "down_ms": span, **given}
         return Fault(
             start_ms=self.ms,
-            stop_ms=self.ms + span + self.recovery_ms // 4 + 1,
+            stop_ms=stop_ms or self.ms + span + self.recovery_ms // 8 + 1,
             family=step.FAMILY.name,
             shape=name,
-            target=target or (self.node,),
-            parameters={name: given.get(name, drawn) for name, drawn in shape.draw(self.draws).items()},
+            target=(self._node,),
+            parameters={name: given.get(name, drawn) for name, drawn in shape.draw(self._draws).items()},
         )
 
-    def drawn(self, name: str, start_ms: int) -> list[Fault]:
+    def _drawn(self, name: str, start_ms: int) -> list[Fault]:
         """Return a fault of the variant ``name`` with random targets and parameters."""
         family, shape = nemeses.parse(name)
         assert shape is not None
         return shape.bout(
-            family.name, shape, Slot(start_ms, self._span(), self.nodes, self.draws, self.recovery_ms)
+            family.name, shape, Slot(start_ms, self._span(3), self._nodes, self._draws, self.recovery_ms)
         )

@@ -8,13 +8,11 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from checkers.faults import faults
 from harness.campaigns.hunt_coverage import ranges
 from harness.hunting import code_coverage
 from harness.hunting.execute_short_runs import batch
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.generate_short_run import short_run
-from harness.hunting.mutate_run import Aim, Moments
 from harness.hunting.space import measured, search_space
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
@@ -152,22 +150,3 @@ def test_coverage_names_what_no_run_executed(monkeypatch):
 
 def test_ranges_of_lines():
     assert ranges([3, 4, 5, 9, 11, 12]) == "3-5, 9, 11-12"
-
-
-def test_a_derived_run_repeats_its_parent_up_to_a_moment_and_its_fault_meets_that():
-    space, struck = msgspec.structs.replace(search_space(RunSpec()), workloads=["register"]), []
-    aim = Aim(space)
-    for seed in range(50):
-        planned, moments = make_plan(short_run(space, seed)), Moments()
-        planned.on_message = moments.sent
-        Recording(planned, None).make(None, moments.observe)
-        derived = aim.next_run(planned, moments, 0, 0)
-        last = derived.faults[-1]
-        if last.start_ms >= planned.spec.time_limit * 1000:
-            continue
-        if last.family == "step" and last.parameters.get("nth") == 1 and "message" in last.parameters:
-            recording = Recording(make_plan(derived), None)
-            recording.make(None)
-            struck.append(faults(recording.history)[-1].bit)
-    assert len(struck) >= 2
-    assert all(struck)

@@ -1,0 +1,107 @@
+"""Remembers the situations that short runs have reached, and chooses from which of them the search goes on.
+
+A deep defect needs several coincidences in a row, which independent runs seldom produce. So the search returns to the
+situations that it has seen least, and adds a fault there: each coincidence is then found on its own. The method is
+that of Go-Explore (Ecoffet et al., Nature 2021).
+"""
+
+from __future__ import annotations
+
+from zlib import crc32
+
+import msgspec
+
+from harness.hunting.situations import Moment, Situation
+from harness.planning.random_streams import Stream
+from harness.planning.spec import RunSpec
+
+SITUATIONS_MAX = 4_000
+"""how many situations of each kind are remembered"""
+RIVALS = (1, 4, 16, 64)
+"""A choice takes the least tried of this many situations, so most choices go to rare ones, but not all."""
+
+
+class Start(msgspec.Struct, array_like=True, gc=False):
+    """A run, as msgpack, and one of its moments, in milliseconds of its main phase."""
+
+    run: bytes
+    ms: int
+    node: str
+    message: str
+    members: tuple[str, ...]
+
+    def spec(self) -> RunSpec:
+        return msgspec.msgpack.decode(self.run, type=RunSpec)
+
+
+class Entry(msgspec.Struct, array_like=True, gc=False):
+    """A situation: where it can be reached, and how many runs have passed through it or started from it."""
+
+    key: int
+    start: Start
+    runs: int = 1
+    used: bool = False
+    """whether ``start`` has had its turn, and so gives way to the next run that reaches the situation"""
+
+
+class Table:
+    """The situations of one kind."""
+
+    def __init__(self) -> None:
+        self.entries: list[Entry] = []
+        self._by_key: dict[int, Entry] = {}
+
+    def add(self, found: dict[Situation, list[Moment]], run: bytes, origin_ns: int, draws: Stream) -> None:
+        """Count the situations of a run whose main phase began at ``origin_ns``."""
+        for situation, moments in found.items():
+            key = crc32(repr(situation).encode())
+            entry = self._by_key.get(key)
+            if entry is not None:
+                entry.runs += 1
+                if not entry.used:
+                    continue
+            at = draws.choice(moments)
+            start = Start(run, (at.time_ns - origin_ns) // 1_000_000, at.node, at.message, at.members)
+            if entry is not None:
+                entry.start, entry.used = start, False
+            else:
+                self._admit(Entry(key, start), draws)
+
+    def _admit(self, entry: Entry, draws: Stream) -> None:
+        """Add a new situation. In a full table it takes the place of a rare one: the others would only come back."""
+        self._by_key[entry.key] = entry
+        if len(self.entries) < SITUATIONS_MAX:
+            self.entries.append(entry)
+            return
+        place = self._rarest(draws, 4)
+        del self._by_key[self.entries[place].key]
+        self.entries[place] = entry
+
+    def choose(self, draws: Stream) -> Start:
+        entry = self.entries[self._rarest(draws, draws.choice(RIVALS))]
+        entry.runs += 1
+        entry.used = True
+        return entry.start
+
+    def _rarest(self, draws: Stream, rivals: int) -> int:
+        entries = self.entries
+        return min((draws.below(len(entries)) for _ in range(rivals)), key=lambda i: entries[i].runs)
+
+
+class Frontier:
+    """The steps and the states that a series of short runs has reached."""
+
+    def __init__(self) -> None:
+        self.tables = (Table(), Table())
+
+    def add(
+        self, spec: RunSpec, found: tuple[dict[Situation, list[Moment]], ...], origin_ns: int, draws: Stream
+    ) -> None:
+        run = msgspec.msgpack.encode(spec)
+        for table, situations in zip(self.tables, found, strict=True):
+            table.add(situations, run, origin_ns, draws)
+
+    def choose(self, draws: Stream) -> Start | None:
+        """Return where to add a fault next, or None if no run has reached anything yet."""
+        tables = [table for table in self.tables if table.entries]
+        return draws.choice(tables).choose(draws) if tables else None

@@ -1,0 +1,79 @@
+"""Derived short runs: the situations that runs reach, the choice among them, and the faults that are added there."""
+
+from __future__ import annotations
+
+import pickle
+from collections import Counter
+
+import msgspec
+
+from checkers.faults import faults
+from harness.hunting.execute_short_runs import batch
+from harness.hunting.frontier import SITUATIONS_MAX, Table
+from harness.hunting.mutate_run import derived_run
+from harness.hunting.situations import Moment, Situations
+from harness.hunting.space import search_space
+from harness.planning.plan import make_plan
+from harness.planning.random_streams import Streams
+from harness.planning.spec import MS, RunSpec
+from harness.running.run import Recording
+from nodes.systems import RAFT
+
+NOTHING = frozenset()
+SPACE = msgspec.structs.replace(search_space(RunSpec()), workloads=["register"])
+
+
+def states(*events):
+    situations = Situations(RAFT)
+    for time, (node, kind, data) in enumerate(events):
+        situations.observe(time, time, node, kind, data)
+    return set(situations.between(len(events) - 1, len(events))[1])
+
+
+def test_a_state_says_who_is_behind_but_not_which_node_that_is_or_how_far():
+    def led(leader, follower, term, follower_term):
+        return states(
+            (follower, "role", {"role": "follower", "term": follower_term}),
+            (leader, "role", {"role": "leader", "term": term}),
+        )
+
+    assert led("n0", "n1", 2, 1) == led("n2", "n0", 9, 4)
+    assert led("n0", "n1", 2, 1) != led("n0", "n1", 2, 2)
+
+
+def test_rare_situations_are_chosen_more_often_until_they_are_rare_no_more():
+    table, draws = Table(), Streams(1).stream("test")
+    common = {(n,): [Moment(0, "common", "", ())] for n in range(20)}
+    for _ in range(300):
+        table.add(common, b"", 0, draws)
+    table.add({("rare",): [Moment(0, "rare", "", ())]}, b"", 0, draws)
+    early, _, late = (Counter(table.choose(draws).node for _ in range(n)) for n in (200, 2000, 200))
+    assert early["rare"] > 60
+    assert late["rare"] < 30
+
+
+def test_the_frontier_is_bounded():
+    table, draws = Table(), Streams(1).stream("test")
+    table.add({(n,): [Moment(0, "n0", "", ())] for n in range(SITUATIONS_MAX + 100)}, b"", 0, draws)
+    assert len(table.entries) == SITUATIONS_MAX
+
+
+def test_a_series_does_not_depend_on_how_it_is_divided_into_batches():
+    whole = batch(SPACE, NOTHING, range(16))
+    sent = pickle.loads(pickle.dumps(batch(SPACE, NOTHING, range(7)).frontier))
+    rest = batch(SPACE, NOTHING, range(7, 16), sent)
+    assert [table.entries for table in rest.frontier.tables] == [t.entries for t in whole.frontier.tables]
+
+
+def test_a_derived_run_repeats_its_parent_up_to_a_moment_and_its_fault_meets_that():
+    frontier, draws, struck = batch(SPACE, NOTHING, range(10)).frontier, Streams(1).stream("test"), []
+    while len(struck) < 10:
+        start = frontier.choose(draws)
+        parent, derived = start.spec(), derived_run(SPACE, start, draws)
+        *_, last = added = [fault for fault in derived.faults if fault.start_ms >= start.ms]
+        aimed = last.parameters.get("message") == start.message and last.parameters["nth"] == 1
+        if aimed and len(added) == 1 and start.ms * MS < parent.time_limit * 1e9:
+            recording = Recording(make_plan(derived), None)
+            recording.make(None)
+            struck += [f.bit for f in faults(recording.history) if f.number == len(derived.faults) - 1]
+    assert all(struck)
