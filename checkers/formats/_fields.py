@@ -11,14 +11,14 @@ from pathlib import Path
 from typing import Any
 
 from checkers.columns import LIST, NEMESIS, NIL, TYPES, History
-from checkers.formats import _layout, _times
-from checkers.formats._layout import Record
-from checkers.formats._vocabulary import FIELDS, INCIDENTAL, OUTCOMES, ROLES, role_of, time_of
+from checkers.formats._vocabulary import FIELDS, OUTCOMES, ROLES, is_incidental, role_of, time_of
 from checkers.history import NEMESIS as NEMESIS_NAME
 from checkers.history import MalformedHistoryError
 from checkers.synonyms import spelled, usual
 from checkers.unused import ANY, ERROR, INVALID, Then, Unused, flags
 from checkers.words import plural
+
+Record = dict[str, Any]
 
 OPTION = "fields"
 FINAL = "final?"
@@ -126,12 +126,12 @@ class Fields:
         others = [name for name in form if name not in FIELDS and name not in self.named]
         if kind in TYPES and not others and type(time) is int:
             return False
-        times = {timed[0] for name in others if (timed := time_of(name)) and _times.parsed(form[name])}
+        times = {timed[0] for name in others if (timed := time_of(name)) and _is_time(form[name])}
         roles = {*found, *map(role_of, others)}
         is_whole = time is None or type(time) is int or (type(time) is float and time.is_integer())
         if (
             (kind != "invoke" and {"call", "return"} <= times and is_first)
-            or (not is_whole and _times.parsed(time) is not None)
+            or (not is_whole and _is_time(time))
             or (kind not in TYPES and spelled(kind) in OUTCOMES and roles & {"process", "f", "id"})
             or self.list_of_ops(form) is not None
         ):
@@ -202,9 +202,7 @@ class Fields:
         if "time" in lacking and not _grouped_by_process(history):
             lacking.remove("time")
         if lacking:
-            rest = [
-                name for name in unread if name not in proposed and not INCIDENTAL.fullmatch(spelled(name))
-            ]
+            rest = [name for name in unread if name not in proposed and not is_incidental(name)]
             open_roles = [role for role in lacking if role not in proposed.values()]
             if len(rest) == len(open_roles) == 1:
                 proposed[rest[0]] = open_roles[0]
@@ -223,6 +221,8 @@ class Fields:
             {name: item for name, item in record.items() if name in FIELDS or name not in self.named}
             for record in sample
         ]
+        from checkers.formats import _layout  # noqa: PLC0415 (most files need no guess)
+
         roles = _layout.guessed(_layout.flattened(sample, {}), {})
         found = {name: role for name, role in roles.items() if name.split(".")[0] in self.unread}
         if "process" in {*self.met, *found.values()}:
@@ -255,7 +255,7 @@ class Fields:
             yield _unread(names, ANY, then, [proposed])
         for name in [name for name in self.unread if self.passed[name]][:TRIED_MAX]:
             roles = [role for role in self._possible_roles(name) if proposed.get(name) != role]
-            if self._is_translated and not INCIDENTAL.fullmatch(spelled(name)):
+            if self._is_translated and not is_incidental(name):
                 # ``_records`` fills in a result or a process that is missing, so the sample does not show the gap.
                 yield _unread([name], INVALID | {ERROR}, Then.REFUSE, [{name: "output"}, {name: "process"}])
             # Keys and times that split a history at random would make a correct one invalid, but not the reverse.
@@ -270,7 +270,7 @@ class Fields:
         sample = [record for record in self.passed[name] if record[name] is not None]
         values = [record[name] for record in sample]
         kinds = {str(record.get("type")).lower() for record in sample}
-        if INCIDENTAL.fullmatch(spelled(name)) or not sample:
+        if is_incidental(name) or not sample:
             return
         is_plain, is_invoked = all(isinstance(value, int | str) for value in values), "invoke" in kinds
         if (
@@ -289,7 +289,7 @@ class Fields:
         if is_plain and is_invoked and self._replaces(name, "key"):
             yield "key"
         yield from (role for role in ("process", "f") if is_plain and self._replaces(name, role))
-        if all(_times.parsed(value) is not None for value in values):
+        if all(map(_is_time, values)):
             yield from (role for role in ("time", "index") if self._replaces(name, role))
         if any(value is False for value in values) and all(usual(str(r.get("f"))) == "cas" for r in sample):
             yield "output"
@@ -315,6 +315,12 @@ def _unread(
         {OPTION: dict.fromkeys(names)},
         quiet=True,
     )
+
+
+def _is_time(value: Any) -> bool:
+    from checkers.formats import _times  # noqa: PLC0415 (slow to import, and most files have integer times)
+
+    return _times.parsed(value) is not None
 
 
 def _is_answered_read(record: Record) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from functools import lru_cache
 
 from checkers.synonyms import spelled
 
@@ -72,11 +73,9 @@ _TIMES = {
     r"|reply|received?|recv|done|stop|ack|t1",
     "time": _CLOCK.replace("|seq|index|idx", ""),
 }
-_TIME_NAMES = {
-    role: re.compile(rf"{_CLOCK}?(?:{names}){_CLOCK}{{0,2}}{_UNIT}") for role, names in _TIMES.items()
-}
+_TIME_NAMES = {role: rf"{_CLOCK}?(?:{names}){_CLOCK}{{0,2}}{_UNIT}" for role, names in _TIMES.items()}
 
-INCIDENTAL = re.compile(
+_INCIDENTAL = (
     r"(?:latency|duration|elapsed|took|attempt|retries|retry|debug|trace|span|note|comment|message|msg|reason|"
     r"exception|server|host|replica|leader|endpoint|target(?:node|server)|term|final|node|seq).*|id|i|opid|req(?:uest)?id"
 )
@@ -107,9 +106,14 @@ def role_of(name: str) -> str | None:
     return _ROLES.get(spelled(name))
 
 
+def is_incidental(name: str) -> bool:
+    return re.fullmatch(_INCIDENTAL, spelled(name)) is not None
+
+
+@lru_cache(maxsize=1024)
 def time_of(name: str) -> tuple[str, int | None] | None:
     """If a name suggests a time, return whether it is ``call``, ``return`` or ``time``, and its unit in ns."""
     for role, pattern in _TIME_NAMES.items():
-        if found := pattern.fullmatch(spelled(name)):
+        if found := re.fullmatch(pattern, spelled(name)):
             return role, _UNITS.get(found["unit"])
     return None
