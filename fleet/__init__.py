@@ -12,7 +12,7 @@
 | `worker` | runs a command for each task |
 | `overview` | the data for `splitbrain fleet status` |
 | `board`, `requests`, `records` | the state machine, the requests that it executes, the records that it stores |
-| `member`, `bugs` | a member of the cluster, and planted bugs |
+| `member`, `bugs`, `invariants` | a member of the cluster, planted bugs, and what the simulator checks |
 | `notes` | notes without a leader, by gossip |
 | `dialect` | translates the requests of the harness's workloads into requests to the board |
 | `system` | describes the board to the harness and to `python -m nodes fleet` |

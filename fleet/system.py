@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from fleet.bugs import BUGS
 from fleet.dialect import REQUESTS, translate
+from fleet.invariants import BoardState
 from fleet.member import Member
 from fleet.requests import TYPES
 from nodes.description import System, builder
 from nodes.raft import changes
 from nodes.raft.config import RaftConfig
+from nodes.raft.invariants import RaftState
 from nodes.raft.messages import RaftMessage, RaftRecord
 from nodes.raft.service import MEMBERS
 
@@ -22,4 +24,5 @@ SYSTEM = System(
     sessions=True,
     unpromised=("membership", "pn-counter"),  # the ``add`` request does not support counters
     bugs=BUGS,
+    step_invariants=(RaftState, BoardState),
 )

@@ -13,8 +13,9 @@ If ``panics_max`` is given, an exception counts only as a panic like any other. 
 only after injection, so online checking waits ``startup_s`` before it reports a ``panic-loop``.
 
 The trace events ``started``, ``panic``, ``killed`` and ``power_lost`` show when a node starts and stops. Any other
-event of a node except ``paused``, ``resumed``, ``clock``, ``synced``, ``usage`` and ``members`` shows that it works,
-and so does an answer to a client. Spares and removed members need not do anything.
+event of a node except ``paused``, ``resumed``, ``clock``, ``synced``, ``usage``, ``members`` and those of
+invariants shows that it works, and so does an answer to a client.
+Spares and removed members need not do anything.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ PANICS_MAX = 3
 SHOWN_MAX = 5
 """how many trace events an anomaly lists"""
 
-OUTSIDE = frozenset({"paused", "resumed", "clock", "synced", "usage", "members"})
+OUTSIDE = frozenset({"paused", "resumed", "clock", "synced", "usage", "members", "invariant", "invariants"})
 """kinds of events that do not show that a node works: somebody else causes or writes them, or they are part of every
 start
 """

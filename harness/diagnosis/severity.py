@@ -28,6 +28,7 @@ _STEPS = frozenset(
         "MonotonicCommit",
         "MonotonicTerm",
         "SingleVote",
+        "invariant-violated",
     }
 )
 """Anomalies that violate an internal protocol invariant but are not necessarily visible to clients."""

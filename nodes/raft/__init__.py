@@ -11,6 +11,7 @@ and know nothing of the core:
 | `changes` | the steps of a membership change, and when a new member has caught up |
 | `snapshots` | snapshots in chunks: saved, sent and received |
 | `reads` | heartbeat rounds, the lease, and the reads that wait for them |
+| `invariants` | what the simulator checks after every step |
 | `service` | the requests that Raft serves itself, and those that a follower has forwarded |
 | `nodes.sessions` | client sessions |
 

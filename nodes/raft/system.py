@@ -8,6 +8,7 @@ from nodes.raft import changes, config
 from nodes.raft.bugs import BUGS
 from nodes.raft.config import RaftConfig
 from nodes.raft.core import CANDIDATE, FOLLOWER, LEADER, Raft
+from nodes.raft.invariants import RaftState
 from nodes.raft.messages import RaftMessage, RaftRecord
 from nodes.raft.service import MEMBERS, TRANSFER
 
@@ -34,6 +35,7 @@ SYSTEM = System(
     # The "membership" checker expects failure detection, but Raft only reports the configured members.
     unpromised=("membership",),
     bugs=BUGS,
+    step_invariants=(RaftState,),
     tuned=config.tuned,
     small=config.small,
     drift_ppm=config.drift_ppm,

@@ -190,7 +190,9 @@ def test_defects_that_only_monitors_see(
         spec = {"nemesis": ["partition", "kill"], "seed": seed, "rate": 30.0}
         outcome = played(monkeypatch, system, tmp_path / str(seed), **spec)
         found = {r.checker: {a.type for a in r.anomalies} for r in outcome.results if r.verdict == "invalid"}
-        if found.keys() <= set(RAFT.monitors) and "SingleVote" in found.get("raft-invariants", ()):
+        if found.keys() <= {*RAFT.monitors, "invariants"} and "SingleVote" in found.get(
+            "raft-invariants", ()
+        ):
             return
     raise AssertionError("clients saw it each time, or nobody did")
 

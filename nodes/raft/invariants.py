@@ -1,0 +1,647 @@
+"""Inductive invariants of Raft's state, which the simulator checks after every step (docs/raft.md lists them).
+
+The trace checkers see harm, such as two leaders. These invariants see the step that makes it possible, such as a vote
+that is counted although nobody gave it. They compare what a core believes with a separate record of the events that
+it got and the effects that it returned. Each looks only at what the step touched, and at the node's own clock.
+
+Section numbers refer to the thesis.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Sequence
+from typing import Any
+from zlib import crc32
+
+import msgspec
+
+from nodes import kernel
+from nodes.kernel import CancelTimer, Persist, Receive, Reply, Request, Send, SetTimer, Stored, Timer
+from nodes.raft.config import LONG_AGO, MS
+from nodes.raft.configurations import Configuration
+from nodes.raft.core import CANDIDATE, LEADER, Raft
+from nodes.raft.messages import (
+    Append,
+    Appended,
+    Entries,
+    Forward,
+    Forwarded,
+    HardState,
+    Heartbeat,
+    HeartbeatReply,
+    InstallSnapshot,
+    PreVote,
+    RequestPreVote,
+    RequestVote,
+    TakeOver,
+    Vote,
+)
+from nodes.raft.service import TRANSFER
+
+KEPT_MAX = 2_000
+"""how many states and unanswered requests are remembered"""
+UNSERVED = (kernel.TIMEOUT, kernel.NOT_SUPPORTED, kernel.TEMPORARILY_UNAVAILABLE, kernel.MALFORMED_REQUEST)
+"""the error codes that do not come from the state machine"""
+
+_encode = msgspec.msgpack.Encoder().encode
+
+
+class ViolationError(AssertionError):
+    """A failure of the invariant ``name``."""
+
+    def __init__(self, name: str, why: str) -> None:
+        super().__init__(f"{name}: {why}")
+
+
+class Reign:
+    """What the leader of one term has sent and received."""
+
+    def __init__(self, core: Raft) -> None:
+        self.term = core.term
+        self.acknowledged: dict[str, int] = {}
+        """peer -> the last index that it acknowledged"""
+        self.stored = 0
+        """the last index of the writes of this term that are durable"""
+        self.began: deque[tuple[int, int]] = deque()
+        """(heartbeat round, when it was sent), from the confirmed round on"""
+        self.answered: dict[str, int] = {}
+        """peer -> the last round that it responded to"""
+        self.round = self.confirmed = 0
+        """the last round that was sent, and the last one that a majority responded to"""
+        self.handed_over = False
+        self.requests: dict[tuple[str, int], list[tuple[dict[str, Any], int, int]]] = {}
+        """(client, msg_id) -> (body, ``round``, the cluster's commit index) at the arrival of each waiting copy"""
+
+    def confirm(self, core: Raft, members: Configuration) -> None:
+        """Note the last round that a majority of ``members`` has responded to."""
+        voters, answered = members.voters, self.answered
+        rounds = sorted([self.round if name == core.id else answered.get(name, 0) for name in voters])
+        self.confirmed = max(self.confirmed, rounds[(len(rounds) - 1) // 2])
+        while self.began and self.began[0][0] < self.confirmed:
+            self.began.popleft()
+
+    def lease_end_ns(self, core: Raft) -> int:
+        """Return the time by the leader's clock from which another leader may exist (6.4.1)."""
+        config = core.config
+        if config.reads != "lease" or self.handed_over or not self.confirmed:
+            return LONG_AGO
+        lasts_ns = (
+            config.election_ms_min * MS * (1_000_000 - config.drift_ppm) // (1_000_000 + config.drift_ppm)
+        )
+        return self.began[0][1] + lasts_ns + 2  # rounded up
+
+
+class Node:
+    """One process of a node: its state before the step, and what it has asked its host to do."""
+
+    def __init__(self, core: Raft) -> None:
+        self.core = core
+        self.term, self.vote, self.role = core.term, core.vote, core.role
+        self.commit, self.last_index, self.members = core.commit, core.log.last_index, core.members
+        self.machine = core.machine
+        self.hard = self.durable_hard = core.term, core.vote
+        """the term and vote that were written last, and those that are durable"""
+        self.hard_token = self.stored = 0
+        self.hard_writes: deque[tuple[int, tuple[int, str | None]]] = deque()
+        self.log_writes: deque[tuple[int, int, int, int]] = deque()
+        """(token, first index, last index, the node's term) of the writes that are not yet durable"""
+        self.timers: set[str] = set()
+        self.heard_ns = core.now_ns
+        """when it started, or last got a message from a leader"""
+        self.bound_ns = LONG_AGO
+        """until when it has promised a leader to support no other"""
+        self.reign: Reign | None = None
+
+
+def _at(core: Raft, now_ns: int, guard: Callable[[], bool]) -> bool:
+    """Return what a guard of ``core`` would say at the time ``now_ns``."""
+    present, core.now_ns = core.now_ns, now_ns
+    try:
+        return guard()
+    finally:
+        core.now_ns = present
+
+
+def _names(members: Configuration) -> tuple[list[str], list[str]]:
+    return sorted(members.voters), sorted(members.learners)
+
+
+def _remember(known: dict[Any, Any], key: object, value: Any) -> Any:
+    """``setdefault`` that forgets the older half of ``known`` when it is full."""
+    if len(known) > KEPT_MAX:
+        for old in list(known)[: KEPT_MAX // 2]:
+            del known[old]
+    return known.setdefault(key, value)
+
+
+class RaftState:
+    """Raft's step invariants for one run. They end when a node has lost its disk, which Raft does not tolerate."""
+
+    def __init__(self) -> None:
+        self._ended = False
+        self._nodes: dict[str, Node] = {}
+        self._leaders: dict[int, Raft] = {}
+        self._votes: dict[tuple[type, str, int], set[str]] = {}
+        """(``Vote`` or ``PreVote``, candidate, term) -> the nodes that gave it"""
+        self._matched: dict[tuple[str, int], int] = {}
+        """(follower, term) -> the last index that it acknowledged"""
+        self._commit = 0
+        self._summaries: dict[int, object] = {}
+        self._states: dict[int, object] = {}
+        self._configurations: dict[int, object] = {}
+        """commit index -> a summary of the state, a checksum of all of it, and the members"""
+
+    def __call__(self, name: str, core: Any, given: Any, effects: Sequence[Any], _: kernel.Now) -> None:
+        node = self._nodes.get(name)
+        if node is None or node.core is not core:
+            if self._ended or not isinstance(core, Raft):
+                return
+            if node is not None and node.durable_hard[0] and not core.term and not core.log.last_index:
+                self._ended, self._nodes = True, {}
+                return
+            node = self._nodes[name] = self._started(core, node)
+        events = given if type(given) is list else (given,)
+        reign = node.reign
+        if core.role is not LEADER:
+            reign = node.reign = None
+        elif reign is None or reign.term != core.term:
+            reign = node.reign = self._elected(core)
+
+        for event in events:
+            kind = type(event)
+            if kind is Receive:
+                self._received(node, event.src, event.message, effects, len(events) == 1)
+            elif kind is Stored:
+                self._stored(node, event.token)
+            elif kind is Timer:
+                node.timers.discard(event.name)
+            elif kind is Request and reign is not None:
+                self._arrived(reign, event.client, event.msg_id, event.body)
+
+        for effect in effects:
+            kind = type(effect)
+            if kind is Send:
+                check = _SENT.get(type(effect.message))
+                if check is not None:
+                    check(self, node, effect, events)
+            elif kind is SetTimer:
+                node.timers.add(effect.name)
+            elif kind is Persist:
+                self._written(node, effect)
+            elif kind is Reply:
+                if reign is not None:
+                    self._answered(node, reign, effect.client, effect.msg_id, effect.body)
+            elif kind is CancelTimer:
+                node.timers.discard(effect.name)
+
+        if core.commit != node.commit or core.machine is not node.machine:
+            self._committed(node, events)
+        if core.members is not node.members:
+            self._reconfigured(node)
+        if core.term != node.term or core.vote != node.vote:
+            self._voted(node)
+        if reign is None:
+            if core.role is CANDIDATE or core.pre_votes is not None:
+                self._counted_votes(core)
+            if "election" not in node.timers and not core.lacks_state and core._may_stand():
+                raise ViolationError("TimerRuns", f"{name} may stand for election, but has no election timer")
+        elif "heartbeat" not in node.timers:
+            raise ViolationError("TimerRuns", f"{name} leads without a heartbeat timer")
+        node.role, node.last_index = core.role, core.log.last_index
+
+    # --- 3.3 terms ------------------------------------------------------------------------------------------
+
+    def _received(self, node: Node, src: str, m: Any, effects: Sequence[Any], alone: bool) -> None:
+        """Check the handling of a message. ``alone``: it was the step's only event."""
+        core, kind, reign = node.core, type(m), node.reign
+        if kind is Heartbeat or kind is Append or kind is InstallSnapshot:
+            node.heard_ns = core.now_ns
+            if m.term < node.term:
+                self._rejected(node, src, m, effects, alone)
+        elif kind is HeartbeatReply:
+            if reign is not None and m.term == reign.term and m.round > reign.answered.get(src, 0):
+                reign.answered[src] = m.round
+            if reign is not None and alone and (core.config.reads == "lease" or len(reign.began) > KEPT_MAX):
+                self._confirmed(node, reign)
+        elif kind is Appended:
+            if reign is not None:
+                if m.ok and m.term == reign.term and m.index > reign.acknowledged.get(src, 0):
+                    reign.acknowledged[src] = m.index
+                if alone:
+                    self._counted_copies(core, reign)
+        elif kind is not Vote and kind is not PreVote:
+            if kind is Forward and reign is not None:
+                self._arrived(reign, m.client, m.client_msg_id, m.body)
+            elif alone and (kind is RequestPreVote or kind is RequestVote):
+                self._asked(node, src, m, effects)
+            return
+        if m.term == core.term:
+            return
+        if (
+            alone
+            and effects
+            and m.term < node.term
+            and (kind is Appended or kind is HeartbeatReply or kind is Vote)
+        ):
+            why = f"{core.id} is in term {node.term}, but acts on {kind.__name__} of term {m.term} from {src}"
+            raise ViolationError("StaleRejected", why)
+        if m.term > core.term:
+            why = f"{core.id} stays in term {core.term} after {kind.__name__} of term {m.term} from {src}"
+            raise ViolationError("TermAdopted", why)
+
+    def _rejected(self, node: Node, src: str, m: Any, effects: Sequence[Any], alone: bool) -> None:
+        """Check that a leader of an earlier term is told the present one, and changes nothing."""
+        core, what = node.core, f"{type(m).__name__} of term {m.term} from {src}"
+        if not any(
+            type(e) is Send and e.to == src and getattr(e.message, "term", 0) > m.term for e in effects
+        ):
+            raise ViolationError("StaleRejected", f"{core.id} does not respond to {what} with its later term")
+        if alone and (core.commit != node.commit or any(type(e) in (Persist, SetTimer) for e in effects)):
+            raise ViolationError("StaleRejected", f"{core.id} is in term {node.term}, but acts on {what}")
+
+    def _voted(self, node: Node) -> None:
+        core = node.core
+        if core.term < node.term or (core.term == node.term and node.vote is not None):
+            why = f"{core.id} went from term {node.term}, vote {node.vote} to term {core.term}, vote {core.vote}"
+            raise ViolationError("VoteKept", why)
+        node.term, node.vote = core.term, core.vote
+
+    # --- 3.4 and 9.6 elections ------------------------------------------------------------------------------
+
+    def _asked(self, node: Node, src: str, m: RequestVote | RequestPreVote, effects: Sequence[Any]) -> None:
+        """Check the response to a candidate: it gets a vote if it deserves one, and learns of a later term."""
+        core, kind = node.core, Vote if type(m) is RequestVote else PreVote
+        answer = next((e.message for e in effects if type(e) is Send and type(e.message) is kind), None)
+        worthy = (m.last_term, m.last_index) >= (core.log.last_term, core.log.last_index)
+        worthy &= m.term > node.term or (kind is Vote and m.term == node.term and node.vote in (None, src))
+        free = node.role is not LEADER and core.now_ns - node.heard_ns >= core.config.election_ms_min * MS
+        free |= type(m) is RequestVote and m.asked
+        granted = answer is not None and answer.granted
+        what = f"{src} a {kind.__name__} for term {m.term}"
+        if granted and not worthy:
+            raise ViolationError("VoteDeserved", f"{core.id} gives {what}, against its own log, term or vote")
+        if free and worthy and not granted:
+            raise ViolationError(
+                "VoteDeserved", f"{core.id} hears no leader, and denies {what} without reason"
+            )
+        if free and m.term <= node.term and (answer is None or answer.term != core.term):
+            raise ViolationError("StaleRejected", f"{core.id} denies {what} without telling its own term")
+        if free and kind is Vote and m.term > core.term:
+            raise ViolationError(
+                "TermAdopted", f"{core.id} stays in term {core.term}, though it denies {what}"
+            )
+        if kind is PreVote and (core.term, core.vote) != (node.term, node.vote):
+            raise ViolationError("VoteKept", f"{core.id} changes its term or vote when asked to give {what}")
+
+    def _sent_vote(self, node: Node, send: Send, events: Sequence[Any]) -> None:
+        m: Any = send.message
+        if not m.granted:
+            return
+        term = m.term if type(m) is Vote else m.asked
+        requests = [e.message for e in events if type(e) is Receive and e.src == send.to]
+        kind = RequestVote if type(m) is Vote else RequestPreVote
+        requests = [request for request in requests if type(request) is kind and request.term == term]
+        if not requests:
+            why = (
+                f"{node.core.id} gives {send.to} a {type(m).__name__} for term {term} that it did not ask for"
+            )
+            raise ViolationError("VoteDeserved", why)
+        if type(m) is Vote:
+            self._promised(node, send, (term, send.to))
+        if not any(getattr(request, "asked", False) for request in requests):
+            self._unbound(node, f"gives {send.to} a {type(m).__name__}")
+        self._votes.setdefault((type(m), send.to, term), set()).add(node.core.id)
+
+    def _sent_request_vote(self, node: Node, send: Send, events: Sequence[Any]) -> None:
+        core = node.core
+        m: Any = send.message
+        self._promised(node, send, (m.term, core.id))
+        if m.asked:
+            if not any(type(e) is Receive and e.message == TakeOver(m.term - 1) for e in events):
+                why = f"{core.id} takes over in term {m.term} without an order from the leader of the term before"
+                raise ViolationError("LeaseRespected", why)
+            return
+        self._unbound(node, "stands for election")
+        if len(events) == 1 and core.edition >= 1:
+            self._has_majority(core, PreVote, m.term)
+
+    def _given(self, core: Raft, kind: type, term: int) -> set[str]:
+        return {core.id, *self._votes.get((kind, core.id, term), ())}
+
+    def _counted_votes(self, core: Raft) -> None:
+        for kind, term, counted in (
+            (Vote, core.term, core.votes if core.role is CANDIDATE else None),
+            (PreVote, core.term + 1, core.pre_votes),
+        ):
+            if counted and (wrong := counted - self._given(core, kind, term)):
+                why = f"{core.id} counts a {kind.__name__} for term {term} that {min(wrong)} did not give"
+                raise ViolationError("VotesGiven", why)
+
+    def _has_majority(self, core: Raft, kind: type, term: int) -> None:
+        voters = core.members.voters
+        given = sorted(self._given(core, kind, term).intersection(voters))
+        if 2 * len(given) <= len(voters):
+            why = f"{core.id} goes ahead with a {kind.__name__} for term {term} from {given} of {sorted(voters)}"
+            raise ViolationError("VotesGiven", why)
+
+    def _elected(self, core: Raft) -> Reign:
+        if core.members is self._nodes[core.id].members:
+            self._has_majority(core, Vote, core.term)
+        self._leaders = {term: one for term, one in self._leaders.items() if one.term == term}
+        self._leaders[core.term] = core
+        return Reign(core)
+
+    # --- 3.5 replication ------------------------------------------------------------------------------------
+
+    def _sent_appended(self, node: Node, send: Send, _: Sequence[Any]) -> None:
+        m: Any = send.message
+        if not m.ok:
+            return
+        core, index, key = node.core, m.index, (node.core.id, m.term)
+        if index > self._matched.get(key, 0):
+            self._matched[key] = index
+        durable = send.after or node.stored
+        for token, first, _last, _term in node.log_writes:
+            if token > durable and first <= index:
+                raise ViolationError(
+                    "DurableFirst", f"{core.id} acknowledges entry {index} before it is durable"
+                )
+        self._promised(node, send, None)
+        leader = self._leaders.get(m.term)
+        if leader is not None and leader.term == m.term == core.term:
+            log, other = core.log, leader.log
+            if (
+                index > log.last_index
+                or index > other.last_index
+                or (index >= log.start and index >= other.start and log[index].term != other[index].term)
+            ):
+                why = f"{core.id} acknowledges entry {index} in term {m.term}, but does not have that of {leader.id}"
+                raise ViolationError("MatchIsTrue", why)
+
+    def _counted_copies(self, core: Raft, reign: Reign) -> None:
+        """Check that a leader counts only the copies that were reported to it in its own term."""
+        for peer, progress in core.followers.items():
+            if progress.match > reign.acknowledged.get(peer, 0):
+                why = f"{core.id} counts entry {progress.match} on {peer}, which has not acknowledged it"
+                raise ViolationError("MatchIsTrue", f"{why} in term {core.term}")
+        if core._own_match() > reign.stored:
+            why = f"{core.id} counts its own copy of entry {core._own_match()}, which it has not stored"
+            raise ViolationError("MatchIsTrue", f"{why} in term {core.term}")
+
+    def _committed(self, node: Node, events: Sequence[Any]) -> None:
+        core, commit = node.core, node.core.commit
+        if node.reign is not None:
+            self._counted_copies(core, node.reign)
+        elif (
+            node.role is not LEADER
+            and commit > max(node.commit, self._matched.get((core.id, core.term), 0))
+            and (len(events) == 1 or core.term == node.term)
+        ):
+            why = f"{core.id} commits entry {commit} without having matched it with the log of its leader"
+            raise ViolationError("CommitIsMatched", why)
+        self._commit = max(self._commit, commit)
+        if core.machine is not node.machine:
+            self._same_state(core)
+            self._latest_members(core)
+        elif commit > core.log.start:
+            entry, sessions = core.log[commit], core.sessions
+            if (
+                entry.body
+                and entry.time == sessions.now
+                and not sessions.has_seen(entry.client, entry.msg_id)
+            ):
+                why = f"{core.id} applied entry {commit}, but has no session for {entry.identity}"
+                raise ViolationError("SessionKept", why)
+        summary = core.machine.figures, core.sessions.now
+        if _remember(self._summaries, commit, summary) != summary:
+            raise ViolationError(
+                "SameState", f"{core.id} has another state at index {commit} than a node before it"
+            )
+        node.commit, node.machine = commit, core.machine
+
+    # --- 3.8 persistence ------------------------------------------------------------------------------------
+
+    def _written(self, node: Node, write: Persist) -> None:
+        core = node.core
+        if write.compacts:
+            if write.compacts == "begins":
+                self._same_state(core)
+            elif write.compacts == "ends" and write.records:  # a leader's snapshot replaces the log
+                node.log_writes.append((write.token, 0, 0, 0))
+            return
+        for record in write.records:
+            if type(record) is Entries:
+                first, entries = record.first, record.entries
+                node.log_writes.append((write.token, first, first + len(entries) - 1, core.term))
+                if first <= node.last_index or [entry for entry in entries if entry.members]:
+                    self._latest_members(core)
+            elif type(record) is HardState:
+                node.hard, node.hard_token = (record.term, record.vote), write.token
+                node.hard_writes.append((write.token, node.hard))
+
+    def _stored(self, node: Node, token: int) -> None:
+        node.stored, reign = token, node.reign
+        while node.hard_writes and node.hard_writes[0][0] <= token:
+            node.durable_hard = node.hard_writes.popleft()[1]
+        while node.log_writes and node.log_writes[0][0] <= token:
+            _, _, last, term = node.log_writes.popleft()
+            if reign is not None and term == reign.term:
+                reign.stored = last
+
+    def _promised(self, node: Node, send: Send, vote: tuple[int, str] | None) -> None:
+        """Check that a message waits until its term, and the ``vote`` if there is one, are durable."""
+        m: Any = send.message
+        if (
+            node.hard[0] != m.term
+            or (vote and node.hard != vote)
+            or node.hard_token > (send.after or node.stored)
+        ):
+            why = f"{node.core.id} sends {type(m).__name__} of term {m.term} before its term and vote are durable"
+            raise ViolationError("DurableFirst", why)
+
+    def _started(self, core: Raft, before: Node | None) -> Node:
+        """Check that a restarted node has what was durable, and keeps its promise to a leader."""
+        node = Node(core)
+        if before is None:
+            return node
+        term, vote = before.durable_hard
+        if core.term < term or (core.term == term and vote not in (None, core.vote)):
+            why = f"{core.id} had stored term {term}, vote {vote}, and starts with term {core.term}, vote {core.vote}"
+            raise ViolationError("VoteKept", why)
+        had, has = ((log.last_index, log.last_term) for log in (before.core.log, core.log))
+        if not before.log_writes and had != has:
+            why = f"the log of {core.id} was durable and ended at (index, term) {had}, but now ends at {has}"
+            raise ViolationError("LogKept", why)
+        if core.config.reads == "lease" and before.bound_ns > core.now_ns:
+            node.bound_ns = before.bound_ns
+            self._bound(node)
+        self._same_state(core)
+        self._latest_members(core)
+        return node
+
+    # --- 4.1 membership -------------------------------------------------------------------------------------
+
+    def _reconfigured(self, node: Node) -> None:
+        core, reign = node.core, node.reign
+        self._latest_members(core)
+        if reign is not None and node.role is LEADER:
+            before, after = sorted(node.members.voters), sorted(core.members.voters)
+            uncommitted = sum(entry.members is not None for entry in core.log.slice(core.commit + 1))
+            if len({*before} ^ {*after}) > 1 or uncommitted > 1:
+                why = f"{core.id} goes from {before} to {after} with {uncommitted} uncommitted configurations"
+                raise ViolationError("OneChange", why)
+            reign.confirm(core, node.members)
+        node.members = core.members
+
+    def _latest_members(self, core: Raft) -> None:
+        log, members = core.log, core.members
+        logged = (log[index].members for index in range(log.last_index, log.start, -1))
+        latest = next(filter(None, logged), None) or core.configurations.at(log.start)[1]
+        if _names(members) != _names(latest):
+            why = f"{core.id} uses the (voters, learners) {_names(members)}, but its log has {_names(latest)}"
+            raise ViolationError("LatestMembers", why)
+        if core.quorum != len(members.voters) // 2 + 1:
+            why = f"{core.id} takes {core.quorum} for a majority of {sorted(members.voters)}"
+            raise ViolationError("LatestMembers", why)
+
+    # --- 5.1 snapshots --------------------------------------------------------------------------------------
+
+    def _sent_snapshot(self, node: Node, send: Send, _: Sequence[Any]) -> None:
+        m: Any = send.message
+        core = node.core
+        if m.piece.index > core.commit:
+            why = f"{core.id} sends a snapshot of index {m.piece.index}, but has applied only {core.commit}"
+            raise ViolationError("SameState", why)
+        if m.piece.number == 1:
+            self._same_state(core)
+
+    def _same_state(self, core: Raft) -> None:
+        """Compare the whole state with any earlier one at this index. Called where a snapshot is made or loaded."""
+        if core.lacks_state or not core.commit:
+            return
+        sessions, at = core.sessions, core.commit
+        live = [item for item in sessions.items() if sessions.has_seen(item[0], item[1][0])]
+        state = crc32(_encode((core.machine.figures, core.machine.tables, sessions.now, live)))
+        if _remember(self._states, at, state) != state:
+            why = (
+                f"{core.id} has other data or sessions at index {at} than the node that made a snapshot there"
+            )
+            raise ViolationError("SameState", why)
+        members = _names(core.configurations.at(at)[1])
+        if members[0] and (known := _remember(self._configurations, at, members)) != members:
+            why = f"{core.id} has the (voters, learners) {members} at index {at}, where a node had {known}"
+            raise ViolationError("LatestMembers", why)
+
+    # --- 6.3 and 6.4 responses, reads and leases ------------------------------------------------------------
+
+    def _sent_heartbeat(self, node: Node, send: Send, _: Sequence[Any]) -> None:
+        m: Any = send.message
+        reign = node.reign
+        if reign is not None and m.term == reign.term:
+            if m.round > reign.round:
+                reign.round = m.round
+                reign.began.append((m.round, node.core.now_ns))
+            if m.commit > reign.acknowledged.get(send.to, 0):
+                why = f"{node.core.id} tells {send.to} to commit entry {m.commit}, which it has not acknowledged"
+                raise ViolationError("CommitIsMatched", why)
+
+    def _sent_heartbeat_reply(self, node: Node, send: Send, events: Sequence[Any]) -> None:
+        m: Any = send.message
+        if not m.round:
+            return
+        core = node.core
+        for event in events:
+            beat = event.message if type(event) is Receive else None
+            if type(beat) is Heartbeat and beat.round == m.round and beat.term == m.term:
+                break
+        else:
+            why = f"{core.id} confirms round {m.round} of term {m.term}, but got no such heartbeat"
+            raise ViolationError("ReadConfirmed", why)
+        if send.after is None and core.edition >= 1 and len(events) == 1:
+            node.bound_ns = core.now_ns + core.config.election_ms_min * MS
+            if core.config.reads == "lease":
+                self._bound(node)
+
+    def _bound(self, node: Node) -> None:
+        core = node.core
+        if not _at(core, node.bound_ns - 1, core._hears_a_leader):
+            raise ViolationError("LeaseRespected", f"{core.id} would vote during a lease that it has granted")
+
+    def _unbound(self, node: Node, does: str) -> None:
+        if node.core.now_ns < node.bound_ns:
+            why = f"{node.core.id} {does} within an election timeout of responding to a heartbeat"
+            raise ViolationError("LeaseRespected", why)
+
+    def _sent_take_over(self, node: Node, *_: object) -> None:
+        if node.reign is not None:
+            node.reign.handed_over = True
+            self._confirmed(node, node.reign)
+
+    def _confirmed(self, node: Node, reign: Reign) -> None:
+        """Check that the leader will give up its lease in time."""
+        core = node.core
+        reign.confirm(core, core.members)
+        end_ns = max(core.now_ns, reign.lease_end_ns(core))
+        if _at(core, end_ns, core._holds_lease) and not _is_alone(core, core.members):
+            why = (
+                "after it has asked a node to take over" if reign.handed_over else "that no majority granted"
+            )
+            raise ViolationError("LeaseGranted", f"{core.id} would serve reads under a lease {why}")
+
+    def _arrived(self, reign: Reign, client: str, msg_id: int, body: dict[str, Any]) -> None:
+        _remember(reign.requests, (client, msg_id), []).append((body, reign.round, self._commit))
+
+    def _sent_forwarded(self, node: Node, send: Send, _: Sequence[Any]) -> None:
+        m: Any = send.message
+        if node.reign is not None:
+            self._answered(node, node.reign, m.client, m.client_msg_id, m.reply)
+
+    def _answered(self, node: Node, reign: Reign, client: str, msg_id: int, reply: dict[str, Any]) -> None:
+        copies = reign.requests.get((client, msg_id))
+        if not copies:
+            return
+        core, (body, last_round, commit) = node.core, copies[0]
+        copies.pop()  # copies can be served in any order, so each counts from the first arrival
+        if not copies:
+            del reign.requests[client, msg_id]
+        if reply.get("code") in UNSERVED or body["type"] == TRANSFER:
+            return
+        if not core._is_read(body):
+            session = core.sessions.get(client)
+            if session is None or session[0] < msg_id or (session[0] == msg_id and session[1] != reply):
+                why = f"{core.id} gives {client}:{msg_id} a response that its session does not have"
+                raise ViolationError("SessionKept", why)
+            return
+        what = f"{core.id} serves the read {client}:{msg_id}"
+        if core.commit < commit:
+            raise ViolationError(
+                "ReadConfirmed", f"{what} at index {core.commit}, but {commit} was committed"
+            )
+        if _is_alone(core, core.members) or _is_alone(core, node.members):
+            return
+        reign.confirm(core, core.members)
+        if core.members is not node.members:
+            reign.confirm(core, node.members)
+        if reign.confirmed <= last_round and core.now_ns >= reign.lease_end_ns(core):
+            why = (
+                f"{what} without a lease, and no majority has responded to a heartbeat sent after it arrived"
+            )
+            raise ViolationError("ReadConfirmed", why)
+
+
+def _is_alone(core: Raft, members: Configuration) -> bool:
+    return len(members.voters) == 1 and core.id in members.voters
+
+
+_SENT: dict[type, Callable[[RaftState, Node, Send, Sequence[Any]], None]] = {
+    Vote: RaftState._sent_vote,
+    PreVote: RaftState._sent_vote,
+    RequestVote: RaftState._sent_request_vote,
+    Appended: RaftState._sent_appended,
+    InstallSnapshot: RaftState._sent_snapshot,
+    Heartbeat: RaftState._sent_heartbeat,
+    HeartbeatReply: RaftState._sent_heartbeat_reply,
+    TakeOver: RaftState._sent_take_over,
+    Forwarded: RaftState._sent_forwarded,
+}

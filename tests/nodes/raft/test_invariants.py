@@ -1,0 +1,160 @@
+"""Each invariant of Raft's state rejects a core that breaks it. test_short_runs.py shows that Raft keeps them."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+import pytest
+from msgspec.structs import replace
+
+from fleet.board import Board
+from fleet.bugs import ForgetsClaims
+from fleet.member import Member
+from harness.errors import UsageError
+from harness.hunting.generate_short_run import short_run
+from harness.hunting.space import search_space
+from harness.planning.plan import make_plan
+from harness.planning.spec import RunSpec
+from harness.running.run import Recording
+from nodes.description import builder
+from nodes.raft import bugs
+from nodes.raft.core import Raft, RaftConfig
+from nodes.systems import SYSTEMS
+
+SEEDS_MAX = 100
+
+
+class KeepsItsTerm(Raft):
+    def _on_heartbeat(self, src, m):
+        if m.term <= self.term:
+            super()._on_heartbeat(src, m)
+
+    def _on_request_vote(self, src, m):
+        if self.id != "n0":
+            super()._on_request_vote(src, m)
+
+
+class IgnoresStaleCandidates(Raft):
+    def _on_request_vote(self, src, m):
+        if m.term > self.term:
+            super()._on_request_vote(src, m)
+
+
+class ForgetsItsVote(Raft):
+    def _accept_leader(self, leader, term):
+        super()._accept_leader(leader, term)
+        self.vote = None
+
+
+class LosesItsLastEntry(Raft):
+    def _on_start(self, event):
+        super()._on_start(event)
+        self.log.truncate(max(self.commit, self.log.last_index - 1))
+
+
+class WantsALongerLog(Raft):
+    def _is_up_to_date(self, last_index, last_term):
+        return (last_term, last_index) > (self.log.last_term, self.log.last_index)
+
+
+class CountsAllVotes(Raft):
+    def _count_votes(self):
+        self.votes.update(self.peers)
+        super()._count_votes()
+
+
+class TicksOnce(Raft):
+    def _on_timer(self, name):
+        if name != "heartbeat":
+            super()._on_timer(name)
+
+
+class AcknowledgesTooMuch(Raft):
+    def _acknowledge(self, leader, index):
+        super()._acknowledge(leader, index + 1)
+
+
+class CommitsAllItHas(Raft):
+    def _begin_round(self):
+        super()._begin_round()
+        self._out[-1:] = [replace(send, message=replace(send.message, commit=99)) for send in self._out[-1:]]
+
+
+class RemovesAllOthers(Raft):
+    def _tick(self):
+        super()._tick()
+        if self.peers and self._may_change_members():
+            self._propose(replace(self.members, voters={self.id: ""}))
+
+
+class SmallQuorum(Raft):
+    def _set_members(self, members):
+        super()._set_members(members)
+        self.quorum -= self.term > 0
+
+
+class RestoresNoSessions(Raft):
+    def _restore(self, state):
+        state.sessions.clear()
+        super()._restore(state)
+
+
+class LongLease(Raft):
+    def _lease_ns(self):
+        return 1.01 * super()._lease_ns()
+
+
+class HearsNoLeader(Raft):
+    def _hears_a_leader(self):
+        return False
+
+
+class UnindexedLeases(Board):
+    def _store_claim(self, name, claim):
+        self._claims[name] = claim
+        return claim
+
+
+class NeverExpires(Member):
+    machine_type = UnindexedLeases
+
+
+@pytest.mark.parametrize(
+    ("invariant", "core"),
+    [
+        ("TermAdopted", KeepsItsTerm),
+        ("StaleRejected", IgnoresStaleCandidates),
+        ("VoteKept", ForgetsItsVote),
+        ("LogKept", LosesItsLastEntry),
+        ("VoteDeserved", WantsALongerLog),
+        ("VotesGiven", CountsAllVotes),
+        ("TimerRuns", TicksOnce),
+        ("DurableFirst", bugs.AcknowledgesBeforeSync),
+        ("MatchIsTrue", AcknowledgesTooMuch),
+        ("CommitIsMatched", CommitsAllItHas),
+        ("LatestMembers", SmallQuorum),
+        ("OneChange", RemovesAllOthers),
+        ("SameState", RestoresNoSessions),
+        ("SessionKept", ForgetsClaims),
+        ("ReadConfirmed", bugs.EarlierRound),
+        ("LeaseGranted", LongLease),
+        ("LeaseRespected", HearsNoLeader),
+        ("BoardConsistent", NeverExpires),
+    ],
+)
+def test_a_core_that_breaks_an_invariant_is_caught_by_it(monkeypatch, invariant, core):
+    system = SYSTEMS["fleet" if issubclass(core, Member) else "raft"]
+    build = builder("broken", core, RaftConfig, {})
+    monkeypatch.setitem(SYSTEMS, "broken", replace(system, name="broken", build=build))
+    space, failed = search_space(RunSpec(system="broken")), set()
+
+    def observe(_index, _time, _node, kind, data):
+        if kind == "invariant":
+            failed.add(data["why"].partition(":")[0])
+
+    for seed in range(SEEDS_MAX):
+        with suppress(UsageError):  # a broken cluster may not even serve the workload's setup
+            Recording(make_plan(short_run(space, seed)), None).make(None, observe)
+        if invariant in failed:
+            return
+    pytest.fail(f"only {sorted(failed)} failed")
