@@ -286,7 +286,10 @@ class _Node:
             self._view.changed(trace.data, event, now)
         elif trace.kind == "forgot" and type(event) is Timer:
             origin, _, seq = trace.data["id"].rpartition(":")
+            # Its own disk need not have another writer's tombstone yet: until then, the others keep theirs.
             for member in (self._core.id, *self._view.living()):
+                if member == self._core.id and origin != self._logged.origin:
+                    continue
                 if self._cluster.stored.get(member, {}).get(origin, 0) < int(seq):
                     raise AssertionError(f"it collects {trace.data['id']}, which {member} has not stored")
 
