@@ -64,7 +64,7 @@ OPTIONS: dict[str, OptionType] = {
         TRUTH,
     ),
     **dict.fromkeys(("at_least_once", "crashed_take", "gaps", "leases", "repeats", "ww_deps"), TRUTH),
-    **dict.fromkeys(("linearizable", "negative_balances", "ordered_reads"), TRUTH),
+    **dict.fromkeys(("linearizable", "negative_balances", "null_is_empty", "ordered_reads"), TRUTH),
     **dict.fromkeys(("linearizable_keys", "sequential_keys", "wfr_keys"), TRUTH),
     **dict.fromkeys(("crdt", "engine", "epoch", "leader", "level", "model", "version_order"), TEXT),
     **dict.fromkeys(("allow", "byzantine", "fs", "guarantees", "nemesis", "nodes", "relays"), TEXTS),
@@ -102,7 +102,7 @@ READ: dict[str, tuple[str, ...]] = {
     "catch-up": (*QUORUM, "catch_up_s", "settle_s"),
     "causal": ("initial", "level"),
     "causal-register": ("initial",),
-    "convergence": ("max_convergence_s", "nodes", "ordered_reads"),
+    "convergence": ("max_convergence_s", "nodes", "null_is_empty", "ordered_reads"),
     "crdt": ("crdt", "initial", "monotonic_replicas", "skew_ms"),
     "elections": (
         "allowance_s",

@@ -2,6 +2,9 @@
 
 Clients remove elements that a node showed them, at that same node. So the remove has certainly seen the add, and the
 element must eventually disappear. Some removed elements are added again.
+
+``or-sets`` spreads the elements over several named sets, which stay small and are often empty. Its reads tell a set
+that does not exist (None) from an empty one: nodes may answer either, but must all give the same answer in the end.
 """
 
 from __future__ import annotations
@@ -12,17 +15,27 @@ import msgspec
 
 from checkers.history import Op
 from workloads.g_set import GSetClient
-from workloads.generators import PENDING, Context, Emission, Gen, invocation
+from workloads.generators import PENDING, Context, Emission, Gen, concat, each_thread, invocation, one
 from workloads.grow_only import read_once
 from workloads.options import Option, resolve
-from workloads.port import Call, Workload
-from workloads.replies import ok
+from workloads.port import Call, CallError, Workload
+from workloads.register import KEY_DOES_NOT_EXIST
+from workloads.replies import Elements, field, ok
 
 OPTIONS = (
     Option(
         "read_percent", 15, 0, 100, "reads among the operations; each returns everything that is in the set"
     ),
     Option("remove_percent", 35, 0, 100, "removes among the operations"),
+    Option(
+        "again_percent", 10, 0, 100, "adds of removed elements among the operations; the rest add new ones"
+    ),
+)
+NAMED = "or-sets"
+NAMED_OPTIONS = (
+    Option("sets", 6, 1, 1000, "how many sets there are"),
+    Option("read_percent", 10, 0, 100, "reads among the operations; each returns one set"),
+    Option("remove_percent", 65, 0, 100, "removes among the operations, while there are elements to remove"),
     Option(
         "again_percent", 10, 0, 100, "adds of removed elements among the operations; the rest add new ones"
     ),
@@ -44,7 +57,7 @@ class RemovedElement(msgspec.Struct, frozen=True):
 
 class Mix(msgspec.Struct, frozen=True):
     """The generator of adds, removes and reads. ``last_seen`` pairs each node with the elements last observed
-    there.
+    there. ``sets`` is the number of named sets, or 0 for one set without a name.
     """
 
     read_percent: int
@@ -53,6 +66,11 @@ class Mix(msgspec.Struct, frozen=True):
     last_seen: tuple[tuple[str, tuple[Any, ...]], ...] = ()
     removed: tuple[RemovedElement, ...] = ()
     next_element: int = 0
+    sets: int = 0
+
+    def _key(self, element: Any) -> int | None:
+        """Return the set that an element belongs to."""
+        return element % self.sets if self.sets and type(element) is int else None
 
     def op(self, ctx: Context) -> Emission:
         if not ctx.free:
@@ -60,20 +78,21 @@ class Mix(msgspec.Struct, frozen=True):
         stream = ctx.stream
         kind = stream.below(100)
         if kind < self.read_percent:
-            return invocation(ctx, "read"), self
+            return invocation(ctx, "read", stream.below(self.sets) if self.sets else None), self
         kind -= self.read_percent
         full = [(node, elements) for node, elements in self.last_seen if elements]
         if kind < self.remove_percent and full:
             node, elements = stream.choice(full)
             element = stream.choice(elements)
             node = next((m.node for m in self.removed if m.element == element), node)
-            return invocation(ctx, "remove", None, element, node), self
+            return invocation(ctx, "remove", self._key(element), element, node), self
         gone = [m.element for m in self.removed if m.gone]
         if self.remove_percent <= kind < self.remove_percent + self.again_percent and gone:
-            return invocation(ctx, "add", None, stream.choice(gone)), self
-        return invocation(ctx, "add", None, self.next_element), msgspec.structs.replace(
-            self, next_element=self.next_element + 1
-        )
+            element = stream.choice(gone)
+            return invocation(ctx, "add", self._key(element), element), self
+        element = self.next_element
+        following = msgspec.structs.replace(self, next_element=element + 1)
+        return invocation(ctx, "add", self._key(element), element), following
 
     def update(self, _ctx: Context, op: Op) -> Gen:
         if op.type != "ok" or op.node is None:
@@ -81,7 +100,7 @@ class Mix(msgspec.Struct, frozen=True):
         known, removed = dict(self.last_seen), self.removed
         before = known.get(op.node, ())
         if op.f == "read":
-            now = tuple(op.value or ())
+            now = (*(element for element in before if self._key(element) != op.key), *(op.value or ()))
         elif op.f == "add":
             now = (*before, op.value)
         else:
@@ -101,6 +120,22 @@ class OrSetClient(GSetClient):
             return await super().invoke(op, node, call)
         await call(node, {"type": "remove", "element": op.value})
         return ok(op, node, op.value)
+
+
+class OrSetsClient:
+    """Sends or-set's requests with a ``key``. A set that does not exist reads as None."""
+
+    async def invoke(self, op: Op, node: str, call: Call) -> Op:
+        if op.f != "read":
+            await call(node, {"type": op.f, "key": op.key, "element": op.value})
+            return ok(op, node, op.value)
+        try:
+            reply = await call(node, {"type": "read", "key": op.key})
+        except CallError as e:
+            if e.code != KEY_DOES_NOT_EXIST:
+                raise
+            return ok(op, node, None)
+        return ok(op, node, field(reply, "value", Elements) or [])
 
 
 def generator(options: dict[str, Any]) -> Gen:
@@ -125,4 +160,29 @@ WORKLOAD = Workload(
     requests=("add", "remove", "read"),
     judging={"crdt": "or-set"},
     options=OPTIONS,
+)
+
+
+def named_generator(options: dict[str, Any]) -> Gen:
+    """Return the generator of the main phase of ``or-sets``, which never ends."""
+    o = resolve(NAMED, NAMED_OPTIONS, options)
+    return Mix(o["read_percent"], o["remove_percent"], o["again_percent"], sets=o["sets"])
+
+
+def named_final(options: dict[str, Any]) -> Gen:
+    """Read every set on every thread."""
+    sets = resolve(NAMED, NAMED_OPTIONS, options)["sets"]
+    return each_thread(concat(*(one("read", key) for key in range(sets))))
+
+
+NAMED_WORKLOAD = Workload(
+    name=NAMED,
+    client=OrSetsClient,
+    generator=named_generator,
+    final=named_final,
+    reads=frozenset({"read"}),
+    checkers=WORKLOAD.checkers,
+    requests=(*WORKLOAD.requests, NAMED),
+    judging={"crdt": "or-set", "null_is_empty": False},
+    options=NAMED_OPTIONS,
 )

@@ -52,6 +52,7 @@ WORKLOADS: dict[str, Workload] = {
         kafka.WORKLOAD,
         long_fork.WORKLOAD,
         or_set.WORKLOAD,
+        or_set.NAMED_WORKLOAD,
         lww_register.WORKLOAD,
         mv_register.WORKLOAD,
         membership.WORKLOAD,

@@ -3,7 +3,7 @@
 After the last fault is healed and a quiet period has passed, clients read from every node. Their last reads must
 agree, or the checker reports ``divergence``. Two reads may differ by an update with an unknown outcome that could
 have taken effect between them (in_flight.py). Lists are compared without regard to order unless ``ordered_reads`` is
-set.
+set. Null counts as an empty list unless ``null_is_empty`` is false.
 
 If ``max_convergence_s`` is set, replicas must also converge within that time (``too-late``):
 
@@ -76,7 +76,7 @@ class Convergence(Running):
     """Checks that all replicas show the same data once the faults are over, and measures how soon.
 
     Options: ``ordered_reads``: lists must also agree in order. ``max_convergence_s``: the time allowed for
-    convergence (default: unlimited).
+    convergence (default: unlimited). ``null_is_empty`` (true): a read of null agrees with a read of an empty list.
     """
 
     name = "convergence"
@@ -85,6 +85,7 @@ class Convergence(Running):
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
         self._ordered = self.flag("ordered_reads", default=False)
+        self._null_is_empty = self.flag("null_is_empty", default=True)
         bound = self.options.get("max_convergence_s")
         self._bound = None if bound is None else int(number(self.options, "max_convergence_s", 0) * SECOND)
         self._final: int | None = None
@@ -281,9 +282,9 @@ class Convergence(Running):
         The reads compared are each node's last one (``last``) and each client's last one.
         """
         answers = {read.begin: read for read in (*last.values(), *self._round[key].values())}
-        return _divergence(
-            key, [answers[begin] for begin in sorted(answers)], self._ordered, self._in_flight(key)
-        )
+        reads, updates = [answers[begin] for begin in sorted(answers)], self._in_flight(key)
+        found = _divergence(key, reads, self._ordered, updates)
+        return found if found or self._null_is_empty else _null_or_empty(key, reads, updates)
 
     def _in_flight(self, key: bytes) -> list[InFlight]:
         """Return the updates of a key that may have taken effect in the final phase."""
@@ -376,6 +377,30 @@ def _divergence(key: bytes, reads: list[Operation], ordered: bool, updates: list
         [i for read in reads for i in read.indexes()],
         explanation=f"{_subject(key)}in the final phase " + "; ".join(sentences),
         data={"groups": [groups[parts] for parts in ranked]},
+    )
+
+
+def _null_or_empty(key: bytes, reads: list[Operation], updates: list[InFlight]) -> Anomaly | None:
+    """Return a ``divergence`` anomaly if some nodes say that the key does not exist, and others that it is empty."""
+    answers = [(read, read.completion.value) for read in reads if read.completion is not None]
+    null = [read for read, value in answers if value is None]
+    empty = [read for read, value in answers if value in ([], ())]
+    if not null or not empty:
+        return None
+    # An update in flight may create or delete the key between the reads.
+    for before, after in ((null, empty), (empty, null)):
+        last = max(before, key=lambda read: read.begin)
+        if all(read.end is None or read.end >= last.begin for read in after) and any(
+            update.until >= last.invoke.time for update in updates
+        ):
+            return None
+    groups = [sorted(set(map(_node, alike))) for alike in (null, empty)]
+    return Anomaly(
+        "divergence",
+        [i for read in (*null, *empty) for i in read.indexes()],
+        explanation=f"{_subject(key)}in the final phase {', '.join(groups[0])} answered that there is no such key; "
+        f"{', '.join(groups[1])} answered an empty list",
+        data={"groups": groups},
     )
 
 

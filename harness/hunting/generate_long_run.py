@@ -14,6 +14,7 @@ from harness.planning.system_registry import described
 from nemeses import registry as nemeses
 from nemeses.draws import weighted
 from nemeses.family import LIFE, MESSAGES, MOTION
+from workloads import registry as workloads
 
 FAMILIES = ((1, 3), (2, 5), (3, 2), (9, 1))
 """pairs: the most families of faults that one run may mix, and the weight with which this number is drawn"""
@@ -22,6 +23,9 @@ UNHEALED_PPM = 200_000
 FLOOD_PPM = 40_000
 FLOOD, FLOOD_CLIENTS, FLOOD_NODES = 6_000, 120, 3
 """the share of the simulated runs that are one burst of requests; its requests, clients and nodes"""
+WRITES_PPM, WRITES = 70_000, 10_000
+"""the share of the runs that are one second of writes, if nodes acknowledge before they replicate; its writes"""
+READ_PERCENT = "read_percent"
 SLOWER = (4, 8)
 """how many times slower than the timeouts assume the network may be, if the protocol's timeouts grow"""
 ROUNDS = 3
@@ -55,6 +59,8 @@ def drawn(space: SearchSpace, seed: int, stated: Container[str] = (), number: in
     system = described(spec) if spec.simulated and spec.recovery_s is not None else None
     if system is not None and system.serves is None and draws.chance(FLOOD_PPM):
         return _flooded(spec, stated)
+    if system is not None and system.monotonic_replicas and draws.chance(WRITES_PPM):
+        return _flooded_with_writes(space, spec, stated, draws)
     if (
         system is not None
         and system.timeouts_grow
@@ -79,6 +85,28 @@ def _flooded(spec: RunSpec, stated: Container[str]) -> RunSpec:
         rate=min(1e6, round(2 * FLOOD / spec.recovery_s)),
         concurrency=FLOOD_CLIENTS,
         op_timeout=min(600.0, 3 * spec.recovery_s),
+    )
+
+
+def _flooded_with_writes(space: SearchSpace, spec: RunSpec, stated: Container[str], draws: Stream) -> RunSpec:
+    """Return a run without faults in which writes arrive far faster than the nodes can replicate them.
+
+    It has the default settings, network and disks. With timers tuned to the disks, replication would keep up.
+    """
+    mixed = [w for w in space.workloads if any(o.name == READ_PERCENT for o in workloads.get(w).options)]
+    if not mixed:
+        return _flooded(spec, stated)
+    base = space.base
+    return msgspec.structs.replace(
+        base,
+        seed=spec.seed,
+        workload=draws.choice(mixed) if draws.below(2) else mixed[0],
+        nemesis=[],
+        nodes=base.nodes if "nodes" in stated else FLOOD_NODES,
+        time_limit=1.0,
+        rate=WRITES,
+        concurrency=FLOOD_CLIENTS,
+        options={**base.options, "workload": {READ_PERCENT: 0, **base.options.get("workload", {})}},
     )
 
 

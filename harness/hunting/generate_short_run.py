@@ -53,6 +53,8 @@ CHANGING_PPM = 330_000
 """the share of the runs in which members change, if they can"""
 LAGGING_PPM, OPERATIONS_LAGGING = 200_000, 40
 """the share of the runs in which a node falls far behind, and their least value of ``OPERATIONS``"""
+LOST_DISK, LOST_DISK_PPM = "disk:lost", 120_000
+"""the share of the runs in which a node loses its disk late in the run, if the system tolerates that"""
 UNRELIABLE_PPM = 250_000
 """the share of the runs in which every message may be lost, late or duplicated"""
 REORDER_US_MAX = 1_000_000
@@ -191,12 +193,15 @@ class _Schedule:
         self._recovery_ms = recovery_ms
         self._limit_ms = limit_ms
         self._shapes = _shapes(tuple(name for names in space.faults.values() for name in names), nodes)
+        self._loses_disks = LOST_DISK in space.faults.get("disk", ()) and nodes >= NODES_MIN
         self._liars = tuple(sorted(draws.shuffle(self._nodes)[: system.may_lie(nodes)]))
 
     def drawn(self, *, changing: bool, lagging: bool) -> list[Fault]:
         first = [*(self._change() if changing else ()), *(self._absence() if lagging else ())]
         if "link" in self._shapes and self._draws.chance(UNRELIABLE_PPM):
             first.append(unreliable(self._draws, 0, self._limit_ms, self._recovery_ms))
+        if self._loses_disks and self._draws.chance(LOST_DISK_PPM):
+            first += self._lost_disk()
         faults = [
             *first,
             *self._lasting(0 if first and self._draws.below(2) else weighted(self._draws, LASTING)),
@@ -234,6 +239,15 @@ class _Schedule:
             )
             for family in draws.shuffle(families)[:1]
         ]
+
+    def _lost_disk(self) -> list[Fault]:
+        """Draw the loss of one disk. The node restarts empty at the end, when the others may have compacted."""
+        family, shape = nemeses.parse(LOST_DISK)
+        assert shape is not None
+        start = self._draws.between(self._limit_ms // 2, self._limit_ms - 1)
+        return list(
+            shape.bout(family.name, shape, Slot(start, self._limit_ms - start, self._nodes, self._draws))
+        )
 
     def _lasting(self, count: int) -> Iterator[Fault]:
         """Draw faults that last a while. Each begins with, during or just after the one before."""

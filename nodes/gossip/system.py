@@ -34,8 +34,8 @@ SYSTEM = System(
     build=builder("gossip", Gossip, GossipConfig, BUGS),
     messages=GossipMessage,
     records=GossipRecord,
-    # ``mv-register`` is not a request type, but a capability that the workload of that name requires.
-    requests=frozenset({*FIELDS, "mv-register"}),
+    # ``mv-register`` and ``or-sets`` are not request types, but capabilities that workloads of those names require.
+    requests=frozenset({*FIELDS, "mv-register", "or-sets"}),
     # members answer from their own data: reads may be stale
     unpromised=("linearizability",),
     bears=frozenset({"disk:lost", "clock:far", "kill:leave", "partition:expelled"}),

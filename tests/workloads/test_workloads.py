@@ -107,10 +107,15 @@ class Memory:
         if "delta" in body:
             self.sum = (self.sum or 0) + body["delta"]
             return {"type": "add_ok"}
-        self.elements.append(body["element"])
+        if "key" in body:
+            self.values[body["key"]] = [*self.values.get(body["key"], []), body["element"]]
+        else:
+            self.elements.append(body["element"])
         return {"type": "add_ok"}
 
     def _remove(self, body: Mapping[str, Any]) -> dict[str, Any]:
+        if "key" in body:
+            self.values[body["key"]] = [e for e in self.values[body["key"]] if e != body["element"]]
         self.elements = [element for element in self.elements if element != body["element"]]
         return {"type": "remove_ok"}
 

@@ -91,6 +91,24 @@ def test_the_explanation_names_nodes_and_elements() -> None:
     assert anomaly.data["groups"] == [["n0", "n1"], ["n2"]]
 
 
+def test_a_missing_key_differs_from_an_empty_set_if_asked() -> None:
+    (anomaly,) = final((0, None), (1, []), (2, [])).judge(Convergence(), null_is_empty=False).anomalies
+    assert anomaly.explanation.endswith(
+        "n0 answered that there is no such key; n1, n2 answered an empty list"
+    )
+    assert final((0, None), (1, None)).judge(Convergence(), null_is_empty=False).verdict == "valid"
+    assert final((0, []), (1, [])).judge(Convergence(), null_is_empty=False).verdict == "valid"
+
+
+def test_an_update_in_flight_may_delete_a_key_between_two_reads() -> None:
+    h = History()
+    h.invoke(2, "remove", 1)
+    h.phase("final")
+    h.done(0, "read", None, [])
+    h.done(1, "read", None, None)
+    assert h.judge(Convergence(), null_is_empty=False).verdict == "valid"
+
+
 def test_nil_and_the_empty_set_are_the_same() -> None:
     assert final((0, None), (1, [])).judge(Convergence()).verdict == "valid"
     (anomaly,) = final((0, None), (1, 5)).judge(Convergence()).anomalies

@@ -17,6 +17,7 @@ WORKLOADS = (
     "g-counter",
     "pn-counter",
     "or-set",
+    "or-sets",
     "lww-register",
     "mv-register",
     "membership",

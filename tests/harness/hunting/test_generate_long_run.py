@@ -1,0 +1,18 @@
+"""The long runs that ``splitbrain hunt`` generates."""
+
+from __future__ import annotations
+
+from harness.hunting.generate_long_run import WRITES, drawn
+from harness.hunting.space import runnable, search_space
+from harness.planning.spec import RunSpec
+
+
+def test_some_gossip_runs_are_bursts_of_writes_that_keep_the_users_settings() -> None:
+    options = {"config": {"gossip_nodes": 2}}
+    space = search_space(RunSpec(system="gossip", workload="g-set", options=options))
+    runs = (drawn(space, seed) for seed in range(100))
+    bursts = [run for run in runs if (run.rate, run.time_limit) == (WRITES, 1.0)]
+    assert len(bursts) >= 3
+    for burst in bursts:
+        assert burst.options == {**options, "workload": {"read_percent": 0}}
+        assert runnable(burst)
