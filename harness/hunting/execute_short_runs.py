@@ -112,8 +112,9 @@ def _explored(spec: RunSpec, new_ms: int, made: Made, draws: Stream) -> str | No
     sign = _counted(planned, recording, situations, made.totals)
     if sign is None and sum(fault.family != request.FAMILY.name for fault in spec.faults) <= FAULTS_MAX:
         origin_ns = next((op.time for op in recording.history if op.f == PHASE), 0)
-        found = situations.between(origin_ns + new_ms * MS, origin_ns + RECOVERIES_MAX * spec.short_ns)
-        made.frontier.add(spec, found, origin_ns, draws)
+        made.frontier.add(
+            spec, situations, origin_ns, range(new_ms, RECOVERIES_MAX * spec.short_ns // MS), draws
+        )
     return sign
 
 

@@ -11,9 +11,9 @@ from zlib import crc32
 
 import msgspec
 
-from harness.hunting.situations import Moment, Situation
+from harness.hunting.situations import Moment, Situation, Situations
 from harness.planning.random_streams import Stream
-from harness.planning.spec import RunSpec
+from harness.planning.spec import MS, RunSpec
 
 SITUATIONS_MAX = 4_000
 """how many situations of each kind are remembered"""
@@ -22,9 +22,10 @@ RIVALS = (1, 4, 16, 64)
 
 
 class Start(msgspec.Struct, array_like=True, gc=False):
-    """A run, as msgpack, and one of its moments, in milliseconds of its main phase."""
+    """A run, as msgpack, with the number of its steps; and one of its moments, in milliseconds of its main phase."""
 
     run: bytes
+    steps: int
     ms: int
     node: str
     message: str
@@ -41,7 +42,9 @@ class Entry(msgspec.Struct, array_like=True, gc=False):
     start: Start
     runs: int = 1
     used: bool = False
-    """whether ``start`` has had its turn, and so gives way to the next run that reaches the situation"""
+    """whether ``start`` has had its turn, and so gives way to the next run that reaches the situation. It
+    always gives way to a much shorter one.
+    """
 
 
 class Table:
@@ -51,17 +54,19 @@ class Table:
         self.entries: list[Entry] = []
         self._by_key: dict[int, Entry] = {}
 
-    def add(self, found: dict[Situation, list[Moment]], run: bytes, origin_ns: int, draws: Stream) -> None:
+    def add(
+        self, found: dict[Situation, list[Moment]], run: bytes, steps: int, origin_ns: int, draws: Stream
+    ) -> None:
         """Count the situations of a run whose main phase began at ``origin_ns``."""
         for situation, moments in found.items():
             key = crc32(repr(situation).encode())
             entry = self._by_key.get(key)
             if entry is not None:
                 entry.runs += 1
-                if not entry.used:
+                if not entry.used and 2 * steps > entry.start.steps:
                     continue
             at = draws.choice(moments)
-            start = Start(run, (at.time_ns - origin_ns) // 1_000_000, at.node, at.message, at.members)
+            start = Start(run, steps, (at.time_ns - origin_ns) // MS, at.node, at.message, at.members)
             if entry is not None:
                 entry.start, entry.used = start, False
             else:
@@ -85,7 +90,9 @@ class Table:
 
     def _rarest(self, draws: Stream, rivals: int) -> int:
         entries = self.entries
-        return min((draws.below(len(entries)) for _ in range(rivals)), key=lambda i: entries[i].runs)
+        places = (draws.below(len(entries)) for _ in range(rivals))
+        # Large clusters and long runs have the most situations, and would otherwise take all the time.
+        return min(places, key=lambda i: entries[i].runs * entries[i].start.steps ** 3)
 
 
 class Frontier:
@@ -95,11 +102,13 @@ class Frontier:
         self.tables = (Table(), Table())
 
     def add(
-        self, spec: RunSpec, found: tuple[dict[Situation, list[Moment]], ...], origin_ns: int, draws: Stream
+        self, spec: RunSpec, situations: Situations, origin_ns: int, within: range, draws: Stream
     ) -> None:
+        """Count a run's situations ``within`` these milliseconds of its main phase, which began at ``origin_ns``."""
         run = msgspec.msgpack.encode(spec)
-        for table, situations in zip(self.tables, found, strict=True):
-            table.add(situations, run, origin_ns, draws)
+        found = situations.between(origin_ns + within.start * MS, origin_ns + within.stop * MS)
+        for table, of_table in zip(self.tables, found, strict=True):
+            table.add(of_table, run, len(situations), origin_ns, draws)
 
     def choose(self, draws: Stream) -> Start | None:
         """Return where to add a fault next, or None if no run has reached anything yet."""

@@ -31,9 +31,9 @@ NODES_MIN, NODES_MAX = 3, 10
 TRIPS_US = (2_000, 10_000, 20_000)
 SYNCS_US = ((200, 1_500), (2_000, 10_000), (5_000, 30_000))
 """mean link latencies and ranges of sync times. They put most recovery times between 0.1 and 3 s"""
-LENGTHS = ((2, 5), (3, 4), (5, 1))
+LENGTHS = ((2, 12), (3, 5), (5, 1))
 """pairs: the length of the main phase in recovery times, and its weight"""
-OPERATIONS = ((24, 4), (36, 4), (80, 1))
+OPERATIONS = ((18, 4), (30, 4), (72, 1))
 """pairs: the number of requests times the number of nodes, as a request costs more in a larger cluster; its weight"""
 LASTING = ((0, 1), (1, 8), (2, 6), (3, 2), (5, 1))
 """pairs: the number of faults that last a while, such as partitions and crashes, and its weight"""
@@ -52,7 +52,9 @@ SPARES = 2
 CHANGING_PPM = 330_000
 """the share of the runs in which members change, if they can"""
 LAGGING_PPM, OPERATIONS_LAGGING = 200_000, 40
-"""the share of the runs in which a node falls far behind, and their least value of ``OPERATIONS``"""
+"""the share of the runs in which a node falls far behind (twice that if members change), and their least value
+of ``OPERATIONS``
+"""
 LOST_DISK, LOST_DISK_PPM = "disk:lost", 120_000
 """the share of the runs in which a node loses its disk late in the run, if the system tolerates that"""
 UNRELIABLE_PPM = 250_000
@@ -69,20 +71,21 @@ def short_run(space: SearchSpace, seed: int, stated: Container[str] = ()) -> Run
     system = described(base)
     assert system is not None
     changing = MEMBERSHIP in space.faults and draws.chance(CHANGING_PPM)
-    lagging = draws.chance(LAGGING_PPM)
+    lagging = draws.chance(LAGGING_PPM << changing)
     nodes = base.nodes if "nodes" in stated else _size(draws, system, changing=changing)
+    spares = 0 if not changing else SPARES if nodes < NODES_MIN or not draws.below(4) else 1
     spec = replace(base, seed=seed, nodes=nodes, workload=_workload(draws, space))
     options, recovery_s, answer_s = _settings(draws, spec, system)
     recovery_ms = max(1, round(recovery_s * 1000))
     limit_ms = recovery_ms * weighted(draws, LENGTHS)
     faults = _Schedule(draws, space, system, options["config"], nodes, recovery_ms, limit_ms).drawn(
-        changing=changing, lagging=lagging
+        spares=spares, lagging=lagging
     )
     operations = max(weighted(draws, OPERATIONS), OPERATIONS_LAGGING * lagging) / max(NODES_MIN, nodes)
     return replace(
         spec,
         faults=faults,
-        spares=SPARES if changing else None,
+        spares=spares or None,
         recovery_s=recovery_ms / 1000,
         time_limit=limit_ms / 1000,
         quiet=0.0,
@@ -196,8 +199,8 @@ class _Schedule:
         self._loses_disks = LOST_DISK in space.faults.get("disk", ()) and nodes >= NODES_MIN
         self._liars = tuple(sorted(draws.shuffle(self._nodes)[: system.may_lie(nodes)]))
 
-    def drawn(self, *, changing: bool, lagging: bool) -> list[Fault]:
-        first = [*(self._change() if changing else ()), *(self._absence() if lagging else ())]
+    def drawn(self, *, spares: int, lagging: bool) -> list[Fault]:
+        first = [*(self._change(spares) if spares else ()), *(self._absence() if lagging else ())]
         if "link" in self._shapes and self._draws.chance(UNRELIABLE_PPM):
             first.append(unreliable(self._draws, 0, self._limit_ms, self._recovery_ms))
         if self._loses_disks and self._draws.chance(LOST_DISK_PPM):
@@ -207,13 +210,13 @@ class _Schedule:
             *self._lasting(0 if first and self._draws.below(2) else weighted(self._draws, LASTING)),
         ]
         faults += [*self._traps(), *self._requests()]
-        faults += self._permanent(lying=any(nemeses.get(fault.family).liars for fault in faults))
+        faults += self._permanent(faults)
         return sorted(faults, key=lambda fault: fault.start_ms)
 
     def _span(self) -> int:
         return span_ms(self._draws, self._recovery_ms)
 
-    def _change(self) -> list[Fault]:
+    def _change(self, spares: int) -> list[Fault]:
         """Draw a change of the members, once there can be a leader. It is undone soon, which is a second change."""
         draws = self._draws
         start = draws.between(self._recovery_ms // 2, self._recovery_ms)
@@ -222,7 +225,7 @@ class _Schedule:
         if draws.below(3):
             return [fault]
         # Any set of nodes may become the cluster.
-        everybody = [f"n{i}" for i in range(len(self._nodes) + SPARES)]
+        everybody = [f"n{i}" for i in range(len(self._nodes) + spares)]
         wanted = draws.shuffle(everybody)[: draws.between(1, len(self._nodes) + 1)]
         return [replace(fault, shape="explicit", target=tuple(sorted(wanted)))]
 
@@ -295,18 +298,29 @@ class _Schedule:
         most = self._system.drift_ppm(self._config)
         return replace(fault, parameters={**fault.parameters, "rate_ppm": max(-most, min(most, rate))})
 
-    def _permanent(self, *, lying: bool) -> list[Fault]:
+    def _permanent(self, others: list[Fault]) -> list[Fault]:
         """In a share of the runs, draw faults that never heal, on no more nodes than may fail."""
         draws, system, nodes = self._draws, self._system, self._nodes
+        lying = any(nemeses.get(fault.family).liars for fault in others)
         most = min(system.may_fail(len(nodes)) - (len(self._liars) if lying else 0), len(nodes) - 2)
         led = system.roles.leader is not None
         if lying and most < 1:  # the Byzantine nodes are faulty already, so they may also stop for good
             nodes, most, led = self._liars, len(self._liars), False
         if most < 1 or not system.full_mesh(self._config) or not draws.chance(PERMANENT_PPM):
             return []
-        return permanent_faults(
+        faults = permanent_faults(
             draws, nodes, draws.between(1, most), self._limit_ms, led, half_connected=system.half_connected
         )
+        # Half of them begin just as another fault ends, so that the nodes which it hit are needed at once.
+        ends = [
+            f.stop_ms - 1 for f in others if f.family not in nemeses.SIMULATED and f.stop_ms <= self._limit_ms
+        ]
+        return [
+            replace(fault, start_ms=draws.choice(ends))
+            if fault.start_ms and ends and draws.below(2)
+            else fault
+            for fault in faults
+        ]
 
     def _traps(self) -> Iterator[Fault]:
         """Draw faults at single steps. Every type of message is as likely as any other, however rarely it is sent."""

@@ -50,7 +50,7 @@ def derived_run(space: SearchSpace, start: Start, draws: Stream) -> RunSpec | No
         added += at.supported(at.stay_down())
     end_ms = max(fault.stop_ms for fault in added)
     # The main phase includes some of the recovery, so that further runs can be derived from that.
-    limit_ms = end_ms + at.recovery_ms * draws.choice((0, 1, 2, 4)) // 4
+    limit_ms = end_ms + at.recovery_ms * draws.choice((0, 0, 1, 2, 4)) // 4
     # What was planned for later was drawn without regard to this moment, and is mostly left out.
     later_ms = start.ms if draws.below(4) else end_ms - 1
     kept = [_ended_by(f, draws.choice((end_ms, limit_ms))) for f in spec.faults if f.start_ms <= later_ms]

@@ -49,7 +49,7 @@ class Moment(msgspec.Struct, frozen=True, gc=False):
 class _Node:
     """What the trace has said about one node so far."""
 
-    __slots__ = ("before", "last", "members", "positions", "role", "unsynced", "view")
+    __slots__ = ("before", "founder", "last", "members", "positions", "role", "unsynced", "view")
 
     def __init__(self) -> None:
         self.role: Any = None
@@ -61,6 +61,7 @@ class _Node:
         self.positions: dict[str, tuple[Any, ...]] = {}
         self.members: tuple[str, ...] = ()
         self.view: Situation = ()
+        self.founder: bool | None = None
 
 
 class Situations:
@@ -75,6 +76,9 @@ class Situations:
 
     def sent(self, time: int, node: str, message: Any) -> None:
         self._steps.append((time, node, None, message))
+
+    def __len__(self) -> int:
+        return len(self._steps)
 
     def between(self, first: int, last: int) -> tuple[dict[Situation, list[Moment]], ...]:
         """Return the steps and the states that occurred in an interval, each with its moments."""
@@ -102,7 +106,7 @@ class Situations:
             if time >= first and examined[kind] < ALIKE_MAX:
                 examined[kind] += 1
                 moment = Moment(time, name, "", node.members)
-                shape = _shape(name, data, node.last.get(kind, {}))
+                shape = (*_shape(name, data, node.last.get(kind, {})), kind == "members" and node.founder)
                 steps.setdefault((kind, node.role, node.before, unsynced, *shape), []).append(moment)
                 if moved:
                     states.setdefault(_state(nodes), []).append(moment)
@@ -121,6 +125,7 @@ class Situations:
                 node.positions[""] = (epoch,)
         elif kind == "members":
             node.members = tuple(data.get("voters") or ())
+            node.founder = name in node.members if node.founder is None else node.founder
             node.view = (min(3, len(node.members)), name in node.members, bool(data.get("learners")))
             node.positions[kind] = (index if type(index := data.get("index")) is int else 0,)
         elif kind not in FOLLOWING and type(index := data.get("index", data.get("updates"))) is int:

@@ -91,7 +91,7 @@ def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
 def small(draws: Draws, config: Mapping[str, Any]) -> dict[str, Any]:
     """Choose limits that a dozen requests reach, and few heartbeats."""
     return {
-        "heartbeat_ms": max(1, config["election_ms_min"] // 3),
+        "heartbeat_ms": max(1, config["election_ms_min"] * 2 // 5),
         "append_entries_max": draws.choice((1, 2, 64)),
         "append_bytes_max": draws.choice((100, 1_000_000, 1_000_000, 1_000_000)),
         "log_entries_max": draws.choice((2, 2, 4, 100_000, 100_000)),

@@ -45,8 +45,8 @@ def test_rare_situations_are_chosen_more_often_until_they_are_rare_no_more():
     table, draws = Table(), Streams(1).stream("test")
     common = {(n,): [Moment(0, "common", "", ())] for n in range(20)}
     for _ in range(300):
-        table.add(common, b"", 0, draws)
-    table.add({("rare",): [Moment(0, "rare", "", ())]}, b"", 0, draws)
+        table.add(common, b"", 100, 0, draws)
+    table.add({("rare",): [Moment(0, "rare", "", ())]}, b"", 100, 0, draws)
     early, _, late = (Counter(table.choose(draws).node for _ in range(n)) for n in (200, 2000, 200))
     assert early["rare"] > 60
     assert late["rare"] < 30
@@ -54,7 +54,7 @@ def test_rare_situations_are_chosen_more_often_until_they_are_rare_no_more():
 
 def test_the_frontier_is_bounded():
     table, draws = Table(), Streams(1).stream("test")
-    table.add({(n,): [Moment(0, "n0", "", ())] for n in range(SITUATIONS_MAX + 100)}, b"", 0, draws)
+    table.add({(n,): [Moment(0, "n0", "", ())] for n in range(SITUATIONS_MAX + 100)}, b"", 100, 0, draws)
     assert len(table.entries) == SITUATIONS_MAX
 
 
