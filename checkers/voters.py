@@ -77,8 +77,13 @@ class Voters:
         return list(dict.fromkeys([current, *(c for c in used if c.index > current.index)]))
 
     def includes(self, observer: str, node: str, first: int, last: int) -> bool:
-        """Return whether ``node`` was a voter or learner in each configuration that ``observer`` used meanwhile."""
-        return all(node in c.voters or node in c.learners for c in self._used(observer, first, last))
+        """Return whether ``node`` was a voter or learner in the cluster, and as far as ``observer`` knew
+        meanwhile.
+        """
+        agreed = [c for since, c in self._agreed if since <= last][-1:]  # the observer may be out of date
+        return all(
+            node in c.voters or node in c.learners for c in (*agreed, *self._used(observer, first, last))
+        )
 
     def _used(self, node: str, first: int, last: int) -> list[Configuration]:
         reports = self._reports.get(node, [])

@@ -11,7 +11,8 @@ and that lacks at most ``may_fail`` voters of the configuration in force. The ot
 | one is degraded and leads | nothing: a slow or lossy leader may keep its office |
 
 *Degraded* means any fault other than a crash, a pause or a partition, including those of unknown families. A fault
-without targets disturbs all nodes. An interval has no healthy quorum if the configuration changed in it, or if a new
+without targets disturbs all nodes. A node that has started with a damaged state must catch up, but the others
+must be a quorum without it. An interval has no healthy quorum if the configuration changed in it, or if a new
 fault struck while an outsider led, because the system then needs time to recover again.
 """
 
@@ -46,7 +47,7 @@ HARMLESS = frozenset({"request"})
 """families of faults that disturb no node"""
 MEMBERSHIP = "membership"
 ENDS = frozenset({"killed", "power_lost", "panic"})
-KINDS = frozenset({*ENDS, *SCALES, RECEIVING, "started", "role", "member", "members"})
+KINDS = frozenset({*ENDS, *SCALES, RECEIVING, "started", "role", "member", "members", "snapshot"})
 """the kinds of trace events that ``Health`` uses"""
 
 
@@ -100,6 +101,8 @@ class Health:
         """node -> the intervals [since, until] in which it ran and had not left the cluster"""
         self._tenures: dict[str, list[list[int]]] = {}
         """node -> the intervals in which it claimed to lead"""
+        self._damages: dict[str, list[list[int]]] = {}
+        """node -> the intervals in which it waited for a snapshot in place of its damaged state"""
         self._epoch = str(options.get("epoch", "term"))
         self._term = 0
         self._elections: list[int] = []
@@ -117,7 +120,10 @@ class Health:
             _set(self._lives, node, event.time, on=False)
             if kind == "started":
                 _set(self._lives, node, event.time, on=True)
+                _set(self._damages, node, event.time, on=bool(event.data.get("damaged")))
                 self.positions.start(event)
+        elif kind == "snapshot":
+            _set(self._damages, node, event.time, on=False)
         elif kind == "member" and event.data.get("member") == node:
             _set(self._lives, node, event.time, on=event.data.get("state") != "left")
         elif kind == "members":
@@ -172,10 +178,11 @@ class Health:
             parts = {nodes - side for nodes in candidates for side in fault.sides or ()}
             large = (nodes for nodes in parts if self._suffices(nodes, electorates))
             candidates = sorted(large, key=lambda nodes: (-len(nodes), sorted(nodes)))[:CANDIDATES_MAX]
+        damaged = {n for n, spans in self._damages.items() if any(a < last and b > first for a, b in spans)}
         found = []
         for nodes in candidates:
             half = not all(_is_clean(fault, nodes) for fault in partitions)
-            if not self._suffices(nodes, electorates):
+            if not self._suffices(nodes - damaged, electorates):
                 continue
             if (half or degraded) and not self.options.get("half_connected"):
                 continue

@@ -656,12 +656,13 @@ class Raft:
         self.term, self.vote, self.log = found.term, found.vote, found.log
         self.edition = max(found.edition, self.first_edition)
         self.fresh = found.fresh and not self.edition
+        self.lacks_state = self.log.start > (found.state.index if found.state is not None else 0)
         last = {"last_index": self.log.last_index, "last_term": self.log.last_term}
-        self._trace("started", {"term": self.term, "vote": self.vote, **last})
+        damaged = {"damaged": True} if self.lacks_state else {}
+        self._trace("started", {"term": self.term, "vote": self.vote, **last, **damaged})
         self.configurations.book = event.addresses
         self.configurations.rebuild(*found.members, self.log)
         self._adopt(*self.configurations.at(self._configured_at()))
-        self.lacks_state = self.log.start > (found.state.index if found.state is not None else 0)
         if self.lacks_state:
             self.commit = self.log.start
         elif found.state is not None:

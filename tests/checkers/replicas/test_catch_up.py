@@ -155,3 +155,20 @@ def test_a_restarted_node_has_the_heights_before_the_one_that_it_starts_at(
         ("n2", "role", {}, 19_001),
     ]
     assert found(*AHEAD, at("n2", 900, 5002), *restart) == anomalies
+
+
+def test_a_removed_node_need_not_catch_up_with_one_that_was_removed_earlier() -> None:
+    old = {"index": 6, "voters": ["n1", "n2"], "learners": []}
+    members = [(node, "members", old, 800) for node in ("n0", "n1", "n2")]
+    removal = ("n1", "members", {"index": 7, "voters": ["n1"], "learners": []}, 850)
+    assert found(*members, *AHEAD, at("n2", 54, 900)) == ["left-behind"]
+    assert found(*members, removal, *AHEAD, at("n2", 54, 900)) == []
+
+
+def test_a_node_with_a_damaged_state_must_catch_up_but_makes_no_quorum() -> None:
+    stuck = [("n2", "started", {"damaged": True}, 800), at("n2", 54, 900), *AHEAD]
+    options = {"nodes": ("n0", "n1", "n2"), "may_fail": 1}
+    one_down = ops(("kill", ["n1"], 6000, 59_000))
+    assert found(*stuck, **options) == ["left-behind"]
+    assert found(*stuck, history=one_down, **options) == []
+    assert found(*stuck, ("n2", "snapshot", {}, 850), history=one_down, **options) == ["left-behind"]
