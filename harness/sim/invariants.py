@@ -24,6 +24,7 @@ class Invariants:
         self._stepwise = [make() for make in system.step_invariants]
         self._counts_steps = not system.invariants
         self._nodes = nodes
+        self._byzantine: set[str] = set()
         self._steps = 0
 
     def check(self, node: str) -> None:
@@ -37,15 +38,22 @@ class Invariants:
                 self._report(node, invariant, why)
 
     def check_step(self, node: str, core: Core | None, event: Any, effects: list[Any], now: Now) -> None:
-        """Check the step invariants. They end with the first step of a Byzantine node, whose ``core`` is None."""
+        """Check the step invariants. ``core`` is None if the node is Byzantine.
+
+        That ends them, except those with ``tolerates_byzantine``, which go on for the nodes that never were.
+        """
+        if node in self._byzantine:
+            return
         if core is None:
-            self._stepwise = []
+            self._byzantine.add(node)
+            self._stepwise = [one for one in self._stepwise if getattr(one, "tolerates_byzantine", False)]
+            return
         for invariant in self._stepwise:
             why = _violation(invariant, node, core, event, effects, now)
             if why is not None:
                 self._stepwise = [other for other in self._stepwise if other is not invariant]
                 self._report(node, invariant, why)
-        self._steps += self._counts_steps and core is not None
+        self._steps += self._counts_steps
 
     def _report(self, node: str, invariant: object, why: str) -> None:
         name = getattr(invariant, "__name__", type(invariant).__name__)

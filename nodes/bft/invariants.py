@@ -1,0 +1,407 @@
+"""What every step of an honest Tendermint node must satisfy. The simulator checks it (``System.step_invariants``).
+
+The proofs of the paper rest on each vote following its rule. A wrong vote seldom does visible harm, because the other
+nodes outvote it, so these checks look at the vote itself. They keep their own account of what a node has heard and
+logged, from its events and effects, and share no logic with the rules.
+"""
+
+# ruff: noqa: PT018  each assertion is one rule with one message
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+from zlib import crc32
+
+import msgspec
+
+from nodes import kernel
+from nodes.bft.messages import (
+    NO_ROUND,
+    PRECOMMIT,
+    PREVOTE,
+    PROPOSAL,
+    Batch,
+    Certificate,
+    Checkpoint,
+    Chunk,
+    Decided,
+    Locked,
+    Offer,
+    Proposal,
+    Spoke,
+    Statement,
+    value_of,
+)
+from nodes.kernel import Effect, Now, Persist, Reply, Send, Start, Stored, Timer, Trace
+
+ORDER = {PROPOSAL: 0, PREVOTE: 1, PRECOMMIT: 2}
+UNSYNCED = 1 << 62
+"""in place of a token: no sync covers the write yet"""
+STATE_BYTES_MAX = 1 << 12
+"""states are compared in full until one is larger than this; after that, by the digests of their snapshots"""
+REMEMBERED = 1 << 12
+"""the number of latest heights and requests whose outcome is kept"""
+
+Claim = tuple[str, int, str | None, int]
+"""what a statement says at its height: (kind, round, value, valid round)"""
+
+_encode = msgspec.json.Encoder(order="deterministic").encode
+
+
+def _claim(said: Statement | Certificate) -> Claim:
+    return said.kind, said.round, said.value, said.valid_round
+
+
+def _name(said: Statement | Certificate) -> str:
+    return f"{said.kind} for {(said.value or 'nil')[:8]} in round {said.round} of height {said.height}"
+
+
+class _Height(msgspec.Struct):
+    """What one process has heard and logged at one height."""
+
+    heard: dict[Claim, set[str]] = {}
+    """claim -> the nodes that signed it"""
+    logged: dict[Claim, int] = {}
+    """own statement -> the token of the sync that makes it durable"""
+    last: tuple[int, int] = (0, -1)
+    """the round and the ``ORDER`` of its latest statement"""
+    lock: Certificate | None = None
+    """the latest lock in its log"""
+
+    @property
+    def locked_round(self) -> int:
+        return NO_ROUND if self.lock is None else self.lock.round
+
+
+class _Process:
+    """The account of one process of a node, from its start."""
+
+    def __init__(self, core: Any, recovered: Sequence[Any]) -> None:
+        self.core = core
+        self.members = sorted(core.members)
+        self.quorum = 2 * len(self.members) // 3 + 1
+        self.heights: dict[int, _Height] = {}
+        self.stored = 0
+        self.unsynced: list[tuple[_Height, Claim]] = []
+        self.state: tuple[int, int, int, int] = (0, 0, NO_ROUND, NO_ROUND)
+        """height, round, locked round and valid round after the last step"""
+        self.sent: Any = None
+        for record in recovered:
+            if type(record) is Spoke:
+                said, at = record.statement, self.at(record.statement.height)
+                at.logged[_claim(said)], at.last = 0, max(at.last, (said.round, ORDER[said.kind]))
+            elif type(record) is Locked:
+                lock, at = record.certificate, self.at(record.certificate.height)
+                at.lock, at.heard[_claim(lock)] = lock, set(lock.signatures)
+
+    def at(self, height: int) -> _Height:
+        return self.heights.get(height) or self.heights.setdefault(height, _Height())
+
+    def write(self, effect: Persist) -> None:
+        if effect.compacts:
+            self._compact(effect.records)
+        for record in () if effect.compacts else effect.records:
+            if type(record) is Spoke:
+                self._speak(record.statement)
+            elif type(record) is Locked:
+                self._certified(record.certificate, PREVOTE)
+                self.at(record.certificate.height).lock = record.certificate
+            elif type(record) is Decided:
+                self._certified(record.certificate, PRECOMMIT)
+        if effect.sync:
+            for at, claim in self.unsynced:
+                at.logged[claim] = effect.token
+            self.unsynced.clear()
+
+    def _compact(self, records: Sequence[Any]) -> None:
+        """A new log has no gap, and keeps the votes and locks of the heights that it does not decide."""
+        top, kept = 0, set()
+        for record in records:
+            if type(record) is Checkpoint:
+                top = record.height
+            elif type(record) is Decided:
+                decided, top = record.certificate, top + 1
+                assert decided.height == top, f"its new log lacks the decision of height {top}"
+                assert value_of(decided.batch, decided.state) == decided.value, (
+                    f"its new log lacks batch {top}"
+                )
+            else:
+                said = record.statement if type(record) is Spoke else record.certificate
+                kept.add((type(record), said.height, _claim(said)))
+        for height, at in self.heights.items():
+            if height > top:
+                assert all((Spoke, height, claim) in kept for claim in at.logged) and (
+                    at.lock is None or (Locked, height, _claim(at.lock)) in kept
+                ), f"its new log ends at height {top}, and lacks its votes or lock of height {height}"
+
+    def _certified(self, proof: Certificate, kind: str) -> None:
+        signers = self.at(proof.height).heard.get(_claim(proof), set()).intersection(proof.signatures)
+        assert proof.kind == kind and len(signers) >= self.quorum, (
+            f"it takes the {_name(proof)} of {len(signers)} nodes for a quorum of {kind}s"
+        )
+
+    def _speak(self, said: Statement) -> None:
+        """A node signs its statements in order, one for each step, and each by its rule in the paper."""
+        at, place = self.at(said.height), (said.round, ORDER[said.kind])
+        assert place > at.last, f"it signs a {_name(said)}, but was past that step"
+        at.last, at.logged[_claim(said)] = place, UNSYNCED
+        self.unsynced.append((at, _claim(said)))
+        if said.round:
+            self._reached(said.height, said.round)
+        if said.value is None:
+            voters = self._voters(at, PREVOTE, said.round) if said.kind == PRECOMMIT else self.quorum
+            assert voters >= self.quorum or self._passed(at, said.round), (
+                f"it signs a {_name(said)} after only {voters} prevotes"
+            )
+        elif said.kind == PRECOMMIT:  # line 36
+            assert at.lock is not None and (at.lock.round, at.lock.value) == (said.round, said.value), (
+                f"it signs a {_name(said)}, and has logged no such lock"
+            )
+        else:  # lines 14 to 33
+            proposer = self.members[(said.height + said.round) % len(self.members)]
+            proposed = at.heard.get((PROPOSAL, said.round, said.value, said.valid_round), ())
+            assert said.by == proposer if said.kind == PROPOSAL else proposer in proposed, (
+                f"it signs a {_name(said)}, which {proposer} did not propose"
+            )
+            assert said.valid_round >= at.locked_round, (
+                f"it signs a {_name(said)} citing round {said.valid_round}, despite a lock in {at.locked_round}"
+            )
+            assert said.valid_round == NO_ROUND or any(
+                claim[:3] == (PREVOTE, said.valid_round, said.value) and len(by) >= self.quorum
+                for claim, by in at.heard.items()
+            ), f"it signs a {_name(said)} without a quorum of prevotes in valid round {said.valid_round}"
+
+    @staticmethod
+    def _voters(at: _Height, kind: str, round_: int) -> int:
+        return len({node for claim, by in at.heard.items() if claim[:2] == (kind, round_) for node in by})
+
+    def _passed(self, at: _Height, round_: int) -> bool:
+        """Return whether a round is over: a quorum has ended it, or f+1 nodes are in later ones (lines 47, 55)."""
+        later = {node for claim, by in at.heard.items() if claim[1] > round_ for node in by}
+        return len(later) > (len(self.members) - 1) // 3 or self._voters(at, PRECOMMIT, round_) >= self.quorum
+
+    def _reached(self, height: int, round_: int) -> None:
+        at = self.at(height)
+        assert any(claim[1] >= round_ and not token for claim, token in at.logged.items()) or self._passed(
+            at, round_ - 1
+        ), f"it enters round {round_} of height {height}, but no quorum has ended the one before"
+
+    def send(self, effect: Send) -> None:
+        """A statement leaves only once it is durable, and a certificate only if it is whole."""
+        message = effect.message
+        said = message.statement if type(message) is Proposal else message
+        if type(said) is Statement and said.by == self.core.id:
+            token = self.at(said.height).logged.get(_claim(said), UNSYNCED)
+            assert token <= self.stored or token <= (effect.after or 0), (
+                f"it sends its {_name(said)} before that is durable"
+            )
+        elif type(message) is Certificate and message is not self.sent:
+            self.sent = message
+            assert len(message.signatures) >= self.quorum, f"it sends a {_name(message)} without a quorum"
+            assert value_of(message.batch, message.state) == message.value, (
+                f"it sends the {_name(message)} with another batch"
+            )
+
+    def settle(self) -> None:
+        """The state agrees with the log, and nothing in it goes back. The valid value is the newest with a quorum."""
+        core, before = self.core, self.state
+        at, valid = self.at(core.height), core.valid
+        state = (core.height, core.round, core.locked_round, NO_ROUND if valid is None else valid.round)
+        assert core.locked_round == at.locked_round, (
+            f"at height {core.height} its locked round is {core.locked_round}, but {at.locked_round} in its log"
+        )
+        assert (core.round, ORDER.get(core.step, 0)) >= at.last, (
+            f"it is back before a vote in round {at.last[0]}"
+        )
+        for (round_, kind), said in core.tally.agreed.items():
+            assert said.value not in core.values or (kind == PREVOTE and round_ <= state[3]), (
+                f"it does not act on a quorum's {_name(said)}"
+            )
+        if state == before:
+            return
+        self.state = state
+        if state[0] != before[0]:
+            self.heights = {height: kept for height, kept in self.heights.items() if height >= core.height}
+        else:
+            assert state[1] >= before[1] and state[3] >= before[3], "its round or valid round goes back"
+        assert state[3] >= state[2], f"its valid round {state[3]} is older than its lock of round {state[2]}"
+        if core.round:
+            self._reached(core.height, core.round)
+        if valid is not None:
+            assert valid.height == core.height, f"its valid value is of height {valid.height}"
+            self._certified(valid, PREVOTE)
+
+
+class Voting:
+    """Each statement follows the paper's rule and is durable before it leaves. Locks and quorums are real."""
+
+    tolerates_byzantine = True
+
+    def __init__(self) -> None:
+        self._processes: dict[str, _Process] = {}
+
+    def __call__(self, node: str, member: Any, event: object, effects: Sequence[Effect], _now: Now) -> None:
+        if type(event) is Start:
+            self._processes[node] = _Process(member.core, event.recovered)
+        process, acted = self._processes[node], type(event) is Start
+        if type(event) is Stored:
+            process.stored = event.token
+        for effect in effects:
+            if type(effect) is Send:
+                process.send(effect)
+            elif type(effect) is Trace and effect.kind == "heard":
+                data = effect.data
+                claim = data["kind"], data["round"], data["value"], data["valid_round"]
+                process.at(data["height"]).heard.setdefault(claim, set()).add(data["by"])
+            elif type(effect) is Persist:
+                process.write(effect)
+                acted = True
+        core = process.core
+        if acted or core.tally.agreed or core.round or core.valid is not None:
+            process.settle()
+
+
+class Execution:
+    """Nodes vote for valid values only, execute every height once, have equal states at it and answer alike."""
+
+    tolerates_byzantine = True
+
+    def __init__(self) -> None:
+        self._heights: dict[str, int] = {}
+        """node -> the last height that it has executed"""
+        self._top = 0
+        """the last height that any node has executed"""
+        self._last: dict[str, int] = {}
+        """client -> the number of its last request up to that height"""
+        self._snapshot = ""
+        """the digest that awaits certification after that height"""
+        self._valid: set[str] = set()
+        """the values that were found valid for the next height"""
+        self._states: dict[int, tuple[int | None, str]] = {}
+        """height -> the checksum of the state, and the digest that awaits certification"""
+        self._small = True
+        self._answers: dict[tuple[str, int], Any] = {}
+        """executed request -> its first answer, or None"""
+
+    def __call__(self, node: str, member: Any, event: object, effects: Sequence[Effect], _now: Now) -> None:
+        core, loaded = member.core, type(event) is Start
+        ledger = core.ledger
+        before = height = ledger.height if loaded else self._heights[node]
+        for effect in effects:
+            if type(effect) is Persist and not effect.compacts:
+                for record in effect.records:
+                    if type(record) is Decided:
+                        height += 1
+                        self._decide(core, height, record.certificate)
+                    elif type(record) is Spoke and record.statement.height == core.height == self._top + 1:
+                        self._vote(core, record.statement)
+            elif type(effect) is Reply:
+                self._answer(effect)
+            elif type(effect) is Trace and effect.kind == "restored":
+                assert effect.data["height"] > height, f"it goes back from height {height} to a snapshot"
+                height, loaded = effect.data["height"], True
+        assert ledger.height == height, (
+            f"it has decided height {height}, but its ledger is at {ledger.height}"
+        )
+        if loaded or height != before:
+            self._heights[node] = height
+            self._compare(ledger, loaded=loaded)
+
+    def _vote(self, core: Any, said: Statement) -> None:
+        if said.kind != PROPOSAL and said.value is not None and said.value not in self._valid:
+            assert said.value in core.values, (
+                f"it signs a {_name(said)}, a value that it does not hold as valid"
+            )
+            self._validate(core, said, *core.values[said.value])
+
+    def _decide(self, core: Any, height: int, decided: Certificate) -> None:
+        assert decided.height == height, f"it decides height {decided.height} after {height - 1}"
+        if height != self._top + 1:
+            return  # "bft-agreement" compares it with the first decision
+        # The record omits a batch that the log has already.
+        batch = next((d.batch for d in reversed(core.ledger.decisions) if d.height == height), decided.batch)
+        self._validate(core, decided, batch, decided.state)
+        self._top, self._valid = height, set()
+        for command in batch:
+            self._last[command.client] = command.msg_id
+            if not command.refused:
+                self._answers[command.client, command.msg_id] = None
+        while len(self._answers) > REMEMBERED + len(batch):
+            del self._answers[next(iter(self._answers))]
+
+    def _validate(self, core: Any, said: Statement | Certificate, batch: Batch, state: str) -> None:
+        """valid(v) of the paper, for the height after ``_top``."""
+        if said.value in self._valid:
+            return
+        what, last = f"it accepts a {_name(said)}", dict[str, int]()
+        assert value_of(batch, state) == said.value, f"{what} with another batch"
+        for command in batch:
+            before = last.get(command.client, self._last.get(command.client))
+            assert before is None or before < command.msg_id, (
+                f"{what} with {command.identity} after number {before}"
+            )
+            assert core.ledger.machine.refuse(command.body) is None, (
+                f"{what} with malformed {command.identity}"
+            )
+            last[command.client] = command.msg_id
+        executed, most = sum(not command.refused for command in batch), core.config.batch_max
+        assert executed <= most, f"{what} with {executed} requests"
+        assert executed in (most, len(batch)), f"{what} that refuses requests, but is not full"
+        assert state in ("", self._snapshot), f"{what} that certifies a snapshot that no honest node has"
+        self._valid.add(str(said.value))
+
+    def _compare(self, ledger: Any, *, loaded: bool) -> None:
+        height, checksum = ledger.height, None
+        if self._small and (loaded or height not in self._states):
+            text = _encode((ledger.machine.dump(), ledger.sessions))
+            checksum, self._small = crc32(text), len(text) <= STATE_BYTES_MAX
+        snapshot = ledger.uncertified()
+        if height == self._top and height not in self._states:
+            self._states[height], self._snapshot = (checksum, snapshot), snapshot
+            self._states.pop(height - REMEMBERED, None)
+        theirs, their_snapshot = self._states.get(height, (None, snapshot))
+        assert checksum == theirs or None in (checksum, theirs), (
+            f"its state at height {height} is not the one that honest nodes had there"
+        )
+        # A node that has loaded a snapshot knows that it will be certified.
+        if not ledger.certified or ledger.certified[-1].proof.height <= height:
+            assert snapshot == their_snapshot, f"at height {height} it has another snapshot than others had"
+
+    def _answer(self, reply: Reply) -> None:
+        """Clients wait for f+1 equal answers, which would hide one wrong answer."""
+        request, code = (reply.client, reply.msg_id), reply.body.get("code")
+        if code in (kernel.TIMEOUT, kernel.MALFORMED_REQUEST, kernel.NOT_SUPPORTED):
+            return
+        name, passed = f"{reply.client}:{reply.msg_id}", self._last.get(reply.client)
+        assert passed is not None and passed >= reply.msg_id, f"it answers {name}, which is not decided"
+        if code in (kernel.TEMPORARILY_UNAVAILABLE, kernel.ABORT):
+            assert request not in self._answers, f"it denies that {name} was executed"
+        elif request in self._answers:
+            first = self._answers[request] = self._answers[request] or reply.body
+            assert first == reply.body, f"it answers {name} differently from an earlier honest answer"
+        else:
+            assert len(self._answers) >= REMEMBERED, f"it answers {name}, which was not executed"
+
+
+class Responses:
+    """A peer gets each decision, snapshot offer and chunk once per tick at most, however often it asks."""
+
+    tolerates_byzantine = True
+
+    def __init__(self) -> None:
+        self._sent: dict[str, set[tuple[str, str, int, int]]] = {}
+
+    def __call__(self, node: str, _member: Any, event: object, effects: Sequence[Effect], _now: Now) -> None:
+        if type(event) is Start or (type(event) is Timer and event.name == "status"):
+            self._sent[node] = set()
+        for effect in effects:
+            if type(effect) is Send and (
+                type(m := effect.message) in (Offer, Chunk)
+                or (type(m) is Certificate and m.kind == PRECOMMIT)
+            ):
+                what = type(m).__name__.lower()
+                response = effect.to, what, m.height, getattr(m, "number", 0)
+                assert response not in self._sent[node], (
+                    f"it sends {effect.to} the same {what} of height {m.height} twice in one tick"
+                )
+                self._sent[node].add(response)
