@@ -13,6 +13,10 @@ from nodes.kernel import Now
 
 HEARD_MAX = 15
 """the number of members whose clocks are remembered: those that answered a probe last"""
+STALE_ANSWERS = 300
+"""a clock is forgotten after this many answers from other members. So the dead do not outvote the living for ever,
+and a member that is cut off from all keeps the clocks that it knows
+"""
 ASKED_MAX = 8
 """the number of latest probes whose answers still count"""
 
@@ -22,14 +26,17 @@ class Clocks:
     stay valid if the local wall clock jumps.
     """
 
-    __slots__ = ("_asked", "_heard", "_off_max_ns")
+    __slots__ = ("_answers", "_asked", "_heard", "_off_max_ns")
 
     def __init__(self, off_max_ms: int) -> None:
         self._off_max_ns = off_max_ms * MS
         self._asked: dict[int, int] = {}
         """number of a probe that has no answer yet -> when it was sent, by the monotonic clock"""
-        self._heard: dict[str, tuple[int, int]] = {}
-        """member -> (least, most) ns by which its wall clock may be ahead of this member's monotonic clock"""
+        self._answers = 0
+        self._heard: dict[str, tuple[int, int, int]] = {}
+        """member -> (least, most) ns by which its wall clock may be ahead of this member's monotonic clock, and the
+        number of the answer that showed it; oldest first
+        """
 
     def asked(self, seq: int, now: Now) -> None:
         self._asked[seq] = now.monotonic_ns
@@ -42,9 +49,11 @@ class Clocks:
         if asked_ns is None or not wall_ns:
             return
         self._heard.pop(member, None)
-        self._heard[member] = wall_ns - now.monotonic_ns, wall_ns - asked_ns
-        if len(self._heard) > HEARD_MAX:
-            del self._heard[next(iter(self._heard))]
+        self._answers += 1
+        self._heard[member] = wall_ns - now.monotonic_ns, wall_ns - asked_ns, self._answers
+        oldest = next(iter(self._heard))
+        if len(self._heard) > HEARD_MAX or self._answers - self._heard[oldest][2] > STALE_ANSWERS:
+            del self._heard[oldest]
 
     def forget(self, has_left: Callable[[str], bool]) -> None:
         """Drop the clocks of the members that have left, so that they no longer count for the median."""
@@ -59,7 +68,7 @@ class Clocks:
         the writes that it overwrites.
         """
         own = now.wall_ns - now.monotonic_ns
-        clocks = sorted([own, *(min(max(own, least), most) for least, most in self._heard.values())])
+        clocks = sorted([own, *(min(max(own, least), most) for least, most, _ in self._heard.values())])
         off = own - clocks[(len(clocks) - 1) // 2]
         return off if abs(off) > self._off_max_ns else 0
 

@@ -111,6 +111,8 @@ class Gossip:
 
     def handle(self, event: kernel.Event, now: Now) -> list[Effect]:
         self._now = now
+        if self.replica.young:
+            self.replica.waited(now.monotonic_ns)
         match event:
             case kernel.Receive():
                 if is_well_formed(event.message):

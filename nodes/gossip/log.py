@@ -251,6 +251,10 @@ class Log:
             self._needed.clear()
         return not self._needed
 
+    def unmet_needs(self) -> Have:
+        """Return the newest successor that the log lacks of each writer."""
+        return {origin: seq for origin, seq in self._needed.items() if not self.has((origin, seq))}
+
     def give_up_needs(self) -> None:
         """Make the log complete without the successors that it lacks, because they are lost."""
         self._needed.clear()

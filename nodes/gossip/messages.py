@@ -162,6 +162,7 @@ class Compare(Message, frozen=True, tag="compare", omit_defaults=True, gc=False)
     - ``ask_replaced``: whether the receiver should reply with its full list of such updates.
     - ``young``: whether the sender started empty and still awaits its initial sync.
     - ``also_young``: some other nodes that a young sender knows to be young.
+    - ``ages_ms``: for each of those, how long ago it said so.
     """
 
     have: Have
@@ -171,6 +172,7 @@ class Compare(Message, frozen=True, tag="compare", omit_defaults=True, gc=False)
     ask_replaced: bool = False
     young: bool = False
     also_young: tuple[str, ...] = ()
+    ages_ms: tuple[int, ...] = ()
 
 
 class Missing(Message, frozen=True, tag="missing", omit_defaults=True, gc=False):

@@ -19,6 +19,7 @@ from nodes.gossip.config import GossipConfig
 from nodes.gossip.crdt import Data, Key, order
 from nodes.gossip.dissemination import Queue, parts
 from nodes.gossip.log import Checksum, Log, covers, joined, merge
+from nodes.gossip.lost_successors import LostSuccessors
 from nodes.gossip.members import Members
 from nodes.gossip.messages import Born, Claim, Compare, Dot, GossipRecord, Have, Missing, Span, Update, text
 from nodes.gossip.outbox import Outbox
@@ -46,6 +47,7 @@ class Replica:
         "_gone",
         "_heard_of",
         "_held",
+        "_lost",
         "_me",
         "_members",
         "_others",
@@ -74,6 +76,7 @@ class Replica:
     def begin(self, origin: str, *, young: bool = False) -> None:
         """Reset to an empty replica with the writer id ``origin``. ``young``: whether to wait for an initial sync."""
         self._youth = Youth(self._members, self._config, lasts=young)
+        self._lost = LostSuccessors(self._members, self._config)
         self.origin = origin
         self.log = self._new_log()
         self.data = Data()
@@ -191,6 +194,10 @@ class Replica:
             self._out.persist(fresh)
             self._settle()
             self._finish_initial_sync()
+
+    def waited(self, now_ns: int) -> None:
+        """Tell a young member the time by the monotonic clock, so that what it knows of other young ones ages."""
+        self._youth.advance(now_ns)
 
     def asked_for_data(self) -> None:
         """Count a round in which this young member asked its peers for data."""
@@ -312,6 +319,7 @@ class Replica:
             self.compare(src, answer=True)
             return
         self._agreed += 1
+        self._lost.shown(src, self.log.have, self.log)
         if self._agreed >= AGREED:
             self.news.clear()
         if standing not in (-1, self.log.standing):
@@ -354,12 +362,16 @@ class Replica:
             self._others[member] = self._others.pop(member)
         replaced = tuple(self.log.replaced_next())
         have = dict(self.log.have)
-        message = Compare(have, answer, others, replaced, ask_replaced, self.young, self._youth.others())
+        young = self._youth.others()
+        message = Compare(
+            have, answer, others, replaced, ask_replaced, self.young, tuple(young), tuple(young.values())
+        )
         self._out.send_stored(to, message)
 
     def compared(self, src: str, message: Compare) -> None:
         """Handle a peer's version vector: send the updates that the peer lacks, and request those missing here."""
         merge(self._heard_of, message.have.items())
+        self._lost.shown(src, message.have, self.log)
         self._youth.hear(src, message)
         self._finish_initial_sync()
         if self.log.has_tombstones:
@@ -397,7 +409,7 @@ class Replica:
         self.data.settle(self.log.has)
         if not self.log.complete and self._members.missing():
             self._agreed = 0  # a member that returns must first have time to show what it has
-        if not self.log.complete and self._nobody_has_more():
+        if self._lost.are_lost(self.log) or (not self.log.complete and self._nobody_has_more()):
             self.log.give_up_needs()
             self._settle()
         if not self.log.has_tombstones:

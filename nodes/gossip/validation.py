@@ -70,7 +70,8 @@ def is_well_formed(message: GossipMessage) -> bool:
         case PingRequest() | Nack():
             return _fit((message.seq,))
         case Compare():
-            return _fit(message.have.values()) and all(_fit(have.values()) for _, have in message.others)
+            numbers = (*message.have.values(), *message.ages_ms)
+            return _fit(numbers) and all(_fit(have.values()) for _, have in message.others)
         case Missing():
             return True
 

@@ -1,22 +1,27 @@
 """The initial sync: decides how long a member that starts empty waits for its peers' data.
 
 A waiting member is called *young*. It waits because it may have lost its disk, and cannot remove or overwrite values
-that it has not fetched yet. The wait ends when it has caught up with all live peers that have shown it data, or when
-the cluster turns out to be new: no live peer is known to have data, and either
+that it has not fetched yet. The wait ends when it has caught up with all live peers that have shown it data, and all
+its live neighbours have responded or had a probe interval to do so. It also ends when the cluster turns out to be
+new: no live peer is known to have data, and either
 
 - the whole address book is young, or
 - the other nodes, which may hold the data, have had a probe interval to respond, and the young ones are a majority of
   the address book, or of both the founders and the current members.
 
-Young members pass on the names of other young ones, so the count does not depend on the overlay.
+Young members pass on the names of other young ones, so the count does not depend on the overlay. A name travels
+with its age and expires, because that node may have got data since.
 """
 
 from __future__ import annotations
+
+from itertools import chain, repeat
 
 from nodes.gossip.config import GossipConfig
 from nodes.gossip.log import Log
 from nodes.gossip.members import Members
 from nodes.gossip.messages import Compare, Have
+from nodes.gossip.outbox import MS
 
 ASKED_MAX = 8
 """if this many other members have no data either, they count as a majority, however large the cluster is"""
@@ -29,31 +34,50 @@ def _is_majority(some: int, of: int) -> bool:
 class Youth:
     """The state of the initial sync. ``lasts`` is true while the member is waiting."""
 
-    __slots__ = ("_aims", "_members", "_rounds", "_young", "lasts")
+    __slots__ = ("_age_max_ms", "_aims", "_hop_ms", "_members", "_now_ms", "_rounds", "_young", "lasts")
 
     def __init__(self, members: Members, config: GossipConfig, *, lasts: bool) -> None:
         self.lasts = lasts
         self._members = members
-        self._young = {members.me}
-        """the nodes that are known to wait for data"""
+        self._now_ms = 0
+        self._young: dict[str, int] = {}
+        """other node -> when it last said that it waits for data, by this node's monotonic clock"""
+        self._hop_ms = config.probe_timeout_ms
+        """the age that a name gains in transit. Without it, two nodes could keep a name fresh between them"""
+        self._age_max_ms = ASKED_MAX * (self._hop_ms + 2 * config.gossip_interval_ms)
+        """long enough for the names of a majority to travel along a chain of nodes"""
         self._aims: dict[str, Have] = {}
         """peer that has data -> the version vector last received from it"""
         self._rounds = 1 + config.probe_interval_ms // config.gossip_interval_ms
         """how many more rounds of asking pass before silent nodes count as not started"""
 
-    def others(self) -> tuple[str, ...]:
-        """Return the other young nodes to tell a peer about."""
-        return tuple(sorted(self._young - {self._members.me})[:ASKED_MAX]) if self.lasts else ()
+    def advance(self, now_ns: int) -> None:
+        """Note the time, and forget the names that have expired."""
+        self._now_ms = now_ns // MS
+        oldest = self._now_ms - self._age_max_ms
+        self._young = {name: said for name, said in self._young.items() if said >= oldest}
+
+    def others(self) -> dict[str, int]:
+        """Return the other young nodes to tell a peer about, each with the age of that knowledge in ms."""
+        newest = sorted(self._young.items(), key=lambda item: (-item[1], item[0]))[:ASKED_MAX]
+        return {name: self._now_ms - said for name, said in newest}
 
     def hear(self, member: str, message: Compare) -> None:
         if not self.lasts:
             return
         if message.young:
-            self._young.update(filter(self._members.is_listed, (member, *message.also_young)))
             self._aims.pop(member, None)  # it has lost its data too
+            self._note(member, 0)
+            for name, age_ms in zip(message.also_young, chain(message.ages_ms, repeat(0)), strict=False):
+                self._note(name, max(0, age_ms) + self._hop_ms)
         elif member != self._members.me:
-            self._young.discard(member)
+            self._young.pop(member, None)
             self._aims[member] = message.have
+
+    def _note(self, name: str, age_ms: int) -> None:
+        if name != self._members.me and self._members.is_listed(name) and age_ms <= self._age_max_ms:
+            said = self._now_ms - age_ms
+            self._young[name] = max(said, self._young.get(name, said))
 
     def asked(self) -> None:
         """Count a round in which this member asked its peers for data."""
@@ -64,10 +88,20 @@ class Youth:
         ahead = [peer for peer, have in self._aims.items() if log.lacks(have)]
         if any(self._members.may_reach(peer, ("alive", "suspect")) for peer in ahead):
             return False
-        return len(ahead) < len(self._aims) or self._is_new()
+        if len(ahead) < len(self._aims):  # the peers that responded first may be behind
+            return self._rounds <= 0 or self._all_responded()
+        return self._is_new()
+
+    def _all_responded(self) -> bool:
+        members = self._members
+        return all(
+            peer in self._aims or peer in self._young
+            for peer in members.near
+            if members.may_reach(peer, ("alive", "suspect"))
+        )
 
     def _is_new(self) -> bool:
-        members, young = self._members, self._young
+        members, young = self._members, {self._members.me, *self._young}
         if self._rounds > 0:
             return len(young) == len(members.names)
         if _is_majority(len(young), len(members.names)):
@@ -80,4 +114,4 @@ class Youth:
 
     def end(self) -> None:
         self.lasts = False
-        self._young, self._aims = set(), {}
+        self._young, self._aims = {}, {}

@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+import pytest
+
+from nodes.gossip.clocks import STALE_ANSWERS, Clocks
 from nodes.gossip.messages import Ack, Claim, Compare, Missing, News, Ping, PushPull, Update
-from tests.nodes.gossip.one import MS, One, messages, news
+from nodes.kernel import Now
+from tests.nodes.gossip.one import MS, One, messages, names, news
 
 
 def serving(n=3):
     one = One(n=n)
-    one.receive("n1", Compare({}, answer=False))
+    for peer in names(n)[1:]:
+        one.receive(peer, Compare({}, answer=False))
     return one
 
 
@@ -19,6 +24,62 @@ def test_a_peer_that_is_behind_does_not_end_the_wait_for_one_that_has_more():
     assert one.ask(type="read")["code"] == 11
     one.receive("n1", Missing((Update("w", 0, 1, 1, "add", None, "x"),)))
     assert one.ask(type="read")["value"] == ["x"]
+
+
+def test_a_peer_that_is_behind_and_responds_first_does_not_end_the_wait():
+    one = One()
+    one.receive("n2", Compare({}, answer=False))
+    assert one.ask(type="read")["code"] == 11
+    one.receive("n1", Compare({"w": 1}, answer=False))
+    one.receive("n1", Missing((Update("w", 0, 1, 1, "add", None, "x"),)))
+    assert one.ask(type="read")["value"] == ["x"]
+
+
+def test_a_silent_peer_is_awaited_for_one_probe_interval():
+    one = One()
+    one.receive("n2", Compare({}, answer=False))
+    for _ in range(5):
+        assert one.ask(type="read")["code"] == 11
+        one.timer("push_pull", 200)
+    assert one.ask(type="read")["value"] == []
+
+
+def lacking_a_successor(**config):
+    one = One(**config)
+    for peer in ("n1", "n2"):
+        one.receive(peer, Compare({}, answer=False))
+    one.receive("n1", Missing((Update("w", 0, 2, 1, "add", None, "x", needs=(("v", 2),)),)))
+    return one
+
+
+def is_given_up_under_load(one, intervals, vectors):
+    """Let clients write in each probe interval, and peers show their version ``vectors``."""
+    for value in range(intervals):
+        one.ask(type="write", key="unrelated", value=value)
+        for peer, have in vectors.items():
+            one.receive(peer, Compare(have, answer=False))
+        one.core.replica.collect(["n1", "n2"])
+    return one.core.replica.log.complete
+
+
+@pytest.mark.parametrize(("overlay", "intervals"), [("mesh", 3), ("ring", 9)])
+def test_a_successor_that_nobody_has_is_given_up_while_clients_write(overlay, intervals):
+    one = lacking_a_successor(overlay=overlay)
+    assert not is_given_up_under_load(one, intervals, {"n1": {}, "n2": {}})
+    assert is_given_up_under_load(one, 1, {"n1": {}, "n2": {}})
+
+
+@pytest.mark.parametrize("n2", [{}, {"n2": {"v": 2}}, {"n2": {"v": 1}}], ids=["silent", "has-it", "has-more"])
+def test_a_successor_that_a_member_may_have_is_not_given_up(n2):
+    assert not is_given_up_under_load(lacking_a_successor(), 30, {"n1": {}, **n2})
+
+
+def test_a_successor_is_not_given_up_until_a_dead_member_is_removed():
+    one = lacking_a_successor()
+    one.receive("n1", news("n2", "dead", 0, "n1"))
+    assert not is_given_up_under_load(one, 30, {"n1": {}})
+    one.ask(type="force_leave", member="n2")
+    assert is_given_up_under_load(one, 3, {"n1": {}})
 
 
 def test_a_member_that_returns_has_time_to_bring_a_successor():
@@ -41,6 +102,22 @@ def test_the_clock_of_a_removed_member_does_not_count():
     assert one.ask(type="write", key="a", value=1)["timestamp"][0] < 1000 * MS
     one.ask(type="force_leave", member="n1")
     assert one.ask(type="write", key="b", value=1)["timestamp"][0] == 60_000 * MS
+
+
+def test_the_clocks_of_members_that_stay_silent_stop_outvoting_the_living():
+    clocks, now = Clocks(500), Now(0, 60_000 * MS)
+
+    def answer(member, wall_ns):
+        clocks.asked(1, now)
+        clocks.answered(1, member, wall_ns, now)
+
+    answer("n1", 1)
+    answer("n2", 1)
+    for _ in range(STALE_ANSWERS - 1):
+        answer("n3", now.wall_ns)
+    assert clocks.read(now, alone=False) == 1
+    answer("n3", now.wall_ns)
+    assert clocks.read(now, alone=False) == now.wall_ns
 
 
 def test_a_member_that_has_left_tells_those_who_hold_it_dead():

@@ -106,3 +106,25 @@ def test_an_empty_majority_gives_the_other_nodes_time_to_respond():
     for _ in range(5):
         one.timer("push_pull", 200)
     assert one.ask(type="read")["value"] == []
+
+
+@pytest.mark.parametrize(("age_ms", "code"), [(0, None), (60_000, 11)])
+def test_an_outdated_report_that_a_node_is_empty_does_not_count(age_ms, code):
+    one = One("n0", n=5)
+    one.receive("n1", Compare({}, answer=False, young=True, also_young=("n2",), ages_ms=(age_ms,)))
+    for _ in range(5):
+        one.timer("push_pull", 200)
+    assert one.ask(type="read").get("code") == code
+
+
+def test_empty_nodes_do_not_keep_a_name_fresh_between_them():
+    few = Few(0)
+    start(few, "n0", "n1", n=7)
+    few.members["n0"].receive("n2", Compare({}, answer=False, young=True))
+    rounds(few, 50)
+    start(few, "n3", n=7)
+    rounds(few, 10)
+    assert reads(few) == [11, 11, 11]
+    start(few, "n4", n=7)
+    rounds(few, 10)
+    assert reads(few) == 4 * [[]]

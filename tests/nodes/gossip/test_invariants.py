@@ -23,7 +23,8 @@ def scenario():
             return effects
 
     one = One(core=Checked, slow=True, idle_records_max=0)
-    one.receive("n1", Compare({}, answer=False))
+    for peer in ("n1", "n2"):
+        one.receive(peer, Compare({}, answer=False))
     one.ask(type="add", element="x")
     one.receive("n1", Compare({}, answer=False))
     one.stored()

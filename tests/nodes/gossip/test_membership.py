@@ -110,6 +110,8 @@ def test_who_missed_the_news_of_a_member_hears_it_by_the_next_probe():
 
 def test_halves_that_hold_each_other_for_dead_meet_again():
     few = Few(6, lifeguard=False)
+    for _ in range(5):  # the initial sync
+        few.timer("push_pull")
     few.part("n0", "n1", "n2")
     for _ in range(30):
         few.timer("probe", 500)
@@ -325,7 +327,8 @@ def test_who_begins_without_data_removes_and_overwrites_nothing_before_it_has_th
     few.members["n3"] = One("n3", n=5, records=few.members["n3"].disk)
     assert few.ask("n3", type="read")["code"] == 11, "a restart changes nothing"
     few.cut = set()
-    few.timer("push_pull", 200)
+    for _ in range(5):
+        few.timer("push_pull", 200)
     assert few.ask("n3", type="read")["value"] == ["x"]
     assert One("n3", n=5, records=few.members["n3"].disk).ask(type="read")["value"] == ["x"]
 
@@ -343,7 +346,8 @@ def test_who_lost_its_disk_while_an_element_was_removed_does_not_keep_it():
     few.cut = {("n0", "n2"), ("n2", "n0")}
     few.members["n2"] = again = One("n2", seed=2)  # without it, and without its disk, it reaches n1 only
     few.deliver("n2", again.started)
-    few.deliver("n2", again.timer("push_pull", 1000))
+    for _ in range(5):
+        few.deliver("n2", again.timer("push_pull", 200))
     assert few.ask("n2", type="read")["value"] == ["x"]
     few.part("n2")
     for _ in range(6):  # the others forget the removal
