@@ -101,9 +101,15 @@ class Crdt(Running):
         self._monotonic = self.flag("monotonic_replicas", False) and asked in (LWW, *SETS)
         self._regressions: list[tuple[Any, Regression]] = []
         self._nemesis: list[Op] = []
+        self._lives: dict[str | None, int] = {}
+        """node -> ``Update.life``"""
 
     def disturbed(self, op: Op, position: int) -> None:
         self._nemesis.append(op)
+        if op.f == "disk":
+            for fault in faults([op]):
+                if fault.kind == "disk:lost":
+                    self._lives.update(dict.fromkeys(fault.targets, position + 1))
         if (
             op.f == PHASE
             and isinstance(op.value, dict)
@@ -143,12 +149,12 @@ class Crdt(Running):
             if op.type == "fail":
                 del key.updates[begin]
             elif op.type == "ok":
-                update.done, update.end = op, end
+                update.done, update.end, update.life = op, end, self._lives.get(node, 0)
             return
         if op.type != "ok":
             return
         if node is not None and (isinstance(op.value, list | tuple) or self._asked == LWW):
-            shown = key.shown.setdefault(node, {})
+            shown = key.shown.setdefault((node, self._lives.get(node, 0)), {})
             for element in op.value if self._asked != LWW else (op.value,):
                 shown.setdefault(identity(element), end)
         if node is not None and self._final is not None and begin > self._final:

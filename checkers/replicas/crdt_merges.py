@@ -17,6 +17,8 @@ definite violations are reported:
 - **mv-register**: a value must be present if no other write could have observed it. It must be absent if another
   write definitely observed it, as shown by their vector clocks or, without clocks, by their order on one node.
 
+A node that loses its disk becomes a new replica: what it had written or returned before, it may not have seen since.
+
 Each merge function takes one key's updates and a replica's read result, and yields the anomalies.
 """
 
@@ -43,11 +45,17 @@ class Update(msgspec.Struct, gc=False):
     begin: int
     done: Op | None = None
     end: int | None = None
+    life: int = 0
+    """a number that changes when the node loses its disk"""
 
     @property
     def node(self) -> str | None:
         done = self.done
         return done.node if done is not None and done.node is not None else self.invoke.node
+
+    @property
+    def replica(self) -> tuple[str | None, int]:
+        return self.node, self.life
 
     def before(self, other: Update) -> bool:
         """Return whether this update had ended when the other one began."""
@@ -57,8 +65,8 @@ class Update(msgspec.Struct, gc=False):
         return [self.invoke.index] if self.done is None else [self.invoke.index, self.done.index]
 
 
-Shown = dict[str, dict[Hashable, int]]
-"""node -> element -> position of the completion of the first read at this node that showed the element"""
+Shown = dict[tuple[str | None, int], dict[Hashable, int]]
+"""``Update.replica`` -> element -> position of the completion of the first read there that showed the element"""
 
 
 class Wrong(msgspec.Struct):
@@ -162,9 +170,9 @@ def _saw(remove: Update, add: Update, element: Hashable, adds: Sequence[Update],
     """
     if remove.node is None or not add.before(remove):
         return False
-    if add.node == remove.node:
+    if add.replica == remove.replica:
         return True
-    sight = sights.get(remove.node, {}).get(element, remove.begin)
+    sight = sights.get(remove.replica, {}).get(element, remove.begin)
     return sight < remove.begin and add.begin < sight and all(a is add or a.begin > sight for a in adds)
 
 
@@ -253,8 +261,8 @@ def _lost_to(
     for update in acknowledged:
         if update is winner or update.node is None:
             continue
-        own = winner.node == update.node and winner.before(update)
-        if own or sights.get(update.node, {}).get(value, update.begin) < update.begin:
+        own = winner.replica == update.replica and winner.before(update)
+        if own or sights.get(update.replica, {}).get(value, update.begin) < update.begin:
             yield Wrong(
                 "lost-update",
                 f"that is {_describe(winner)}; {update.node} knew it when it took {_describe(update)}, which is "
@@ -310,7 +318,11 @@ def _follows(later: Update, earlier: Update) -> bool | None:
         return mine != its and all(mine.get(node, 0) >= count for node, count in its.items())
     if later.before(earlier):
         return False
-    return True if earlier.before(later) and later.node == earlier.node and later.done is not None else None
+    return (
+        True
+        if earlier.before(later) and later.replica == earlier.replica and later.done is not None
+        else None
+    )
 
 
 def _clock(update: Update) -> dict[str, int] | None:

@@ -346,3 +346,24 @@ def test_a_register_that_nobody_wrote_has_its_initial_value() -> None:
     h.done(0, "read", result=0)
     assert types(h.judge(Crdt(), crdt="lww-register")) == ["lww-wrong-winner"]
     assert h.judge(Crdt(), crdt="lww-register", initial=0).verdict == "valid"
+
+
+@pytest.mark.parametrize(("loser", "verdict"), [("n0", "valid"), ("n1", "invalid")])
+@pytest.mark.parametrize(
+    ("crdt", "first", "second", "shown"),
+    [
+        ("or-set", ("add", 1), ("remove", 1), [1]),
+        ("mv-register", ("write", 1), ("write", 2), [1, 2]),
+        ("lww-register", ("write", 1), ("write", 2), 1),
+    ],
+)
+def test_a_node_that_lost_its_disk_may_not_have_seen_its_earlier_updates(
+    crdt: str, first: tuple[str, int], second: tuple[str, int], shown: Any, loser: str, verdict: str
+) -> None:
+    h = History()
+    h.done(0, *first, node="n0")
+    h.nemesis("disk", {"fault": 0, "phase": "start", "targets": [loser], "detail": {"shape": "lost"}})
+    h.done(0, *second, node="n0")
+    h.phase("final")
+    h.done(0, "read", None, shown, node="n0")
+    assert h.judge(Crdt(), crdt=crdt, skew_ms=1000).verdict == verdict
