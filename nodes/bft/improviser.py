@@ -8,10 +8,15 @@ It chooses a tactic for each height:
 | ``DIVIDE`` | completes each round's prevote quorum for one peer only, so that peers lock on different values |
 | ``BABBLE`` | sends arbitrary votes, proposals and certificates for nearby heights and rounds |
 
-With any tactic it makes up its proposals, and offers its snapshot to peers that lag.
+With any tactic it makes up its proposals, and offers its snapshot to peers that lag. It also edits the lists in
+some of its messages: it duplicates, drops or swaps elements, or inserts one that it saw earlier.
 """
 
 from __future__ import annotations
+
+from collections import deque
+from collections.abc import Sequence
+from typing import Any, TypeVar
 
 import msgspec
 from msgspec.structs import replace
@@ -24,8 +29,11 @@ from nodes.bft.messages import (
     PROPOSAL,
     Batch,
     Certificate,
+    Command,
     Kind,
+    Offer,
     Proposal,
+    Requests,
     Statement,
     Status,
     value_of,
@@ -38,6 +46,10 @@ HEIGHTS = (0, 0, 0, 0, 0, 0, 1, -1)
 ROUNDS = (0, 0, 0, 0, 1, 1, 2, -1, -2)
 """distances of an arbitrary message from the node's own height and round"""
 WRONG_STATE = "5" * 64
+REMEMBERED = 32
+"""the number of proposed requests that it keeps for replays"""
+
+T = TypeVar("T")
 
 
 class _Height(msgspec.Struct):
@@ -67,6 +79,7 @@ class Improviser:
         """peer -> the height of its latest vote or status"""
         self._signing: list[Statement] = []
         """made-up votes that the node has sent to itself, which is how it gets them signed for certificates"""
+        self._requests: deque[Command] = deque(maxlen=REMEMBERED)
 
     def hear(self, event: Receive) -> bool:
         """Learn from a message. Return whether the honest core should get it."""
@@ -93,7 +106,7 @@ class Improviser:
         if isinstance(message, Certificate) and self._at(message.height).tactic != FOLLOW:
             return []
         if not isinstance(message, Statement):
-            return [word]
+            return [replace(word, message=self._tampered(message)) if self._one_in(4) else word]
         sent = self._lure(word.to)
         tactic = self._at(message.height).tactic
         if tactic == DIVIDE:
@@ -125,6 +138,33 @@ class Improviser:
         known = self._at(said.height)
         known.proposals.setdefault(said.round, said)
         known.values[str(said.value)] = proposal.batch, proposal.state
+        self._requests += [command for command in proposal.batch if command not in self._requests]
+
+    def _edited(self, items: Sequence[T], old: Sequence[T] = ()) -> tuple[T, ...]:
+        """Return ``items`` with one element duplicated, dropped or swapped, or with one of ``old`` inserted."""
+        below, edited = self._liar.choices.below, list(items)
+        edit = self._liar.pick(["duplicate", "drop", "swap"] * bool(items) + ["replay"] * bool(old) or [""])
+        if edit in ("duplicate", "replay"):
+            edited.insert(below(len(items) + 1), self._liar.pick(old if edit == "replay" else items))
+        elif edit == "drop":
+            del edited[below(len(items))]
+        elif edit == "swap":
+            a, b = below(len(items)), below(len(items))
+            edited[a], edited[b] = edited[b], edited[a]
+        return tuple(edited)
+
+    def _tampered(self, message: Any) -> Any:
+        """Edit the list in a message that carries no signature of its sender."""
+        match message:
+            case Requests():
+                return Requests(self._edited(message.batch, self._requests))
+            case Offer():
+                return replace(message, chunks=self._edited(message.chunks))
+            case Certificate() if self._one_in(2):
+                return replace(message, batch=self._edited(message.batch, self._requests))
+            case Certificate():
+                return replace(message, signatures=dict(self._edited(sorted(message.signatures.items()))))
+        return message
 
     def _chosen(self, height: int, round_: int) -> tuple[str, str]:
         chosen = self._at(height).chosen
@@ -162,6 +202,8 @@ class Improviser:
             fresh = requests[: pick(range(len(requests) or 1))], state
             batch, state = pick([fresh, *self._at(height).values.values()])
             valid_round = pick(range(NO_ROUND, round_))
+            if self._one_in(3):
+                batch, valid_round = self._edited(batch or requests, self._requests), NO_ROUND
         said = Statement(self._liar.name, PROPOSAL, height, round_, value_of(batch, state), valid_round)
         return Proposal(said, batch, state)
 

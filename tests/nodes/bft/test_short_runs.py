@@ -11,6 +11,7 @@ from harness.hunting.generate_short_run import short_run
 from harness.hunting.space import search_space
 from harness.planning.spec import RunSpec
 from nodes.bft.bugs import BUGS
+from nodes.bft.ledger import Ledger
 from tests.sample_size import sized
 
 SEEDS_MAX = 5000
@@ -45,3 +46,11 @@ def test_honest_nodes_agree_never_look_guilty_and_make_progress(nodes, runs):
 def test_short_runs_catch_a_weakened_rule(bug):
     expected = {f"{checker}:{anomaly}" for checker, anomaly in BUGS[bug].caught_by}
     assert any(sign in expected for made in improvised(bug) for _, sign in made.failed)
+
+
+def test_short_runs_catch_a_request_that_is_accepted_twice_in_one_batch(monkeypatch):
+    def is_valid(ledger, batch, *rest, strict=Ledger.is_valid):
+        return strict(ledger, tuple({command.identity: command for command in batch}.values()), *rest)
+
+    monkeypatch.setattr(Ledger, "is_valid", is_valid)
+    assert any(made.failed for made in islice(improvised(), 100))
