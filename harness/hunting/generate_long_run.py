@@ -6,6 +6,7 @@ from collections.abc import Container
 
 import msgspec
 
+from checkers.replicas.growth import ENTRIES_SLACK, INTERVALS
 from harness.hunting.space import SearchSpace, runnable
 from harness.planning.random_settings import varied
 from harness.planning.random_streams import Stream, Streams
@@ -28,6 +29,10 @@ WRITES_PPM, WRITES = 70_000, 10_000
 READ_PERCENT = "read_percent"
 SLOWER = (4, 8)
 """how many times slower than the timeouts assume the network may be, if the protocol's timeouts grow"""
+LATE_RECOVERY_S, LATE_NODES, LATE_PAUSE = 2.0, 4, 10
+"""a run in which every message is late: the longest recovery time that keeps it cheap, its nodes, and the recovery
+times between two requests
+"""
 ROUNDS = 3
 """Clients of such a protocol wait this many recovery times, as a request may need several rounds that time out."""
 OPERATOR = ("request:hand-over", "step:shutdown")
@@ -67,7 +72,10 @@ def drawn(space: SearchSpace, seed: int, stated: Container[str] = (), number: in
         and "latency" not in space.base.options
         and not draws.below(6)
     ):
-        spec = _slowed(spec, draws.choice(SLOWER))
+        times = draws.choice(SLOWER)
+        if system.snapshot_entries and (spec.recovery_s or 0.0) <= LATE_RECOVERY_S and draws.below(3):
+            return _always_late(spec, system.snapshot_entries(spec.options["config"]), stated)
+        spec = _slowed(spec, times)
     unhealed = msgspec.structs.replace(spec, heal="quorum")
     if system is not None and system.timeouts_grow:
         unhealed.op_timeout = min(600.0, max(spec.op_timeout, ROUNDS * (spec.recovery_s or 0.0)))
@@ -122,6 +130,30 @@ def _slowed(spec: RunSpec, times: int) -> RunSpec:
         rate=spec.rate / times,
         op_timeout=min(600.0, max(spec.op_timeout, ROUNDS * spec.recovery_s) * times),
         options={**spec.options, "latency": latency | slower},
+    )
+
+
+def _always_late(spec: RunSpec, snapshot_entries: int, stated: Container[str]) -> RunSpec:
+    """Return the run without faults, but with every message too late for the first timeouts.
+
+    A slower network alone seldom does that: the timeouts also allow for the disk, and a random delay is often short.
+    Each request is an entry of its own, and there are enough of them for a missing snapshot to become overdue.
+    """
+    assert spec.recovery_s is not None
+    delay_us, pause_s = round(spec.recovery_s * 1e6 / 3), LATE_PAUSE * spec.recovery_s
+    return msgspec.structs.replace(
+        spec,
+        nemesis=[],
+        nodes=spec.nodes if "nodes" in stated else min(spec.nodes, LATE_NODES),
+        recovery_s=2 * pause_s,
+        time_limit=2 * (INTERVALS * snapshot_entries + ENTRIES_SLACK) * pause_s,
+        rate=1 / pause_s,
+        op_timeout=2 * ROUNDS * pause_s,
+        options={
+            **spec.options,
+            "burst": 1,
+            "latency": {"dist": "constant", "mean_us": delay_us, "min_us": delay_us},
+        },
     )
 
 
