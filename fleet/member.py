@@ -40,20 +40,21 @@ class Member(Raft):
         out: list[Effect] = []
         self._out = out
         self._fail_waiting()
-        blocking = [request for request, (body, _) in self.forwarded.items() if body.get("wait_ms")]
+        blocking = [key for key, request in self.forwarded.items() if self._held_ms(request.body)]
         for client, msg_id in blocking:
             del self.forwarded[client, msg_id]
             self._answer(client, msg_id, kernel.error(kernel.TIMEOUT, f"{self.id} stops"), None)
         return out + super().retire(now)
 
+    def _held_ms(self, body: dict[str, Any]) -> int:
+        return int(body.get("wait_ms", 0)) if body["type"] in TYPES else 0
+
+    def _knows(self, client: str, msg_id: int) -> bool:
+        return (client, msg_id) in self.waiting or super()._knows(client, msg_id)
+
     def _serve(self, client: str, msg_id: int, body: dict[str, Any], origin: str | None) -> None:
-        wait_ms, request = body.get("wait_ms"), (client, msg_id)
-        if (
-            not wait_ms
-            or body["type"] not in TYPES
-            or request in self.pending
-            or self._is_duplicate(*request)
-        ):
+        wait_ms, request = self._held_ms(body), (client, msg_id)
+        if not wait_ms or super()._knows(client, msg_id):
             super()._serve(client, msg_id, body, origin)
         elif request not in self.waiting:
             self.waiting[request] = Waiting(body, [origin], self.now_ns + wait_ms * MS)
@@ -68,7 +69,10 @@ class Member(Raft):
         ahead = self._uncommitted_claims()
         for (client, msg_id), waiting in list(self.waiting.items()):
             timed_out = self.now_ns >= waiting.until_ns
-            if not (timed_out or self.machine.can_serve(waiting.body, ahead)):
+            # A client that has moved on gets an error now. Once its session has expired, nothing would show that.
+            if not (
+                timed_out or self._is_duplicate(client, msg_id) or self.machine.can_serve(waiting.body, ahead)
+            ):
                 continue
             body = {**waiting.body, "wait_ms": 0} if timed_out else waiting.body
             del self.waiting[client, msg_id]

@@ -60,6 +60,11 @@ class RaftConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         """
         return self.election_ms_min * (1_000_000 - self.drift_ppm) / (1_000_000 + self.drift_ppm)
 
+    @property
+    def forward_ms(self) -> int:
+        """How long a forwarded request stays valid. A later copy could outlive its session, and be executed again."""
+        return max(self.session_ms // 4, 2 * self.election_ms_max)
+
     def __post_init__(self) -> None:
         if self.election_ms_min > self.election_ms_max:
             raise ValueError(

@@ -47,7 +47,7 @@ from nodes.raft.messages import (
 )
 from nodes.raft.progress import Followers, HandOver, OwnWrites
 from nodes.raft.reads import Reads, Rounds
-from nodes.raft.service import MEMBERS, TRANSFER, Forwards
+from nodes.raft.service import MEMBERS, TRANSFER, Forwarding, Forwards
 from nodes.raft.snapshots import Incoming, Outgoing, Snapshots, Transfer
 from nodes.sessions import Sessions
 
@@ -104,6 +104,8 @@ class Raft:
         self.leader: str | None = None
         self.heard_ns = LONG_AGO
         """when this node last heard from a leader"""
+        self.leader_ms = 0
+        """the cluster's time in the present leader's last heartbeat; 0: unknown"""
         self.forwarded = Forwards()
         self.pre_votes: set[str] | None = None
         """nodes that granted this one a pre-vote; None if no pre-vote is in progress"""
@@ -243,7 +245,7 @@ class Raft:
 
     def _forget_leader(self) -> None:
         self._fail_clients()
-        self.leader = None
+        self.leader, self.leader_ms = None, 0
 
     def _lead(self) -> None:
         self.role = LEADER
@@ -396,10 +398,13 @@ class Raft:
     def _begin_round(self) -> None:
         self.rounds.begin(self.now_ns)
         configured = self.configurations.latest[0] or 1
+        time = self._cluster_ms() if self.edition >= 1 else 0
         for peer in self.peers:
             match = self.followers[peer].match
             addresses = {} if match >= configured and self.own_vote else self._addresses()
-            beat = Heartbeat(self.term, self.rounds.number, min(match, self.commit), self.edition, addresses)
+            beat = Heartbeat(
+                self.term, self.rounds.number, min(match, self.commit), self.edition, addresses, time
+            )
             self._out.append(Send(peer, beat))
 
     def _on_heartbeat(self, src: str, m: Heartbeat) -> None:
@@ -408,6 +413,7 @@ class Raft:
             self._out.append(Send(src, HeartbeatReply(self.term, 0)))
             return
         self._accept_leader(src, m.term)
+        self.leader_ms = m.time
         if m.addresses:
             self.configurations.introduce(m.addresses)
         if m.commit > self.commit:
@@ -465,7 +471,8 @@ class Raft:
         last = progress.next - 1
         if last < log.start:
             return True  # the follower needs a snapshot, which is exempt from the in-flight limit
-        return log.bytes_between(max(progress.match, log.start), last) < self.config.inflight_bytes_max
+        arrived = progress.first_unacknowledged(self.term_start) - 1
+        return log.bytes_between(max(arrived, log.start), last) < self.config.inflight_bytes_max
 
     def _replicate(self, peer: str) -> None:
         """Send ``peer`` its next entries, or a snapshot if the log no longer has them."""
@@ -1096,6 +1103,8 @@ class Raft:
         """Return why this node has no leader to forward a request to."""
         if not self.members.voters:
             return f"{self.id} is a spare: it belongs to no cluster yet"
+        if self.lacks_state:
+            return f"no leader is known, and {self.id} cannot lead: its snapshots are damaged"
         return "no leader is known" if self._may_stand() else f"{self.id} was removed from the cluster"
 
     def _serve(self, client: str, msg_id: int, body: dict[str, Any], origin: str | None) -> None:
@@ -1135,6 +1144,7 @@ class Raft:
         if origin is None:
             self._out.append(Reply(client, msg_id, reply))
         else:
+            reply = service.fitting(client, reply, kernel.TIMEOUT)
             self._out.append(Send(origin, Forwarded(client, msg_id, reply)))
 
     def _decline(self, client: str, msg_id: int, why: str, origin: str | None) -> None:
@@ -1148,20 +1158,52 @@ class Raft:
 
     def _forward(self, client: str, msg_id: int, body: dict[str, Any]) -> None:
         assert self.leader is not None
-        self.forwarded[client, msg_id] = body, self.now_ns
-        self._out.append(Send(self.leader, Forward(client, msg_id, body)))
+        self.forwarded.pop((client, msg_id), None)
+        self.forwarded[client, msg_id] = Forwarding(body, self.now_ns, self.now_ns, self.leader_ms)
+        self._out.append(Send(self.leader, Forward(client, msg_id, body, self.leader_ms)))
 
     def _on_forward(self, src: str, m: Forward) -> None:
-        self._on_request(m.client, m.client_msg_id, m.body, src)
+        if self.role is LEADER and self._is_outdated(m.since) and not self._knows(m.client, m.client_msg_id):
+            self._decline(m.client, m.client_msg_id, f"the request took too long to reach {self.id}", src)
+        else:
+            self._on_request(m.client, m.client_msg_id, m.body, src)
+
+    def _is_outdated(self, since: int) -> bool:
+        """Return whether a forwarded request is so old that the session of an executed copy may have expired.
+
+        The follower stops repeating it in time, but its clock can stand still, and a link can deliver it late.
+        """
+        return since > 0 and self._cluster_ms() - since > self.config.forward_ms
+
+    def _knows(self, client: str, msg_id: int) -> bool:
+        """Return whether this leader is serving a request or has executed it, so that a copy starts nothing new."""
+        return (client, msg_id) in self.pending or self._is_duplicate(client, msg_id)
 
     def _on_forwarded(self, src: str, m: Forwarded) -> None:  # noqa: ARG002  every receiver has this signature
         if self.forwarded.pop((m.client, m.client_msg_id), None):
             self._out.append(Reply(m.client, m.client_msg_id, m.reply))
 
     def _ask_again(self) -> None:
-        """Resend forwarded requests that the leader has not responded to within an election timeout."""
+        """Resend forwarded requests that the leader has not responded to within an election timeout.
+
+        After ``forward_ms`` a request is not sent again, and fails once the leader cannot be holding it any more.
+        """
+        assert self.leader is not None
         while overdue := self.forwarded.pop_older(self.now_ns - self._timeout_ns):
-            self._forward(*overdue)
+            client, msg_id, request = overdue
+            late_ms = (self.now_ns - request.first_ns) // MS - self.config.forward_ms
+            if late_ms > self._held_ms(request.body):
+                why = f"{self.leader} does not respond; the outcome is unknown"
+                self._answer(client, msg_id, kernel.error(kernel.TIMEOUT, why), None)
+                continue
+            request.sent_ns, request.since = self.now_ns, request.since or self.leader_ms
+            self.forwarded[client, msg_id] = request
+            if late_ms <= 0:
+                self._out.append(Send(self.leader, Forward(client, msg_id, request.body, request.since)))
+
+    def _held_ms(self, body: dict[str, Any]) -> int:  # noqa: ARG002  for subclasses with long polls
+        """Return how long a leader may hold a request on purpose before it serves it."""
+        return 0
 
     def _lost_majority(self) -> bool:
         """Return whether to step down, so that clients try elsewhere: no majority has responded for a time-out."""
@@ -1180,8 +1222,8 @@ class Raft:
         undone = kernel.error(kernel.TEMPORARILY_UNAVAILABLE, f"{self.leader} leads no more")
         for read in self.reads.take_confirming() + self.reads.take_queued():
             self._answer(read.client, read.msg_id, undone, read.origin)
-        for (client, msg_id), (body, _) in self.forwarded.items():
-            known = body["type"] != TRANSFER and self._is_read(body)
+        for (client, msg_id), request in self.forwarded.items():
+            known = request.body["type"] != TRANSFER and self._is_read(request.body)
             self._answer(client, msg_id, undone if known else unknown, None)
         self.forwarded.clear()
 
@@ -1249,6 +1291,8 @@ class Raft:
                 answer = {"type": "members_ok", "members": self.configurations.at(self.commit)[1].listing()}
             else:
                 answer = self.machine.read(read.body)
+            if read.origin is not None:
+                answer = service.fitting(read.client, answer, kernel.TEMPORARILY_UNAVAILABLE)
             self._answer(read.client, read.msg_id, answer, read.origin)
 
     def _holds_lease(self) -> bool:

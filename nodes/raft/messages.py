@@ -150,6 +150,8 @@ class Heartbeat(Message, frozen=True, tag="heartbeat", gc=False, omit_defaults=T
     """the version of the Raft messages that every member supports, as far as the leader knows"""
     addresses: dict[str, str] = msgspec.field(default_factory=dict)
     """the members' addresses, for a follower whose log may not have them yet"""
+    time: int = 0
+    """the cluster's time, as in ``Entry``; 0 from earlier releases"""
 
 
 class HeartbeatReply(Message, frozen=True, tag="heartbeat_ok", gc=False, omit_defaults=True):
@@ -163,12 +165,14 @@ class HeartbeatReply(Message, frozen=True, tag="heartbeat_ok", gc=False, omit_de
     """the version in use, if it is later than the heartbeat's: the leader has missed an upgrade"""
 
 
-class Forward(Message, frozen=True, tag="forward", gc=False):
+class Forward(Message, frozen=True, tag="forward", gc=False, omit_defaults=True):
     """A client's request, forwarded to the leader by the member that received it."""
 
     client: str
     client_msg_id: int
     body: dict[str, Any]
+    since: int = 0
+    """the cluster's time that the sender knew when the request reached it; 0: unknown"""
 
 
 class Forwarded(Message, frozen=True, tag="forward_ok", gc=False):

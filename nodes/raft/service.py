@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
+import msgspec
+
 from nodes import kernel
 from nodes.kv import unwritable
 from nodes.raft import changes
+from nodes.request_limits import JSON_PER_MSGPACK
 
 TRANSFER = "transfer_leadership"
 """type of the request that asks the leader to let another member lead"""
@@ -14,6 +17,11 @@ MEMBERS = "members"
 """type of the request for the list of the cluster's members"""
 OWN = (TRANSFER, MEMBERS, *changes.FIELDS)
 """types of the requests that Raft itself serves, not its state machine"""
+REPLY_BYTES_MAX = (32 << 20) - 1024
+"""the largest forwarded response with its client's name, as JSON and as msgpack; it fits into a link's frame"""
+
+_pack = msgspec.msgpack.Encoder().encode
+_json = msgspec.json.Encoder().encode
 
 
 def refuse(body: dict[str, Any]) -> dict[str, Any] | None:
@@ -23,16 +31,36 @@ def refuse(body: dict[str, Any]) -> dict[str, Any] | None:
     return kernel.error(kernel.MALFORMED_REQUEST, f"{kind}: {why}") if why else None
 
 
-class Forwards(dict[tuple[str, int], tuple[dict[str, Any], int]]):
-    """Requests that wait for the leader's response, oldest first: (client, msg_id) -> (body, when it was sent)."""
+def fitting(client: str, reply: dict[str, Any], code: int) -> dict[str, Any]:
+    """Return ``reply``, or an error with ``code`` if it is too large for the link to a follower."""
+    size = len(_pack((client, reply)))
+    if size * JSON_PER_MSGPACK > REPLY_BYTES_MAX:
+        size = max(size, len(_json((client, reply))))
+    if size <= REPLY_BYTES_MAX:
+        return reply
+    return kernel.error(code, f"a response of {size} bytes; a follower can pass on at most {REPLY_BYTES_MAX}")
+
+
+class Forwarding(msgspec.Struct, gc=False):
+    """A request that a follower has forwarded. Times in ns are those of its own clock."""
+
+    body: dict[str, Any]
+    first_ns: int
+    sent_ns: int
+    since: int
+    """as in ``Forward``"""
+
+
+class Forwards(dict[tuple[str, int], Forwarding]):
+    """Requests that wait for the leader's response, by (client, msg_id), the least recently sent first."""
 
     __slots__ = ()
 
-    def pop_older(self, sent_ns: int) -> tuple[str, int, dict[str, Any]] | None:
-        """Remove and return the oldest request, as (client, msg_id, body), if it was sent before ``sent_ns``."""
-        for (client, msg_id), (body, asked_ns) in self.items():
-            if asked_ns >= sent_ns:
+    def pop_older(self, sent_ns: int) -> tuple[str, int, Forwarding] | None:
+        """Remove and return the first request, with its client and msg_id, if it was sent before ``sent_ns``."""
+        for (client, msg_id), request in self.items():
+            if request.sent_ns >= sent_ns:
                 break
             del self[client, msg_id]
-            return client, msg_id, body
+            return client, msg_id, request
         return None

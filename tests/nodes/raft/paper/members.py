@@ -132,8 +132,8 @@ def traced(effects, kind):
 class Cluster(Conversation):
     """Cores and the messages between them, driven by the commands of tests/nodes/raft/interaction."""
 
-    def __init__(self, n=3, bug=None, prepared=(), **settings):
-        super().__init__(bug)
+    def __init__(self, n=3, bug=None, prepared=(), build=build_raft, **settings):
+        super().__init__(bug, build)
         for line in prepared:
             self.do(f"prepared {line}")
         self.do(f"nodes {n} " + " ".join(f"{k}={v}" for k, v in settings.items()))

@@ -172,3 +172,11 @@ def test_8_a_forwarded_request_is_not_reported_as_failed_while_a_copy_may_take_e
     cluster.run(100)
     assert cluster.core("n0").sessions.has_seen("c1", 1), "the transfer timed out, and the copy was executed"
     assert cluster.answers("c1") == [0]
+
+
+def test_8_a_node_without_a_state_says_why_it_does_not_lead():
+    c = Timed(log_entries_max=2).boot()
+    for number in range(1, 12):
+        c.script(f"request n0 a:{number} write key=k value={number}", "settle")
+    c.script("kill n0", "rot n0", "restart n0", "request n0 b:1 write key=k value=1")
+    assert c.replies[-1].body["text"].endswith("n0 cannot lead: its snapshots are damaged")

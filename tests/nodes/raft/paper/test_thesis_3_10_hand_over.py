@@ -68,3 +68,13 @@ def test_3_10_a_forwarded_transfer_is_not_reported_as_failed_while_a_copy_may_ta
     cluster = Timed(3).boot()
     cluster.script("pass 400", "request n1 c1:1 transfer_leadership", "settle")
     assert cluster.answers("c1") == [0]
+
+
+def test_3_10_a_successor_with_a_long_log_sends_its_first_entries_at_once():
+    c = Timed(inflight_bytes_max=300).boot()
+    for number in range(1, 12):
+        c.script(f"request n0 a:{number} write key=k value={number}", "settle")
+    c.script("request n0 t:1 transfer_leadership", "settle")
+    (successor,) = c.leaders()
+    c.script(f"request {successor} b:1 write key=k value=1", "settle")
+    assert c.answers("b") == ["write_ok"]
