@@ -30,6 +30,8 @@ def sources(spec: RunSpec) -> dict[str, Path]:
     system = described(spec)
     assert system is not None
     core = system.core("n0", spec.member_names(), (), None, spec.options.get("config", {}))
+    # A module that holds only invariants is no part of the protocol.
+    checks = {make.__module__ for make in system.step_invariants} - {k.__module__ for k in type(core).__mro__}
     found = {}
     for kind in type(core).__mro__:
         module = sys.modules.get(kind.__module__)
@@ -38,7 +40,8 @@ def sources(spec: RunSpec) -> dict[str, Path]:
             continue
         path = Path(file).resolve()
         for sibling in sorted(path.parent.glob("*.py")) if package else [path]:
-            found[Path(*package.split("."), sibling.name).as_posix()] = sibling
+            if f"{package}.{sibling.stem}" not in checks:
+                found[Path(*package.split("."), sibling.name).as_posix()] = sibling
     return found
 
 

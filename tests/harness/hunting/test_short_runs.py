@@ -144,7 +144,7 @@ def test_coverage_names_what_no_run_executed(monkeypatch):
         "return []  # never reached",
     ]
     assert "nodes/raft/core.py" in {place.file for place in code.unreached}
-    assert "nodes/raft/bugs.py" not in {place.file for place in code.unreached}
+    assert {"nodes/raft/bugs.py", "nodes/raft/invariants.py"}.isdisjoint(p.file for p in code.unreached)
     assert 0 < code.statements_reached < code.statements
 
 
