@@ -92,7 +92,8 @@ class Situations:
             node = nodes.get(name) or nodes.setdefault(name, _Node())
             if kind is None:
                 if time >= first:
-                    tag, flags = _message_kind(type(data))
+                    of_message: type = type(data)
+                    tag, flags = _message_kind(of_message)
                     step = (tag, node.role, node.before, *[getattr(data, flag) for flag in flags])
                     steps.setdefault(step, []).append(Moment(time, name, tag, node.members))
                 continue
