@@ -210,7 +210,9 @@ class _Schedule:
             *self._lasting(0 if first and self._draws.below(2) else weighted(self._draws, LASTING)),
         ]
         faults += [*self._traps(), *self._requests()]
-        faults += self._permanent(faults)
+        # With a change of the members and a lost disk, a permanent fault could take the last copy of the data.
+        if not (spares and any(f"{fault.family}:{fault.shape}" == LOST_DISK for fault in faults)):
+            faults += self._permanent(faults)
         return sorted(faults, key=lambda fault: fault.start_ms)
 
     def _span(self) -> int:
