@@ -6,21 +6,25 @@ from collections.abc import Hashable
 
 import msgspec
 
+from nodes.bft.messages import Chunk
 from nodes.kernel import Message
 
 TICK_BYTES = 16 << 20
 """a peer gets no more responses in a tick once it has got this many bytes"""
+REPEAT_BYTES = 64 << 10
+"""a message is not repeated for one more tick for each this many bytes, as it may still be in transit"""
 
 _encode = msgspec.msgpack.Encoder().encode
 
 
 class Allowance:
-    """The responses sent to each peer since the last tick. It is true if there were any."""
+    """The responses recently sent to each peer. It is true if there were any."""
 
     __slots__ = ("_bytes", "_sent")
 
     def __init__(self) -> None:
-        self._sent: set[tuple[str, Hashable]] = set()
+        self._sent: dict[tuple[str, Hashable], int] = {}
+        """(peer, name) -> the ticks that must pass, after the next one, before it is sent again"""
         self._bytes: dict[str, int] = {}
 
     def __bool__(self) -> bool:
@@ -31,10 +35,12 @@ class Allowance:
         spent = self._bytes.get(peer, 0)
         if spent >= TICK_BYTES or (peer, name) in self._sent:
             return False
-        self._sent.add((peer, name))
-        self._bytes[peer] = spent + len(_encode(message))
+        size = len(_encode(message))
+        # A download backs off by itself, and would give up on a peer that holds a chunk back.
+        self._sent[peer, name] = 0 if isinstance(message, Chunk) else size // REPEAT_BYTES
+        self._bytes[peer] = spent + size
         return True
 
     def renew(self) -> None:
-        self._sent.clear()
+        self._sent = {key: ticks - 1 for key, ticks in self._sent.items() if ticks}
         self._bytes.clear()

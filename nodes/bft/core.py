@@ -57,6 +57,8 @@ class Tendermint(Rules):
         self.asked: set[str] = set()
         """the peers that this member has asked for missing decisions, since its last tick or decision"""
         self.allowance = Allowance()
+        self.compacted: int | None = None
+        """the token of the write that holds the latest certified snapshot, unless that was recovered from the log"""
         self._now_ns = 0
         self.at_tick: tuple[int, int, str] | None = None
         self.resting = False
@@ -233,13 +235,13 @@ class Tendermint(Rules):
             self._respond(src, ("valid", self.height, self.valid.round), self.valid)
         return False
 
-    def _respond(self, peer: str, name: Hashable, message: kernel.Message) -> None:
+    def _respond(self, peer: str, name: Hashable, message: kernel.Message, after: int | None = None) -> None:
         """Send a message that a peer asked for, at most once per tick and within the peer's allowance.
 
         Otherwise duplicate requests, from a slow link or a Byzantine peer, would each repeat a large transfer.
         """
         if self.allowance.spend(peer, name, message):
-            self._out.append(Send(peer, message))
+            self._out.append(Send(peer, message, after))
 
     def _send_decisions(self, peer: str, height: int) -> None:
         """Send a lagging peer the decisions from ``height`` on, or offer a snapshot if they have been pruned."""
@@ -252,7 +254,7 @@ class Tendermint(Rules):
     def _offer(self, src: str) -> None:
         offer = self.ledger.offer()
         if offer is not None:
-            self._respond(src, ("offer", offer.height), offer)
+            self._respond(src, ("offer", offer.height), offer, self.compacted)
 
     def _on_offer(self, src: str, m: Offer) -> bool:
         self._out += self.sync.take_offer(src, m, self.height, self._quorum())
@@ -279,6 +281,7 @@ class Tendermint(Rules):
     def _restore(self, state: Checkpoint) -> None:
         """Install a certified snapshot fetched from peers, skipping the decisions that it covers."""
         self.ledger.load(state)
+        self.carried = 0
         # Write the checkpoint twice to replace the log's fallback checkpoint as well. The old fallback is useless,
         # because the decisions between it and this snapshot are missing.
         self._compact((state,))
@@ -291,7 +294,9 @@ class Tendermint(Rules):
         self.recovered = {
             height: own for height, own in self.recovered.items() if height > self.ledger.height
         }
-        self._persist((*summary, *chain.from_iterable(self.recovered.values())), compacts="whole")
+        self.compacted = self._persist(
+            (*summary, *chain.from_iterable(self.recovered.values())), compacts="whole"
+        )
 
     def _tick(self) -> None:
         """Broadcast this member's status if it has stalled since the last tick, and forward long-pending requests."""
@@ -339,7 +344,11 @@ class Tendermint(Rules):
         executed = self.ledger.add(decided)
         if self.ledger.certified and self.ledger.certified[-1].proof is decided:
             self._compact(self.ledger.summary())
-        self._go_on(self.pool.settle(executed))
+        oldest = self.pool.oldest()
+        replies = self.pool.settle(executed)
+        passed_over = oldest is not None and oldest == self.pool.oldest()
+        self.carried = self.carried + min(self.round, decided.round) if passed_over else 0
+        self._go_on(replies)
 
     def _go_on(self, replies: list[Reply]) -> None:
         """Send ``replies`` to clients and start the next height."""

@@ -8,6 +8,7 @@ from typing import Any, TypeAlias
 import msgspec
 
 from nodes import kernel
+from nodes.bft.allowance import REPEAT_BYTES
 from nodes.bft.messages import REFUSAL, Batch, Command
 from nodes.bft.sessions import Sessions
 from nodes.kernel import Reply
@@ -16,6 +17,8 @@ from nodes.request_limits import rejection
 POOL_MAX = 10_000
 BACKOFF_MAX = 16
 """the most ticks between two times that a request is forwarded"""
+PAUSES_MAX = 4
+"""the pause that a large request adds between two forwards doubles up to this factor"""
 BATCH_BYTES = 4 << 20
 """a batch is full once its requests, with names and signatures, have this many bytes of JSON. With one more request
 and a quorum's signatures it still fits into a frame, although msgpack can take 9 bytes for 4 of JSON
@@ -51,7 +54,7 @@ def fits(batch: Batch) -> bool:
 class Pool:
     """The mempool of undecided requests. ``sessions`` is used to filter out those already executed."""
 
-    __slots__ = ("_owed", "_sessions", "_ticks", "_waiting")
+    __slots__ = ("_held", "_owed", "_sessions", "_ticks", "_waiting")
 
     def __init__(self, sessions: Sessions) -> None:
         self._sessions = sessions
@@ -60,9 +63,14 @@ class Pool:
         """requests that clients sent to this member, which owes each one answer; ``_waiting`` has them, too"""
         self._ticks: dict[Identity, int] = {}
         """request -> how often ``late`` was called since the request came"""
+        self._held: dict[Identity, int] = {}
+        """large request that was forwarded -> the calls of ``late`` for which its count in ``_ticks`` stands still"""
 
     def __len__(self) -> int:
         return len(self._waiting)
+
+    def oldest(self) -> Identity | None:
+        return next(iter(self._waiting), None)
 
     def ask(self, command: Command) -> dict[str, Any] | None:
         """Queue a client's request. Return the reply if one can be given immediately, else None."""
@@ -146,13 +154,21 @@ class Pool:
         """Return up to ``size`` of the oldest requests that are due to be forwarded to peers.
 
         Call this once per tick. Each request backs off exponentially, so that large ones do not flood the network.
-        The backoff is capped, or a long outage would be followed by an equally long wait.
+        The backoff is capped, or a long outage would be followed by an equally long wait. A large request
+        waits longer, in proportion to its size.
         """
-        self._ticks = {key: self._ticks.get(key, -1) + 1 for key in self._waiting}
+        held = self._held
+        self._held = {key: ticks - 1 for key, ticks in held.items() if ticks > 1 and key in self._waiting}
+        self._ticks = {key: self._ticks.get(key, -1) + (key not in held) for key in self._waiting}
         due = {
             key
             for key, ticks in self._ticks.items()
-            if ticks and (ticks.bit_count() == 1 or ticks % BACKOFF_MAX == 0)
+            if ticks and key not in held and (ticks.bit_count() == 1 or ticks % BACKOFF_MAX == 0)
         }
         next_ = self.next(size) if due else ()
-        return tuple(command for command in next_ if (command.client, command.msg_id) in due)
+        late = tuple(command for command in next_ if (command.client, command.msg_id) in due)
+        for command in late:
+            if pause := len(_encode(command)) // REPEAT_BYTES:
+                key = command.client, command.msg_id
+                self._held[key] = pause * min(self._ticks[key], PAUSES_MAX)
+        return late

@@ -39,7 +39,7 @@ def test_honest_nodes_agree_never_look_guilty_and_make_progress(nodes, runs):
         "lock-ignored",
         "votes-counted-twice",
         "hidden-lock",
-        "stale-unlock",
+        pytest.param("stale-unlock", marks=pytest.mark.nightly),
         "unproved-valid-round",
     ],
 )

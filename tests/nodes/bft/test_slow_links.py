@@ -1,0 +1,99 @@
+"""Tendermint on links that delay messages beyond the first timeouts, or take many ticks to carry a large one."""
+
+from __future__ import annotations
+
+import heapq
+from itertools import count
+
+import pytest
+
+from nodes.bft.config import BftConfig
+from nodes.bft.core import Tendermint
+from nodes.bft.member import Member
+from nodes.bft.messages import PRECOMMIT, PROPOSAL, Offer, Proposal, Requests, Statement, Status, value_of
+from nodes.bft.rules import MS
+from nodes.bft.system import sign
+from nodes.kernel import Now, Persist, Receive, Reply, Request, Send, SetTimer, Start, Stored, Timer
+from tests.nodes.bft.chain import NOW, Chain, write
+
+NAMES = ("n0", "n1", "n2", "n3")
+
+
+class Early(Tendermint):
+    """Proposes an empty batch for its round as soon as it enters a height, so that only its proposals are in time."""
+
+    def _start_round(self, round_):
+        super()._start_round(round_)
+        self.proposed = 1 << 30
+        for height in (self.height, self.height + 1):
+            own = next(r for r in range(4) if self._proposer(height, r) == self.id)
+            if height == self.height or (own == 0 and self.round):  # peers buffer only its latest proposal
+                self._broadcast(Proposal(Statement(self.id, PROPOSAL, height, own, value_of(())), ()))
+
+
+class EarlyMember(Member):
+    protocol = Early
+
+
+def test_early_empty_proposals_do_not_starve_a_request():
+    members = {name: (EarlyMember if name == "n3" else Member)(name, NAMES, BftConfig()) for name in NAMES}
+    queue, order, timers, answered = [], count(), {}, set()
+
+    def at(ms, name, event):
+        heapq.heappush(queue, (ms, number := next(order), name, event))
+        return number
+
+    for name in NAMES:
+        at(0, name, Start(()))
+        at(1, name, Request("c", 1, sign({}, "c", 1, write(1))))
+    while len(answered) < len(NAMES):
+        ms, number, name, event = heapq.heappop(queue)
+        assert ms < 30_000
+        if isinstance(event, Timer) and timers[name, event.name] != number:
+            continue
+        for effect in members[name].handle(event, Now(ms * MS, 0)):
+            match effect:
+                case Persist(token):
+                    at(ms, name, Stored(token))
+                case Send(to, message):
+                    at(ms + 300, to, Receive(name, message))
+                case SetTimer(timer, delay_ns):
+                    timers[name, timer] = at(ms + delay_ns // MS, name, Timer(timer))
+                case Reply():
+                    answered.add(name)
+    core = members["n0"].core
+    assert not core.ledger.decisions[0].batch
+    assert core.carried == 0
+
+
+@pytest.mark.parametrize(("size", "proposals", "forwards"), [(1, 20, 5), (256 << 10, 4, 3)])
+def test_large_messages_are_repeated_less_often(size, proposals, forwards):
+    chain = Chain(lost=lambda *_: True)
+    chain.ask("c", 1, write("v" * size), "n1")
+    chain.said.clear()
+    for _ in range(20):
+        chain.give("n1", Receive("n0", Status(1, 0, -1)))
+        chain.pass_time("status", "n1")
+    sent = [type(message) for _, dst, message in chain.said if dst == "n0"]
+    assert (sent.count(Proposal), sent.count(Requests)) == (proposals, forwards)
+
+
+def test_a_snapshot_is_offered_only_once_its_certificate_is_durable():
+    chain = Chain(snapshot_heights=1)
+    for number in range(1, 6):
+        chain.ask("c", number, write(number))
+    member, late = chain.members["n0"], []
+    assert member.core.ledger.pending is not None
+
+    def lost(src, dst, message):
+        if dst == "n0" and isinstance(message, Statement) and message.kind == PRECOMMIT:
+            late.append(Receive(src, message))
+            return True
+        return False
+
+    chain.lost = lost
+    chain.ask("c", 6, write(6))
+    effects = member.handle_all(late, NOW) + member.handle(Receive("n3", Status(1, 0, -1)), NOW)
+    (compaction,) = (e for e in effects if isinstance(e, Persist) and e.compacts)
+    (offer,) = (e for e in effects if isinstance(e, Send) and isinstance(e.message, Offer))
+    assert offer.after == compaction.token
