@@ -104,8 +104,10 @@ class Raft:
         self.leader: str | None = None
         self.heard_ns = LONG_AGO
         """when this node last heard from a leader"""
-        self.leader_ms = 0
-        """the cluster's time in the present leader's last heartbeat; 0: unknown"""
+        self.leader_ms: int | None = None
+        """the cluster's time in the present leader's last heartbeat; None before the first, 0 from earlier
+        releases
+        """
         self.forwarded = Forwards()
         self.pre_votes: set[str] | None = None
         """nodes that granted this one a pre-vote; None if no pre-vote is in progress"""
@@ -216,7 +218,7 @@ class Raft:
         if led:
             self._out.append(CancelTimer("heartbeat"))
             self.followers.stop_transfers()
-        if leader != self.leader:
+        if leader != self.leader or term > self.term:
             self._forget_leader()
         changed = self.role is not FOLLOWER or term > self.term
         self.role = FOLLOWER
@@ -245,7 +247,7 @@ class Raft:
 
     def _forget_leader(self) -> None:
         self._fail_clients()
-        self.leader, self.leader_ms = None, 0
+        self.leader, self.leader_ms = None, None
 
     def _lead(self) -> None:
         self.role = LEADER
@@ -1159,11 +1161,14 @@ class Raft:
     def _forward(self, client: str, msg_id: int, body: dict[str, Any]) -> None:
         assert self.leader is not None
         self.forwarded.pop((client, msg_id), None)
-        self.forwarded[client, msg_id] = Forwarding(body, self.now_ns, self.now_ns, self.leader_ms)
-        self._out.append(Send(self.leader, Forward(client, msg_id, body, self.leader_ms)))
+        since = max(1, self.sessions.now) if self.leader_ms is None else self.leader_ms
+        self.forwarded[client, msg_id] = Forwarding(body, self.now_ns, self.now_ns, since)
+        self._out.append(Send(self.leader, Forward(client, msg_id, body, since, self.term)))
 
     def _on_forward(self, src: str, m: Forward) -> None:
-        if self.role is LEADER and self._is_outdated(m.since) and not self._knows(m.client, m.client_msg_id):
+        # A new leader resumes from the time of its last entry, so times of earlier terms may lie in its future.
+        outdated = 0 < m.term < self.term or self._is_outdated(m.since)
+        if self.role is LEADER and outdated and not self._knows(m.client, m.client_msg_id):
             self._decline(m.client, m.client_msg_id, f"the request took too long to reach {self.id}", src)
         else:
             self._on_request(m.client, m.client_msg_id, m.body, src)
@@ -1180,8 +1185,13 @@ class Raft:
         return (client, msg_id) in self.pending or self._is_duplicate(client, msg_id)
 
     def _on_forwarded(self, src: str, m: Forwarded) -> None:  # noqa: ARG002  every receiver has this signature
-        if self.forwarded.pop((m.client, m.client_msg_id), None):
-            self._out.append(Reply(m.client, m.client_msg_id, m.reply))
+        if request := self.forwarded.pop((m.client, m.client_msg_id), None):
+            reply = m.reply
+            # A leader of an earlier release may reject a copy of a write while the first one can still commit.
+            rejected = reply.get("code") == kernel.TEMPORARILY_UNAVAILABLE
+            if rejected and not self.leader_ms and not self._is_read(request.body):
+                reply = {**reply, "code": kernel.TIMEOUT}
+            self._out.append(Reply(m.client, m.client_msg_id, reply))
 
     def _ask_again(self) -> None:
         """Resend forwarded requests that the leader has not responded to within an election timeout.
@@ -1196,10 +1206,12 @@ class Raft:
                 why = f"{self.leader} does not respond; the outcome is unknown"
                 self._answer(client, msg_id, kernel.error(kernel.TIMEOUT, why), None)
                 continue
-            request.sent_ns, request.since = self.now_ns, request.since or self.leader_ms
+            request.sent_ns, request.since = self.now_ns, request.since or self.leader_ms or 0
             self.forwarded[client, msg_id] = request
             if late_ms <= 0:
-                self._out.append(Send(self.leader, Forward(client, msg_id, request.body, request.since)))
+                self._out.append(
+                    Send(self.leader, Forward(client, msg_id, request.body, request.since, self.term))
+                )
 
     def _held_ms(self, body: dict[str, Any]) -> int:  # noqa: ARG002  for subclasses with long polls
         """Return how long a leader may hold a request on purpose before it serves it."""

@@ -173,6 +173,8 @@ class Forward(Message, frozen=True, tag="forward", gc=False, omit_defaults=True)
     body: dict[str, Any]
     since: int = 0
     """the cluster's time that the sender knew when the request reached it; 0: unknown"""
+    term: int = 0
+    """the term to which ``since`` belongs; 0 from earlier releases"""
 
 
 class Forwarded(Message, frozen=True, tag="forward_ok", gc=False):

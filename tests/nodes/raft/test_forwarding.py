@@ -102,3 +102,46 @@ def test_a_response_that_no_link_can_carry_becomes_an_error(monkeypatch, body, c
 def test_the_largest_forwarded_response_fits_into_a_frame():
     envelope = msgspec.json.encode(Forwarded("", (1 << 64) - 1, {}))
     assert service.REPLY_BYTES_MAX + len(envelope) <= PAYLOAD_MAX
+
+
+@pytest.mark.parametrize(
+    ("idle_ms", "before", "after"),
+    [
+        (0, ("kill n1", "restart n1", "request n0 x:1 write key=x value=1", "settle"), ()),
+        (4000, (), ("kill n0", "restart n0", "pass 300")),
+    ],
+    ids=["sent before the first heartbeat", "sent before the leader's time went back"],
+)
+def test_a_late_copy_expires_whatever_its_sender_knew_of_the_time(idle_ms, before, after):
+    c = Lossy(session_ms=3000)
+    c.run(idle_ms)
+    c.script(*before)
+    c.do("request n1 a:1 write key=k value=old")
+    [late] = [sent for sent in c.flight if type(sent[2]) is Forward]
+    c.flight.remove(late)
+    if after:
+        c.script(*after)
+        c.elect("n0")
+    c.script("kill n1", "restart n1")
+    c.ask("n0 a:1 write key=k value=old")
+    c.ask("n0 b:1 write key=k value=new", 3100)
+    c.ask("n0 b:2 write key=other value=1")
+    assert not c.core("n0").sessions.has_seen("a", 1)
+    c.feed(c.members["n0"], Receive("n1", late[2]))
+    c.run(50)
+    c.ask("n0 r:1 read key=k")
+    assert c.last("r")["value"] == "new"
+
+
+@pytest.mark.parametrize(("tells_the_time", "code"), [(True, 11), (False, 0)])
+def test_an_earlier_releases_rejection_of_a_forwarded_write_is_not_definite(tells_the_time, code):
+    c = Lossy()
+    c.run(100)
+    c.cut = True
+    c.ask("n1 a:1 write key=k value=1", 1)
+    if not tells_the_time:
+        c.core("n1").leader_ms = 0
+    c.feed(
+        c.members["n1"], Receive("n0", Forwarded("a", 1, {"type": "error", "code": 11, "text": "not now"}))
+    )
+    assert c.answers("a") == [code]
