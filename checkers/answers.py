@@ -62,6 +62,7 @@ FENCED = {
 }
 ZEROS = (0, "")
 """what typed languages return for a value that was never written"""
+TYPE_NAMES = {INT: "numbers", STR: "strings"}
 SAMPLE_MAX = 1000
 """how many distinct results of one function are examined"""
 
@@ -79,8 +80,13 @@ def unused(
     told = {usual(f) for f in (*options.get("returns", ()), *options.get("fs", ()))}
     found: list[Unused] = []
     for f in history.fs:
-        if usual(f) in UPDATES - read - told and (answers := values.answers(f)).values:
+        if usual(f) not in UPDATES - read - told:
+            continue
+        if (answers := values.answers(f)).values:
             found += _of_update(answers, values, model, users, guessed=guessed)
+        elif model == "counter" and answers.echoes and not len(values.answered("read")):
+            what = f"nothing was checked: no read succeeded, and {f} returns its argument, unless that is the total"
+            found.append(Unused(what, frozenset({"unknown"}), Then.ASK, [{"returns": {f: NEW}}], quiet=True))
     if model in REGISTERS:
         found += _of_registers(values, options)
     if "keys" not in options and any(values.has_arguments(f) for f in ("acquire", "lock")):
@@ -298,7 +304,7 @@ def _of_registers(values: _Values, options: Options) -> Iterator[Unused]:
         }:
             yield Unused(what, ANY if len(arguments) > 1 else frozenset(), Then.ASK, ignore={"keys": False})
     written, read = kind[values.asked("write")], kind[answered]
-    if len(written) and (written == INT).all() and (read == STR).any() and np.isin(read, (STR, NIL)).all():
-        yield Unused(
-            'all writes are numbers and all reads are strings: "7" is not 7; let the client convert them'
-        )
+    for ours, theirs in ((INT, STR), (STR, INT)) if "numbers" not in options and len(written) else ():
+        if (written == ours).all() and (read == theirs).any() and np.isin(read, (theirs, NIL)).all():
+            what = f"all writes are {TYPE_NAMES[ours]} and all reads are {TYPE_NAMES[theirs]}"
+            yield Unused(what, INVALID, Then.USE, [{"numbers": True}], {"numbers": False})

@@ -7,14 +7,14 @@ from typing import Any
 
 import numpy as np
 
-from checkers import answers, functions, registry
-from checkers.columns import INT, INVOKE, NEMESIS, NIL, OK, STR, History
+from checkers import answers, functions, initial_state, registry
+from checkers.columns import NEMESIS, History
 from checkers.formats import Meant
 from checkers.models import MODELS, Model
 from checkers.record import Checker
-from checkers.result import Result
-from checkers.synonyms import usual
-from checkers.unused import INVALID, Checked, Options, Then, Unused
+from checkers.result import Result, merge
+from checkers.synonyms import synonym
+from checkers.unused import ANY, INVALID, Checked, Options, Then, Unused
 
 LINEARIZABILITY = "linearizability"
 
@@ -59,7 +59,11 @@ def attempt(
         *(f for judge in judges for f in getattr(judge, "functions", None) or ()),
     }
     history = functions.in_words_of(history, known | spec.functions if isinstance(spec, Model) else known)
-    unused = list(history.unused)
+    unused = [*stated_model(history, model, guessed=guessed), *history.unused]
+    is_start_open = not options.keys() & {"initial", "prefilled"}
+    if is_start_open:
+        unused += initial_state.stated(history, names, spec if isinstance(spec, Model) else None)
+    name = None
     if not history.has_processes and ("lock" in names or (isinstance(spec, Model) and spec.owned)):
         unused.append(Unused("no op has a process, so the holders of locks are unknown", INVALID, Then.ASK))
     try:
@@ -67,27 +71,24 @@ def attempt(
         if all(name in registry.BUILT_IN for name in names) and (is_built_in or LINEARIZABILITY not in names):
             name = spec.name if isinstance(spec, Model) else None
             unused += answers.unused(history, names, name, options, guessed=guessed)
-            if "initial" not in options and (name in answers.REGISTERS - {"append-kv"}):
-                unused += _initial_values(history)
         fitted = functions.fitted(history, judges, model, passed, keys=meant_by(options).keys)
-        return Checked(fitted, run(fitted, passed), unused, options=passed)
+        results = run(fitted, passed)
+        if is_start_open and name in answers.REGISTERS - {"append-kv"} and merge(results) == "invalid":
+            unused += initial_state.of_registers(history)
+        return Checked(fitted, results, unused, options=passed)
     except ValueError as e:
         return Checked(history, [], unused, error=e)
 
 
-def _initial_values(history: History) -> Iterator[Unused]:
-    """Describe the guess that registers start as nil, if no read returns nil and one returns 0 or an empty text."""
-    kind, word = history.value
-    done = (history.type == OK) & (history.process != NEMESIS)
-    reads = done & np.array([usual(f) == "read" for f in history.fs] or [False])[history.f]
-    if (kind[reads] == NIL).any():
+def stated_model(history: History, model: object, *, guessed: bool) -> Iterator[Unused]:
+    """Describe the model that the file names, unless it is ``model``. It replaces a guess if it has the functions."""
+    field, name = history.stated.get("model", ("", None))
+    if name is None or name == model:
         return
-    empty = history.strings.index("") if "" in history.strings else -1
-    for value, those in ((0, (kind == INT) & (word == 0)), ("", (kind == STR) & (word == empty))):
-        if (those & done).any():
-            # A value that is also written may be a stale one, so then the verdict stands.
-            is_written = (those & (history.type == INVOKE) & ~np.isin(history.f, history.f[reads])).any()
-            what = f"no read returns nil, so the initial value may be {value!r}"
-            yield Unused(
-                what, INVALID, Then.HINT if is_written else Then.ASK, [{"initial": value}], quiet=True
-            )
+    what = f"the file gives the {field} {name!r:.40}"
+    known = MODELS[name].functions if name in MODELS else frozenset()
+    used = np.unique(history.f[history.process != NEMESIS]).tolist()
+    if guessed and known and all(synonym(history.fs[f], known) for f in used):
+        yield Unused(what, ANY, Then.USE, [{"model": name}])
+    else:
+        yield Unused(f"{what}, which is not used")

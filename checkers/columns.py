@@ -21,8 +21,9 @@ A ``History`` is also a sequence of ``Op``, which it creates on access. Its file
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from copy import copy
+from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, NamedTuple, overload
 
 import numpy as np
@@ -88,6 +89,8 @@ class History(Sequence[Op]):
     """messages from the parser about what it assumed or skipped in the source file"""
     unused: tuple[Unused, ...] = ()
     """parts of the source file that were not read, and could change a verdict"""
+    stated: Mapping[str, tuple[str, Any]] = MappingProxyType({})
+    """``model`` and ``initial``, if the source file states them: the field that does, and its value"""
     form = ""
     """the format of the source file"""
     order = "real time, by the order of the ops in the file"

@@ -64,7 +64,9 @@ OPTIONS: dict[str, OptionType] = {
         TRUTH,
     ),
     **dict.fromkeys(("at_least_once", "crashed_take", "gaps", "leases", "repeats", "ww_deps"), TRUTH),
-    **dict.fromkeys(("linearizable", "negative_balances", "null_is_empty", "ordered_reads"), TRUTH),
+    **dict.fromkeys(
+        ("linearizable", "negative_balances", "null_is_empty", "ordered_reads", "prefilled"), TRUTH
+    ),
     **dict.fromkeys(("linearizable_keys", "sequential_keys", "wfr_keys"), TRUTH),
     **dict.fromkeys(("crdt", "engine", "epoch", "leader", "level", "model", "version_order"), TEXT),
     **dict.fromkeys(("allow", "byzantine", "fs", "guarantees", "nemesis", "nodes", "relays"), TEXTS),
@@ -117,7 +119,7 @@ READ: dict[str, tuple[str, ...]] = {
     "kafka": ("allow", "ww_deps"),
     "leadership": ("epoch", "leader", "lease_s", "one_clock", "patience_s"),
     "leases": ("drift_ppm", "grace_ms"),
-    "linearizability": ("engine", "initial", "model", "returns"),
+    "linearizability": ("engine", "initial", "model", "prefilled", "returns"),
     "list-append": ("model",),
     "lock": ("leases",),
     "long-fork": ("initial",),

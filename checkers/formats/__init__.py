@@ -37,10 +37,22 @@ TABLE = {
     "jepsen-log": "jepsen_log",
     "edn": "edn",
     "csv": "csv_rows",
+    "call-log": "call_log",
     "etcd": "etcd",
     "maelstrom": "maelstrom",
 }
-NAMES = ("jsonl", "columns", "edn", "jepsen-log", "porcupine-kv", "elle-json", "csv", "etcd", "maelstrom")
+NAMES = (
+    "jsonl",
+    "columns",
+    "edn",
+    "jepsen-log",
+    "porcupine-kv",
+    "elle-json",
+    "csv",
+    "call-log",
+    "etcd",
+    "maelstrom",
+)
 WRITTEN = ("jsonl", "columns", "edn", "elle-json", "porcupine-kv", "maelstrom")
 
 HEAD_BYTES = 4096
@@ -72,6 +84,8 @@ class Meant(NamedTuple):
     """True if values have the form ``[key value]``, False if not, None to detect it."""
     types: Mapping[str, str] | None = None
     """Maps the file's words for outcomes to invoke, ok, fail or info."""
+    numbers: bool | None = None
+    """True if a value such as "7" is the number 7, False if it is a text, None to detect it."""
 
 
 OURS = Meant()
@@ -140,15 +154,18 @@ def _normalize(history: History, fields: Fields, meant: Meant, *, register: bool
     fields.markers += size - len(history)
     history.notes += tuple(fields.notes())
     history.unused += tuple(fields.unused())
-    history = begun(translated(history, meant._replace(keys=None)), has_processes="process" in fields.met)
+    history.stated = fields.stated
+    history = begun(
+        translated(history, meant._replace(keys=None, numbers=None)), has_processes="process" in fields.met
+    )
     if "process" not in fields.met:
         history = apart(history)
-    history = keyed(history, meant.keys, register=register)
+    history = translated(keyed(history, meant.keys, register=register), Meant(numbers=meant.numbers))
     return drained(history) if "drain" in history.fs else history
 
 
 def translated(history: History, meant: Meant) -> History:
-    """Rename functions and split keys from values according to the user's options in ``meant``.
+    """Rename functions, split keys from values and convert numbers according to the user's options in ``meant``.
 
     Raises ValueError with a one-line message if the options do not match the history.
     """
@@ -160,6 +177,10 @@ def translated(history: History, meant: Meant) -> History:
         from checkers.formats._keyed import keyed  # noqa: PLC0415
 
         history = keyed(history, meant.keys)
+    if meant.numbers:
+        from checkers.formats._numbers import with_numbers  # noqa: PLC0415
+
+        history = with_numbers(history)
     return history
 
 

@@ -16,6 +16,7 @@ _OF_ETCD = re.compile(rb'"(?:Txn|Range|Lease\w+|Compact|Defragment|Responses|Wit
 _PORCUPINE = re.compile(rb"\s*\{:process \d+, :type :(invoke|ok), :f :(get|put|append), :key ")
 _LOG = re.compile(rb"\s*(?:INFO\b|\d{4}-\d\d-\d\d[^\n]*\b(?:DEBUG|INFO|WARN|ERROR)\b)")
 _BARE = re.compile(rb"\s*(?:\[\s*)?:?[\w.-]+\s+:(?:invoke|ok|fail|info)\s+:")
+_CALLS = re.compile(rb"(?i)\s*[\w.-]+[ \t]+(?:call|invoke|inv|start|begin)[ \t]+\w+(?: [^\t\n]*)?\r?\n")
 _CELL = rb"[^\n,;\t|{}()\[\]:]*"
 _HEADER = re.compile(rb"(?im)^(?:%b[,;\t|])*[ \"]*type[ \"]*(?:[,;\t|]%b)*\r?$" % (_CELL, _CELL))
 _CELLS = re.compile(rb"\s*%b([,;\t|])%b\1%b(?:\1|\r?\n)" % (_CELL, _CELL, _CELL))
@@ -72,6 +73,10 @@ def _jepsen_log(head: bytes) -> bool:
     )
 
 
+def _call_log(head: bytes) -> bool:
+    return _CALLS.match(head) is not None and _HEADER.search(head) is None
+
+
 def _csv(head: bytes) -> bool:
     """Return whether the file has a header with a column ``type``, or its first line has at least three cells."""
     return head.lstrip()[:1] not in (b"{", b"[", b"(") and bool(_HEADER.search(head) or _CELLS.match(head))
@@ -88,6 +93,7 @@ BEGINNINGS = {
     "jsonl": _jsonl,
     "porcupine-kv": _porcupine_kv,
     "jepsen-log": _jepsen_log,
+    "call-log": _call_log,
     "csv": _csv,
     "edn": _edn,
 }

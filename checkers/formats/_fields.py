@@ -23,6 +23,11 @@ Record = dict[str, Any]
 OPTION = "fields"
 FINAL = "final?"
 """Maelstrom's mark of the last reads, which harness/cli/inference.py finds in the file's text"""
+STATED = {
+    **dict.fromkeys(("initial", "init", "initialvalue", "initialstate"), "initial"),
+    **dict.fromkeys(("model", "type", "datatype"), "model"),
+}
+"""fields of a map around the ops -> the option that they state"""
 SAMPLE_MAX = 200
 """So many ops are kept for each field that is not read. After that the fast parser skips the field."""
 TRIED_MAX = 8
@@ -68,6 +73,8 @@ class Fields:
         """The standard fields that occurred in at least one op."""
         self.passed: dict[str, list[Record]] = {}
         """the fields that no checker reads, in the order of their first occurrence, each with its first ops"""
+        self.stated: dict[str, tuple[str, Any]] = {}
+        """the model and the initial state, if a map around the ops names them"""
         self.skipped: list[str] = []
         """the fields that the fast parser may skip"""
         self.markers = 0
@@ -112,6 +119,16 @@ class Fields:
             and all(isinstance(item, dict) and len(item) > 2 for item in items)
         ]
         return max(lists, key=lambda name: len(record[name]), default=None)
+
+    def around(self, record: Record, ops: str) -> None:
+        """Note the other fields of a map that holds the list of ops under the name ``ops``."""
+        self._used.update(record)
+        for name, item in record.items():
+            role = None if name in self.named else STATED.get(spelled(name))
+            if role == "initial" or (role == "model" and isinstance(item, str)):
+                self.stated[role] = name, item
+            elif name != ops:
+                self.passed[name] = []
 
     def is_marker(self, form: Any, *, is_first: bool) -> bool:
         """Return whether a record is a marker between ops, such as ``{"stage": "repair"}``, and count it.

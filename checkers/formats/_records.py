@@ -60,7 +60,7 @@ def _unwrapped(lines: Iterable[tuple[int, Any]], fields: Fields) -> Iterator[tup
         if name is None:
             yield line, record
         else:
-            fields.passed.update({other: [] for other in record if other != name})
+            fields.around(record, name)
             yield from ((line, inner) for inner in record[name])
 
 

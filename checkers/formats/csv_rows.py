@@ -62,9 +62,9 @@ def records(path: Path, fields: Fields) -> Iterator[tuple[int, Any]]:
     with path.open(encoding="utf-8-sig", newline="") as file:
         line = 0
         try:
-            skipped, separator = _header(list(islice(_lines(file), HEADER_ROWS)), fields)
+            skipped, separator = _header(list(islice(limited_lines(file), HEADER_ROWS)), fields)
             file.seek(0)
-            table = csv.reader(_lines(file), delimiter=separator, skipinitialspace=True, strict=True)
+            table = csv.reader(limited_lines(file), delimiter=separator, skipinitialspace=True, strict=True)
             names = [_name(cell) for cell in next(row for row in table if table.line_num > skipped)]
             fields.declare(filter(None, names))
             times = {
@@ -87,7 +87,8 @@ def records(path: Path, fields: Fields) -> Iterator[tuple[int, Any]]:
             _fail(path, line + 1, f"not UTF-8 text: {e.reason}; save it as UTF-8")
 
 
-def _lines(file: TextIO) -> Iterator[str]:
+def limited_lines(file: TextIO) -> Iterator[str]:
+    """Yield the lines of a file. Raises NotAnOpError for one that is too long."""
     while line := file.readline(OP_BYTES_MAX + 1):
         if len(line) > OP_BYTES_MAX:
             raise NotAnOpError(f"a line is longer than {OP_BYTES_MAX >> 20} MB")
@@ -120,11 +121,11 @@ def _form(names: Sequence[str], row: Sequence[str], times: Collection[str]) -> d
         name: value
         for name, cell in zip(names, row, strict=False)
         if name
-        and (value := cell if name in times and _GROUPED.fullmatch(cell) else _value(cell)) is not None
+        and (value := cell if name in times and _GROUPED.fullmatch(cell) else cell_value(cell)) is not None
     }
 
 
-def _value(cell: str) -> Any:
+def cell_value(cell: str) -> Any:
     """Parse a CSV cell. Raises NotAnOpError for a number that a spreadsheet has rounded or formatted ambiguously."""
     text = cell.strip()
     if text[:1] in ("[", "{", "("):
@@ -149,7 +150,7 @@ def _structure(text: str) -> Any:
     """Parse a list or map written in JSON or Python, and return any other text unchanged."""
     try:
         return msgspec.json.decode(text)
-    except msgspec.DecodeError:
+    except (msgspec.DecodeError, RecursionError):
         pass
     try:  # Python's csv module writes the repr of a list
         return msgspec.json.decode(msgspec.json.encode(ast.literal_eval(text)))

@@ -17,6 +17,7 @@ from checkers.linearizability.engine_choice import NAME, judge
 from checkers.linearizability.engines import engine_named
 from checkers.memory import peak_mb
 from checkers.models import CAS_REGISTER, MODELS, Model, ModelError, beginning, own
+from checkers.models.prefilled import prefilled
 from checkers.models.returning import returning
 from checkers.record import Record
 from checkers.result import Cost, Result
@@ -42,13 +43,17 @@ def model_named(name: str) -> Model:
 
 def model_of(options: Mapping[str, Any], given: Model | None = None) -> Model:
     """Return the model ``given``, or else the one in ``options["model"]``. If ``options["initial"]`` is set, it
-    becomes the model's initial value. ``options["returns"]`` says what its updates return.
+    becomes the model's initial value. ``options["returns"]`` says what its updates return, and
+    ``options["prefilled"]`` that its initial value is unknown.
     """
     model = given or options.get("model", CAS_REGISTER)
     if not isinstance(model, Model):
         model = model_named(str(model))
+    if options.get("prefilled") and "initial" in options:
+        raise ModelError("the options initial and prefilled contradict each other; expected one of them")
     model = beginning(model, options["initial"]) if "initial" in options else model
-    return returning(model, options.get("returns", {}))
+    model = returning(model, options.get("returns", {}))
+    return prefilled(model) if options.get("prefilled") else model
 
 
 class Linearizability:

@@ -146,7 +146,9 @@ def _never_written(objects: Objects, wrong: int, shown: str, describer: Describe
             f"{describer.began(later)}, after {describer.noun(it)} had ended at {describer.ended(it)}."
         )
         return Reason("value read before it was written", [why], [initial] if initial else [], [later])
-    why = f"No operation ever wrote {shown} to {describer.object}, whatever its outcome, and it is no initial value."
+    why = (
+        f"No operation had tried to write {shown} to {describer.object} by then, and it is no initial value."
+    )
     return Reason("value never written", [why], hints)
 
 

@@ -12,7 +12,7 @@ import msgspec
 
 from checkers import options as of_checkers
 from checkers import registry
-from checkers.attempts import attempt, remembering
+from checkers.attempts import LINEARIZABILITY, attempt, remembering, stated_model
 from checkers.columns import History, columnar
 from checkers.formats import AUTO, Meant
 from checkers.lost_disks import excused
@@ -86,16 +86,19 @@ class _Check:
         request = self._request._replace(model=given.get("model"), workload=given.get("workload"))
         if not self.of_run:
             ops = inference.with_transactions(ops)
+        stated = list(stated_model(ops, request.model, guessed=request.model is request.workload is None))
         try:
             model, names = choose_checkers(request, self._path, ops, traced=self.trace is not None)
         except UsageError as e:
-            if is_first and not ops.unused:
+            unused = [*stated, *ops.unused]
+            if is_first and not unused:
                 raise
-            return Checked(ops, [], ops.unused, error=ValueError(str(e).removeprefix(f"{self._path}: ")))
+            return Checked(ops, [], unused, error=ValueError(str(e).removeprefix(f"{self._path}: ")))
         if is_first:
             skipped = (*Meant._fields, *flag_options(request, request.model), "workload")
+            readers = (*names, LINEARIZABILITY) if any(part.readings for part in stated) else names
             check_options(
-                request, {name: value for name, value in given.items() if name not in skipped}, names
+                request, {name: value for name, value in given.items() if name not in skipped}, readers
             )
         options = {**self.of_run, **given, **({} if model is None else {"model": model})}
         if "pn-counter" in names and (marked := inference.final_from(self._path)) is not None:

@@ -84,7 +84,7 @@ def described(request: Request, found: Checked, given: Options) -> Iterator[str]
     model = str(found.results[0].coverage.get("model") or found.options.get("model") or checker)
     if request.model is None and (request.workload is None or model != checker):
         yield f"model (guessed): {model}"
-    if not given.keys() & {"initial", "balance", "total"}:
+    if not {*given, *found.options} & {"initial", "prefilled", "balance", "total"}:
         if checker == "linearizability" and model in MODELS:
             yield f"initial state (assumed): {STARTS.get(model) or value(thaw(MODELS[model].initial))}"
         elif checker in STARTS:

@@ -117,6 +117,16 @@ def table(history: History) -> bytes:
     return out.getvalue().encode()
 
 
+def calls(history: History) -> bytes:
+    """Return the clients' ops as a plain log of calls and returns."""
+    words = {"invoke": "Call", "ok": "Return"}
+    return "".join(
+        f"{op.process} {words.get(op.type, op.type)} {op.f} {json.dumps(op.value)}\n"
+        for op in history
+        if op.process != "nemesis"
+    ).encode()
+
+
 def samples() -> dict[str, list[bytes]]:
     """Return sample files in every format that can be read."""
     plain, keyed, txn, kv = register(keys=False), register(keys=True), transactions(), texts()
@@ -134,6 +144,7 @@ def samples() -> dict[str, list[bytes]]:
         "porcupine-kv": [written(kv, "porcupine-kv")],
         "elle-json": [written(h, "elle-json") for h in (keyed, txn)],
         "csv": [table(h) for h in (plain, keyed, txn)],
+        "call-log": [calls(plain)],
         "etcd": [sound().text().encode()],
         "maelstrom": [written(keyed, "edn")],
     }

@@ -233,7 +233,7 @@ def test_a_name_without_a_checker_says_what_to_ask_for(call: Call) -> None:
     refused(call("check", path, "--model", "stats"), "stats")
 
 
-@pytest.mark.parametrize(("absent", "written_first", "code"), [("", None, 0), ("", "", 1), (None, None, 0)])
+@pytest.mark.parametrize(("absent", "written_first", "code"), [("", None, 0), ("", "", 2), (None, None, 0)])
 def test_a_store_may_answer_the_empty_text_for_an_absent_key(absent, written_first, code, call: Call) -> None:
     """Porcupine's stores do. It is different if the empty text was written, or nothing is answered."""
     h = History()

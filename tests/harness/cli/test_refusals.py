@@ -227,7 +227,7 @@ def test_a_history_cut_off(call: Call) -> None:
         ("{}", ["h.jsonl:3"]),
         ("[1]", ["h.jsonl:3"]),
         ("\xff", ["h.jsonl:3"]),
-        ('{"index":2,"time":9,"process":0,"type":"maybe","f":"write"}', ["h.jsonl:3", "maybe"]),
+        ('{"index":2,"time":9,"process":0,"type":"purple","f":"write"}', ["h.jsonl:3", "purple"]),
         ('{"index":2,"time":"soon","process":0,"type":"ok","f":"write"}', ["h.jsonl:3"]),
     ],
 )

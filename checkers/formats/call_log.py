@@ -1,0 +1,65 @@
+"""Reads a plain log of calls and returns: a process, the event, a function and at most one value on each line.
+
+    1 Call Write 3
+    1 Return Write
+    2 Call Read
+    2 Return Read 3
+
+Events have the words of ``_vocabulary.OUTCOMES``, and values are parsed like the cells of a CSV file.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any, BinaryIO
+
+from checkers.columns import History
+from checkers.formats import _records
+from checkers.formats._errors import CannotWriteError
+from checkers.formats._fields import Fields, NotAnOpError
+from checkers.formats._input import COMMENT
+from checkers.formats.csv_rows import cell_value, limited_lines
+from checkers.history import MalformedHistoryError
+
+NAMES = ("process", "type", "f", "value")
+
+
+def read(path: Path, fields: Fields | None = None) -> History:
+    """Read a history. Raises MalformedHistoryError and OSError."""
+    fields = fields or Fields()
+    return _records.read(path, records(path, fields), fields)
+
+
+def records(path: Path, fields: Fields) -> Iterator[tuple[int, Any]]:
+    """Yield each line as a map, with its number. Raises MalformedHistoryError."""
+    number = 1
+    with path.open(encoding="utf-8-sig") as file:
+        try:
+            for line in limited_lines(file):
+                if COMMENT.match(line.encode()):
+                    fields.markers += 1
+                elif line.strip():
+                    yield number, _form(line)
+                number += 1
+        except (NotAnOpError, UnicodeDecodeError) as e:
+            raise MalformedHistoryError(f"{path}:{number}:1: {e}") from e
+
+
+def _form(line: str) -> dict[str, Any]:
+    words = line.strip().split(None, 3)
+    form = dict(zip(NAMES, map(cell_value, words), strict=False))
+    value = form.get("value")
+    # Further words could be a key, a time or a second argument, and nothing says which.
+    if len(words) < 3 or (isinstance(value, str) and len(value.split()) > 1):
+        raise NotAnOpError(
+            f"expected a process, call or return, a function and at most one value, got {line.strip()!r:.60}; "
+            "give a file with other columns a header, as CSV"
+        )
+    return form
+
+
+def write(history: History, out: BinaryIO) -> None:
+    """Raise CannotWriteError: the format has no keys and no times."""
+    del history, out
+    raise CannotWriteError("call-log is only read; write jsonl")

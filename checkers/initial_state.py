@@ -1,0 +1,94 @@
+"""Evidence that a history began in another state than its model does (see checkers/unused.py)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+import numpy as np
+
+from checkers.answers import COUNTERS
+from checkers.columns import INT, INVOKE, NEMESIS, NIL, OK, STR, History
+from checkers.linearizability.tell import value as shown
+from checkers.models import Model, ModelError, thaw
+from checkers.models.values import beginning
+from checkers.operations import pair
+from checkers.options import READ
+from checkers.synonyms import usual
+from checkers.unused import ANY, INVALID, Then, Unused
+from checkers.words import canonical
+
+
+def stated(history: History, checkers: Sequence[str], model: Model | None) -> Iterator[Unused]:
+    """Describe the initial state that the file names, unless the check begins with it anyway."""
+    field, initial = history.stated.get("initial", ("", None))
+    is_counter = bool(COUNTERS & {*checkers})
+    if initial in (None, [], {}) or initial == (thaw(model.initial) if model else 0 if is_counter else None):
+        return
+    what = f"the file gives the initial state {shown(initial)}"
+    if _can_begin(checkers, model, initial):
+        yield Unused(what, ANY, Then.USE, [{"initial": initial}])
+    else:
+        yield Unused(f"{what}, which this check cannot use", ANY, Then.ASK, ignore={"fields": {field: None}})
+
+
+def _can_begin(checkers: Sequence[str], model: Model | None, initial: Any) -> bool:
+    if model is None:
+        return any("initial" in READ.get(name, ()) for name in checkers)
+    try:
+        beginning(model, initial)
+    except ModelError:
+        return False
+    return True
+
+
+def of_registers(history: History) -> Iterator[Unused]:
+    """Describe the guess that registers start as nil, if no read returns nil and some may have seen another start."""
+    kind, word = history.value
+    is_read = np.array([usual(f) == "read" for f in history.fs] or [False])[history.f]
+    done = (history.type == OK) & (history.process != NEMESIS)
+    if (kind[done & is_read] == NIL).any():
+        return
+    early = _read_before_written(history, is_read)
+    if len(early) == 1 and type(early[0]) in (int, str):
+        yield _may_be(early[0], Then.ASK)
+        return
+    if early:
+        what = "no read returns nil, and keys hold values before any write, so they may be left from an earlier run"
+        yield Unused(what, INVALID, Then.ASK, [{"prefilled": True}], quiet=True)
+    empty = history.strings.index("") if "" in history.strings else -1
+    for value, those in ((0, (kind == INT) & (word == 0)), ("", (kind == STR) & (word == empty))):
+        if (those & done).any():
+            # A value that is also written may be a stale one, so then the verdict stands.
+            is_written = (those & (history.type == INVOKE) & ~is_read).any()
+            yield _may_be(value, Then.HINT if is_written else Then.ASK)
+
+
+def _may_be(value: Any, then: Then) -> Unused:
+    what = f"no read returns nil, so the initial value may be {value!r}"
+    return Unused(what, INVALID, then, [{"initial": value}], quiet=True)
+
+
+def _read_before_written(history: History, is_read: Any) -> list[Any]:
+    """Return the distinct values that reads saw before any update of their key had succeeded, and that nobody had
+    tried to write there by then.
+    """
+    begin, end, outcome = pair(history)
+    keys, firsts = history.codes(history.key, begin)
+    reads, is_ok = is_read[begin], outcome == OK
+    updated = np.full(len(firsts), len(history))
+    np.minimum.at(updated, keys[~reads & is_ok], end[~reads & is_ok])
+    early = np.flatnonzero(reads & is_ok & (begin < updated[keys]))
+    last = np.full(len(firsts), -1)
+    np.maximum.at(last, keys[early], end[early])
+    updates = np.flatnonzero(~reads & (begin < last[keys]))
+    tried: dict[tuple[int, bytes], int] = {}
+    for at, op in zip(updates.tolist(), history.picked(begin[updates]), strict=True):
+        new = op.value[-1] if usual(op.f) == "cas" and isinstance(op.value, list) and op.value else op.value
+        tried.setdefault((int(keys[at]), canonical(new)), int(begin[at]))
+    found = {
+        canonical(op.value): op.value
+        for at, op in zip(early.tolist(), history.picked(end[early]), strict=True)
+        if tried.get((int(keys[at]), canonical(op.value)), len(history)) > end[at]
+    }
+    return list(found.values())
