@@ -72,8 +72,8 @@ class _Silent(msgspec.Struct, gc=False):
     until: int = 0
     error: str = ""
     """the error of the last operation"""
-    nodes: set[Hashable] = set()
-    """the nodes to which clients sent these operations"""
+    nodes: set[tuple[Hashable, str]] = set()
+    """the node and the function of each of these operations"""
 
 
 class Progress(Running):
@@ -138,8 +138,12 @@ class Progress(Running):
         self._nodes: dict[Hashable, _Silent | None] = {}
         """node -> its unanswered requests; None once it has responded"""
         self._keys: dict[Hashable, _Silent | None] = {}
-        self._serving: set[Hashable] = set()
-        """nodes that have answered an operation since the time to recover from the last heal ran out"""
+        self._rejected: dict[tuple[Hashable, str], set[Hashable]] = {}
+        """(node, function) -> up to two keys for which it was rejected after the last heal"""
+        self._serving: set[tuple[Hashable, str]] = set()
+        """(node, function) of each operation that was answered since the time to recover from the last heal ran
+        out
+        """
 
     def disturbed(self, op: Op, position: int) -> None:
         del position
@@ -210,12 +214,16 @@ class Progress(Running):
                 silent.rounds += invoke.time >= silent.until
                 silent.until = op.time
                 silent.error = _error_text(op.error)
-                silent.nodes.add(identity(invoke.node))
+                silent.nodes.add((identity(invoke.node), invoke.f))
                 if len(silent.shown) < SHOWN_MAX:
                     silent.shown.append(invoke.index)
+        if late and refused(op.error):
+            keys = self._rejected.setdefault((identity(invoke.node), invoke.f), set())
+            if len(keys) <= 1:
+                keys.add(identity(invoke.key))
         if good:
             if late:  # a node may serve just after the heal, and then learn that it was removed
-                self._serving.add(identity(op.node or invoke.node))
+                self._serving.add((identity(op.node or invoke.node), invoke.f))
             if op.node is not None and op.node != invoke.node:
                 self._nodes[op.node] = None
 
@@ -235,9 +243,7 @@ class Progress(Running):
     def result(self) -> Result:
         applied = self._nemesis.faults()
         dead_nodes = [] if self.options.get("asks_all") else self._dead(self._nodes)
-        # A key is not dead if its requests only went to nodes that reject every request, such as removed members.
-        refusing = {node for node, silent in self._nodes.items() if silent is None} - self._serving
-        dead_keys = [key for key in self._dead(self._keys) if not key.nodes <= refusing]
+        dead_keys = [key for key in self._dead(self._keys) if not all(map(self._is_refusing, key.nodes))]
         recovery = {
             str(f.number): (self._first[f.number] - f.stop.time) / 1_000_000
             for f in applied
@@ -327,6 +333,14 @@ class Progress(Running):
             if seen is not None:
                 return [Anomaly(kind, [heal.index, *seen[0]], explanation=healed + seen[1])]
         return []
+
+    def _is_refusing(self, asked: tuple[Hashable, str]) -> bool:
+        """Return whether a node rejects all requests, as a removed member does, or all of one function, as a
+        standby.
+        """
+        if asked in self._serving or self._nodes.get(asked[0], False) is not None:
+            return False
+        return len(self._rejected.get(asked, ())) > 1 or all(node != asked[0] for node, _ in self._serving)
 
     def _dead(self, known: Mapping[Hashable, _Silent | None]) -> list[_Silent]:
         if not self._answered_since or all(silent is not None for silent in known.values()):

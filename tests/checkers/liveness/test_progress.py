@@ -109,6 +109,17 @@ def test_a_node_that_refuses_everything_says_nothing_of_a_key() -> None:
     assert types(h.judge(Progress())) == ["dead-key"]
 
 
+@pytest.mark.parametrize(("served", "found"), [("write", []), ("read", ["dead-key"])])
+def test_nor_does_one_that_refuses_all_reads(served: str, found: list[str]) -> None:
+    h = asked(0)
+    h.invoke(1, served, 1, key="x", node="n1", at_ms=3100)
+    h.ok(1, served, 1, node="n1")
+    for key in "x" + "y" * ASKED_MIN:
+        h.invoke(1, "read", key=key, node="n1")
+        h.op(1, "fail", "read", error=[11, "a backup serves no reads"])
+    assert types(h.judge(Progress())) == found
+
+
 def test_nor_does_one_that_served_only_just_after_the_heal() -> None:
     h = asked(0, since_ms=1100)
     h.invoke(1, "read", key="x", node="n1")
