@@ -146,7 +146,7 @@ READ: dict[str, tuple[str, ...]] = {
     "startup": ("answers", "byzantine", "exceptions_only", "nodes", "panics_max", "startup_s"),
     "state-divergence": ("byzantine", "nodes"),
     "stats": ("min_ok_fraction",),
-    "takeover": ("leader", "patience_s"),
+    "takeover": ("leader", "epoch", "patience_s"),
     "tasks": ("patience_s", "settle_s"),
     "tombstones": ("byzantine", "nodes", "settle_s"),
     "total-queue": ("at_least_once", "crashed_take", "drained"),
