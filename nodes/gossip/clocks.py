@@ -55,10 +55,15 @@ class Clocks:
         if len(self._heard) > HEARD_MAX or self._answers - self._heard[oldest][2] > STALE_ANSWERS:
             del self._heard[oldest]
 
-    def forget(self, has_left: Callable[[str], bool]) -> None:
-        """Drop the clocks of the members that have left, so that they no longer count for the median."""
-        for member in [*filter(has_left, self._heard)]:
-            del self._heard[member]
+    def forget(self, has_left: Callable[[str], bool], *, alone: bool) -> None:
+        """Drop the clocks of the members that have left, so that they no longer count for the median.
+
+        Unless this member is ``alone``, they stay until another clock is known. Otherwise it would know no time.
+        """
+        left = [*filter(has_left, self._heard)]
+        if alone or len(left) < len(self._heard):
+            for member in left:
+                del self._heard[member]
 
     def off_ns(self, now: Now) -> int:
         """Return how far the local wall clock is ahead of the median of all known clocks (negative if behind).

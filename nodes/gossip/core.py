@@ -244,7 +244,7 @@ class Gossip:
 
     def _trace_status(self) -> None:
         """Write a ``status`` trace event (unreachable members, replication lag, clock offset) if it has changed."""
-        self.clocks.forget(self.members.has_left)
+        self.clocks.forget(self.members.has_left, alone=self.members.alone)
         missing = self.members.missing()
         status = {
             "incarnation": self.membership.incarnation,
@@ -321,6 +321,9 @@ class Gossip:
             for member in self.members.outsiders(ASKED_MAX, self.choices):
                 self._exchange(member, answer=True)  # it may have joined before this node lost its disk
         if young:
+            for member in self.replica.awaited():
+                if member not in self.members.near:  # it no longer says by itself if it has lost its data
+                    self._exchange(member, answer=True)
             self.replica.asked_for_data()
             self._tick(PUSH_PULL, self.config.gossip_interval_ms * MS)
         elif self.joined:
@@ -401,7 +404,7 @@ class Gossip:
 
     def _time(self) -> int:
         """Return the timestamp for a new write, corrected for clock skew. A planted bug (bugs.py) overrides this."""
-        self.clocks.forget(self.members.has_left)
+        self.clocks.forget(self.members.has_left, alone=self.members.alone)
         return self.clocks.read(self._now, alone=self.members.alone)
 
     def _wait(self, _: dict[str, Any]) -> dict[str, Any]:

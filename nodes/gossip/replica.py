@@ -199,6 +199,10 @@ class Replica:
         """Tell a young member the time by the monotonic clock, so that what it knows of other young ones ages."""
         self._youth.advance(now_ns)
 
+    def awaited(self) -> list[str]:
+        """Return the live peers that this young member has yet to catch up with."""
+        return self._youth.awaited(self.log)
+
     def asked_for_data(self) -> None:
         """Count a round in which this young member asked its peers for data."""
         self._youth.asked()

@@ -83,12 +83,19 @@ class Youth:
         """Count a round in which this member asked its peers for data."""
         self._rounds -= 1
 
+    def awaited(self, log: Log) -> list[str]:
+        """Return the live peers that have shown updates which ``log`` lacks."""
+        return [
+            peer
+            for peer, have in self._aims.items()
+            if log.lacks(have) and self._members.may_reach(peer, ("alive", "suspect"))
+        ]
+
     def is_over(self, log: Log) -> bool:
         """Return whether the initial sync is over: this node has caught up with its peers, or the cluster is new."""
-        ahead = [peer for peer, have in self._aims.items() if log.lacks(have)]
-        if any(self._members.may_reach(peer, ("alive", "suspect")) for peer in ahead):
+        if self.awaited(log):
             return False
-        if len(ahead) < len(self._aims):  # the peers that responded first may be behind
+        if not all(map(log.lacks, self._aims.values())):  # the peers that responded first may be behind
             return self._rounds <= 0 or self._all_responded()
         return self._is_new()
 

@@ -7,7 +7,7 @@ import pytest
 from nodes.gossip.clocks import STALE_ANSWERS, Clocks
 from nodes.gossip.messages import Ack, Claim, Compare, Missing, News, Ping, PushPull, Update
 from nodes.kernel import Now
-from tests.nodes.gossip.one import MS, One, messages, names, news
+from tests.nodes.gossip.one import MS, Few, One, messages, names, news, sent
 
 
 def serving(n=3):
@@ -42,6 +42,17 @@ def test_a_silent_peer_is_awaited_for_one_probe_interval():
         assert one.ask(type="read")["code"] == 11
         one.timer("push_pull", 200)
     assert one.ask(type="read")["value"] == []
+
+
+def test_a_former_neighbour_that_has_lost_its_data_is_not_awaited_for_ever():
+    few = Few(6, overlay="ring")
+    for _ in range(10):
+        few.timer("push_pull", 200)
+    few.members["n0"] = one = One(n=6, overlay="ring", seed=2)
+    one.receive("n2", Compare({"lost": 1}, answer=False))
+    for _ in range(10):
+        few.timer("push_pull", 200)
+    assert one.ask(type="read").get("value") == []
 
 
 def lacking_a_successor(**config):
@@ -102,6 +113,18 @@ def test_the_clock_of_a_removed_member_does_not_count():
     assert one.ask(type="write", key="a", value=1)["timestamp"][0] < 1000 * MS
     one.ask(type="force_leave", member="n1")
     assert one.ask(type="write", key="b", value=1)["timestamp"][0] == 60_000 * MS
+
+
+def test_the_only_known_clock_counts_after_its_removal_until_another_is_known():
+    one = serving()
+    one.ahead_ms = 60_000
+    [probe] = sent(one.timer("probe", 5000), Ping)
+    one.receive(probe.to, Ack(probe.message.seq, wall_ns=5000 * MS))
+    one.ask(type="force_leave", member=probe.to)
+    assert one.ask(type="write", key="a", value=1)["timestamp"][0] == 5000 * MS
+    [probe] = sent(one.timer("probe"), Ping)
+    one.receive(probe.to, Ack(probe.message.seq, wall_ns=1000 * MS))
+    assert one.ask(type="write", key="b", value=1)["timestamp"][0] == 1000 * MS
 
 
 def test_the_clocks_of_members_that_stay_silent_stop_outvoting_the_living():
