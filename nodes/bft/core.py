@@ -347,7 +347,7 @@ class Tendermint(Rules):
         oldest = self.pool.oldest()
         replies = self.pool.settle(executed)
         passed_over = oldest is not None and oldest == self.pool.oldest()
-        self.carried = self.carried + min(self.round, decided.round) if passed_over else 0
+        self.carried = self.carried + min(len(self.expired), decided.round) if passed_over else 0
         self._go_on(replies)
 
     def _go_on(self, replies: list[Reply]) -> None:

@@ -67,7 +67,9 @@ class Rules:
         self.backlog = Backlog()
         self.token = 0
         self.carried = 0
-        """the rounds that earlier heights took without deciding the oldest waiting request; timeouts grow by them"""
+        """the rounds that timed out here at earlier heights, while the oldest waiting request was not decided;
+        timeouts grow by them
+        """
         self.role = ""
         self._out: list[Effect] = []
         self._reset()
@@ -93,6 +95,8 @@ class Rules:
         """the last round in which this member passed on a quorum of prevotes unasked, and the round of that quorum"""
         self.timed: dict[str, int] = {}
         """timer -> the last round for which it was set"""
+        self.expired: set[int] = set()
+        """the rounds in which a timeout ended a step of this member"""
         self.speakers: set[str] = set()
         """the members that have sent a statement in this height"""
 
@@ -248,6 +252,8 @@ class Rules:
     def _time_out(self, name: str) -> None:
         if self.timed.get(name) != self.round:
             return
+        if name in (self.step, PRECOMMIT):
+            self.expired.add(self.round)
         if name == PROPOSE and self.step == PROPOSE:  # OnTimeoutPropose, the paper's lines 57 to 60
             self._vote(PREVOTE, None)
         elif name == PREVOTE and self.step == PREVOTE:  # OnTimeoutPrevote, lines 61 to 64

@@ -66,6 +66,17 @@ def test_early_empty_proposals_do_not_starve_a_request():
     assert core.carried == 0
 
 
+def test_timeouts_do_not_build_up_on_a_node_that_nobody_hears():
+    chain = Chain(lost=lambda src, dst, _: src == "n0" != dst)
+    chain.ask("unheard", 1, write(0), "n0")
+    for number in range(1, 13):
+        chain.ask("c", number, write(number))
+        for timer in ("propose", PRECOMMIT):
+            chain.pass_time(timer, "n1", "n2", "n3")
+    assert sum(decided.round for decided in chain.members["n0"].core.ledger.decisions) == 3
+    assert chain.timers["n0", "propose"] == chain.config.propose_ms * MS
+
+
 @pytest.mark.parametrize(("size", "proposals", "forwards"), [(1, 20, 5), (256 << 10, 4, 3)])
 def test_large_messages_are_repeated_less_often(size, proposals, forwards):
     chain = Chain(lost=lambda *_: True)
