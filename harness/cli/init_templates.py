@@ -250,7 +250,7 @@ class Member:
                 return [Send(self.primary, Ask(client, msg_id, body))]
             case Receive(member, Ask(client, msg_id, body)):
                 effects, answer = self.serve(client, msg_id, body)
-                return [*effects, Send(member, Answer(client, msg_id, answer))]  # the bug: no after=
+                return [*effects, Send(member, Answer(client, msg_id, answer), after=self.writes or None)]
             case Receive(_, Answer(client, msg_id, body)):
                 return [Reply(client, msg_id, body)]
         return []
@@ -264,7 +264,8 @@ class Member:
             return [], self.sessions.reply(client, msg_id)
         self.writes += 1
         self.sessions.note(client, msg_id, self.data.apply(body))
-        return [Persist(self.writes, (Write(client, msg_id, body),))], self.sessions.reply(client, msg_id)
+        write = Persist(self.writes, (Write(client, msg_id, body),), sync=False)  # the bug: it needs sync=True
+        return [write], self.sessions.reply(client, msg_id)
 
 
 SYSTEM = System(
@@ -275,6 +276,7 @@ SYSTEM = System(
     requests=frozenset({"read", "write", "cas"}),
     roles=Roles(leader=None, names=("member",)),
     may_fail=lambda members: 0,
+    recovery_s=lambda config: 0.1,  # it serves again as soon as the primary is back
 )
 '''
 
@@ -297,7 +299,7 @@ def test_partitions(seed):
 
 
 def test_hunt():
-    splitbrain.hunt(SYSTEM, runs=300, invariants=[only_the_primary_writes]).assert_valid()
+    splitbrain.hunt(SYSTEM, runs=500, invariants=[only_the_primary_writes]).assert_valid()
 '''
 
 OWN_PROTOCOL = {"splitbrain/protocol.py": PROTOCOL, "splitbrain/test_protocol.py": GATE}

@@ -153,7 +153,9 @@ def _sizes(spec: RunSpec, system: System | None) -> list[tuple[int, int]]:
     has_liars = any(family.liars for family, _ in parsed)
     may = minority if system is None else system.may_lie if has_liars else system.may_fail
     sizes = NODES if spec.simulated else NODES_LIVE
-    return [(n, weight) for n, weight in sizes if n >= fewest and may(n)] or [(fewest, 1)]
+    large = [(n, weight) for n, weight in sizes if n >= fewest] or [(fewest, 1)]
+    # A system that tolerates no faulty node at any size is still a cluster.
+    return [(n, weight) for n, weight in large if may(n)] or large[:1]
 
 
 def _machines(draws: Stream, *, simulated: bool) -> tuple[dict[str, Any], int]:

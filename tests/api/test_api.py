@@ -1,5 +1,6 @@
 """The API and the plugin, as a user's project meets them."""
 
+import re
 import subprocess
 import sys
 
@@ -7,6 +8,11 @@ import pytest
 from hypothesis import given, settings
 
 import splitbrain
+from harness.cli.init_templates import PROTOCOL
+from harness.hunting.generate_long_run import drawn
+from harness.hunting.space import search_space
+from harness.planning.plan import checked
+from harness.planning.spec import RunSpec
 from splitbrain import strategies
 
 RUN = {"nodes": 3, "time_limit": 2, "rate": 20}
@@ -48,6 +54,13 @@ def test_raft_survives_generated_runs(tmp_path_factory, faults, operations):
     splitbrain.run(faults=faults, operations=operations, store=store, **RUN).assert_valid(allow_unknown=True)
 
 
+def test_a_hunt_can_plan_its_runs_if_no_node_may_fail(tmp_path):
+    (tmp_path / "fragile.py").write_text(PROTOCOL)
+    space = search_space(RunSpec(system=str(tmp_path / "fragile.py")))
+    for seed in range(40):
+        assert checked(drawn(space, seed)).spec.nodes >= 3
+
+
 def test_the_gate_finds_the_bug_in_a_project_that_has_our_names(call, tmp_path):
     def pytest_of(*arguments):
         command = [sys.executable, "-m", "pytest", "-p", "pytest_splitbrain", *arguments]
@@ -64,7 +77,7 @@ def test_the_gate_finds_the_bug_in_a_project_that_has_our_names(call, tmp_path):
     assert "1 failed, 1 passed" in out
     assert "again: pytest splitbrain/test_protocol.py::test_hunt --splitbrain-seed=1" in out
     regression = str(next(tmp_path.rglob("test_shrunk.py")))
-    assert "assert 'linearizability:nonlinearizable' not in" in pytest_of(regression)
+    assert re.search(r"assert '(linearizability|sessions):\S+' not in", pytest_of(regression))
     source = tmp_path / "splitbrain/protocol.py"
-    source.write_text(source.read_text().replace("answer))]  # the bug", "answer), self.writes or None)]  #"))
+    source.write_text(source.read_text().replace("sync=False", "sync=True"))
     assert "1 passed" in pytest_of(regression)
