@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+import msgspec
 from msgspec.structs import replace
 
 from harness.hunting.frontier import Start
@@ -28,13 +29,17 @@ RECOVERIES_MAX, FAULTS_MAX = 4, 10
 """Runs are derived only from moments within this many recovery times, of runs with no more faults than this."""
 STAY_DOWN_PPM, UNRELIABLE_PPM, SECOND_PPM = 300_000, 150_000, 250_000
 """how often an action is followed by a node that stays down, by unreliable links, and by another action"""
+CALM_PPM = 150_000
+"""how often the faults meet a healthy cluster instead: rare situations are mostly those in which little works"""
 TRIES = 8
 
 
 def derived_run(space: SearchSpace, start: Start, draws: Stream) -> RunSpec | None:
     """Return the run of ``start`` with more faults from its moment on, or None if none fits."""
+    calm = draws.chance(CALM_PPM)
+    start = _calm(start, draws) if calm else start
     at = _At(space, start, draws)
-    spec, added = at.spec, at.act()
+    spec, added = at.spec, (at.supported(at.crash_unsynced()) if calm and draws.below(2) else []) or at.act()
     if not added:
         return None
     if draws.chance(SECOND_PPM):
@@ -59,11 +64,24 @@ def derived_run(space: SearchSpace, start: Start, draws: Stream) -> RunSpec | No
     return replace(spec, faults=faults, time_limit=limit_ms / 1000)
 
 
+def _calm(start: Start, draws: Stream) -> Start:
+    """Return the run without what disturbs it, and a time at which it should serve."""
+    spec = start.spec()
+    spec = replace(spec, faults=[fault for fault in spec.faults if _is_throughout(fault)])
+    recovery_ms = spec.short_ns // MS
+    ms = draws.between(recovery_ms * 3 // 4, recovery_ms * 3 // 2)
+    return Start(msgspec.msgpack.encode(spec), start.steps, ms, draws.choice(spec.member_names()), "", ())
+
+
+def _is_throughout(fault: Fault) -> bool:
+    """Return whether a fault times requests, or lies, from the start of the run."""
+    goes_on = fault.family == request.FAMILY.name or nemeses.get(fault.family).liars
+    return bool(goes_on) and not fault.start_ms and fault.shape != request.HAND_OVER
+
+
 def _ended_by(fault: Fault, end_ms: int) -> Fault:
     """Return a fault that ends by ``end_ms``. One that times requests or lies throughout goes on doing so."""
-    goes_on = fault.family == request.FAMILY.name or nemeses.get(fault.family).liars
-    whole = goes_on and not fault.start_ms and fault.shape != request.HAND_OVER
-    return replace(fault, stop_ms=end_ms if whole else min(fault.stop_ms, end_ms))
+    return replace(fault, stop_ms=end_ms if _is_throughout(fault) else min(fault.stop_ms, end_ms))
 
 
 class _At:
@@ -89,7 +107,7 @@ class _At:
         actions: list[tuple[Callable[[], list[Fault]], int]] = [
             (self.crash, 6),
             (self.vanish, 5),
-            (self.crash_unsynced, 4),
+            (self.crash_unsynced, 5),
             (self.crash_on_write, 2),
             (self.stall, 1),
             (self.pause, 1),
@@ -115,10 +133,10 @@ class _At:
 
     # --- nodes ----------------------------------------------------------------------------------------------
 
-    def crash(self) -> list[Fault]:
+    def crash(self, whom: tuple[str, ...] = (), how: str = "") -> list[Fault]:
         """Crash nodes, some of them again just after their restart."""
-        whom = self._whom()
-        first = self._lasting(self._how(), whom, shorter=6)
+        whom = whom or self._whom()
+        first = self._lasting(how or self._how(), whom, shorter=6)
         if self._draws.below(3):
             return [first]
         return [
@@ -135,13 +153,23 @@ class _At:
         return [cut, crash] if len(self._nodes) > 1 else []
 
     def crash_unsynced(self) -> list[Fault]:
-        """Stall the node's next sync, and crash the node before it ends."""
-        ms, stalled_ms = self.ms, self._span(2)
+        """Stall the next sync of the node, of all members or of all but one, and crash them before it ends.
+
+        That one is then cut off, so that the others must go on with what they have kept.
+        """
+        draws, ms = self._draws, self.ms
+        spared = draws.choice(self._members)
+        most = tuple(node for node in self._members if node != spared) or self._members
+        whom = weighted(draws, (((self._node,), 3), (most, 3), (self._members, 1)))
+        stalled_ms = self._span(2)
         stall = self._trap(step.STALL, nth=1, delay_ms=stalled_ms + 2, stop_ms=ms + stalled_ms + 2)
         self.ms += stalled_ms
-        crashes = [replace(fault, target=stall.target) for fault in self.crash()]
+        crashes = self.crash(whom, draws.choice((self._how(), step.POWER_LOSS)))
         self.ms = ms
-        return [stall, *crashes]
+        stop_ms = crashes[-1].stop_ms + self.recovery_ms * draws.between(2, 4) // 2
+        cut = replace(crashes[0], family="partition", target=(spared,), stop_ms=stop_ms)
+        stalls = [replace(stall, target=(node,)) for node in whom]
+        return [*stalls, *crashes, *([cut] if whom is most and spared not in most else [])]
 
     def crash_on_write(self) -> list[Fault]:
         return [self._trap(step.CRASH_ON_WRITE, during=step.ANY)]
