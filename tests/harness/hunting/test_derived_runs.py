@@ -70,10 +70,19 @@ def test_a_derived_run_repeats_its_parent_up_to_a_moment_and_its_fault_meets_tha
     while len(struck) < 10:
         start = frontier.choose(draws)
         parent, derived = start.spec(), derived_run(SPACE, start, draws)
-        *_, last = added = [fault for fault in derived.faults if fault.start_ms >= start.ms]
-        aimed = last.parameters.get("message") == start.message and last.parameters["nth"] == 1
-        if aimed and len(added) == 1 and start.ms * MS < parent.time_limit * 1e9:
+        *kept, last = derived.faults
+        alone = len(kept) == sum(fault.start_ms < start.ms for fault in parent.faults)
+        aimed = (last.start_ms, last.parameters.get("message"), last.parameters.get("nth"))
+        if aimed == (start.ms, start.message, 1) and alone and start.ms * MS < parent.time_limit * 1e9:
             recording = Recording(make_plan(derived), None)
             recording.make(None)
             struck += [f.bit for f in faults(recording.history) if f.number == len(derived.faults) - 1]
     assert all(struck)
+
+
+def test_some_derived_runs_crash_a_healthy_majority_during_stalled_syncs():
+    frontier, draws = batch(SPACE, NOTHING, range(5)).frontier, Streams(1).stream("test")
+    runs = [derived_run(SPACE, frontier.choose(draws), draws) for _ in range(300)]
+    kinds = [[(f.family, f.shape) for f in run.faults if f.family != "request"] for run in runs]
+    stall = ("step", "stall")
+    assert [stall, stall, ("power-loss", "explicit"), ("partition", "explicit")] in kinds
