@@ -80,6 +80,8 @@ class Roster:
         self.leaving: set[str] = set()
         """Members whose removal was requested, and may take effect at any time. Such a member may exit without having
         crashed. But it is restarted after a fault, because the others may need its vote to remove it."""
+        self._departed: set[str] = set()
+        """Nodes that were asked to leave and have reported no membership since. Their peers may still list them."""
         self._unanswered = 0
         """the number of requests so far whose outcome is unknown"""
         if membership is not None and membership.joins:
@@ -142,6 +144,7 @@ class Roster:
         """
         seen = await self.seen()
         assert self._membership is not None
+        self._departed -= seen.keys()
         leader = self._cluster.leader()
         words = [seen[leader]] if leader in seen else [seen[n] for n in self.members if n in seen]
         if not words:
@@ -169,7 +172,10 @@ class Roster:
         deadline_ns = max(0 if self._short else deadline_ns, cluster.now() + ATTEMPTS * self._attempt_ns)
         while True:
             states = await self.refresh()
-            to_add = [n for n in wanted if n not in self.members]
+            # A wanted node that has left must rejoin before others are removed, or no member might remain.
+            departed = {n for n in self._departed.intersection(wanted) if cluster.up(n)}
+            self._outside |= departed
+            to_add = [n for n in wanted if n not in self.members or n in departed]
             learners = [n for n in cluster.nodes if self._membership.promote and states.get(n) == LEARNER]
             to_remove = [n for n in (*self.members, *learners) if n not in wanted]
             if states and not to_add and not to_remove:
@@ -219,6 +225,7 @@ class Roster:
             if not self._cluster.up(name):
                 return "it does not start"
             self._outside.discard(name)
+            self._departed.discard(name)
         if membership.promote:
             answer = await self._ask({"type": membership.promote, "member": name}, deadline_ns)
             # Mark errors as retryable: the member that replied may not know about the new node yet.
@@ -227,11 +234,13 @@ class Roster:
 
     async def _remove(self, membership: Membership, name: str, deadline_ns: int) -> str:
         self._msg_id += 1
-        if membership.leave and not self._cluster.serving(name):
-            return "it is down, and would come back with what it has"
-        if membership.leave and await self._once(name, {"type": membership.leave}) == {}:
-            self._outside.add(name)  # the node keeps running to hand over its data
-            return "ok"
+        if membership.leave:
+            if not self._cluster.serving(name):
+                return "it is down, and would come back with what it has"
+            self._departed.add(name)
+            if await self._once(name, {"type": membership.leave}) == {}:
+                self._outside.add(name)  # the node keeps running to hand over its data
+                return "ok"
         ends = membership.joins and not membership.leave
         was_leaving, unanswered = name in self.leaving, self._unanswered
         if ends:

@@ -130,3 +130,37 @@ def test_two_faults_may_expel_one_node_at_the_same_moment(tmp_path):
     ]
     spec = RunSpec(system="gossip", workload="g-set", nodes=3, time_limit=5, rate=10, faults=faults, seed=1)
     assert execute(spec, tmp_path / "run", report=False).verdict == "valid"
+
+
+class Parted(Cluster):
+    """Two nodes that leave on request, and do not hear that the other one has left."""
+
+    nodes = ("n0", "n1")
+
+    def __init__(self, acknowledges):
+        self.acknowledges, self.time, self.left = acknowledges, 0, set()
+        membership = Membership(add="", replace="", leave="leave", belongs=frozenset({"alive"}), joins=True)
+        self.roster = Roster(self, RunSpec(nodes=2, spares=0), membership)
+
+    async def admit(self, node, _members):
+        self.left.discard(node)
+
+    async def ask_all(self, _client, nodes, _body, _msg_id, _timeout_ns, believe):
+        for node in set(nodes) - self.left:
+            believe(node, {"members": {name: {"state": "alive"} for name in nodes}})
+
+    async def call(self, _client, node, body, _msg_id, _timeout_ns):
+        if body["type"] == "leave":
+            self.left.add(node)
+        if not self.acknowledges:
+            raise CallTimeoutError("silence")
+        return {"type": "ok"}
+
+
+@pytest.mark.parametrize("acknowledges", [True, False])
+def test_a_node_that_left_unnoticed_rejoins_before_the_last_other_member_is_removed(acknowledges):
+    cluster = Parted(acknowledges)
+    cluster.regroup("n1")
+    assert cluster.left == {"n0"}
+    assert cluster.regroup("n0")[0] == "add n0: ok"
+    assert cluster.left == {"n1"}
