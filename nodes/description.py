@@ -238,6 +238,8 @@ class System(msgspec.Struct, frozen=True):
     a protocol that such a node can disrupt, as it can Raft without pre-vote: the quorum then has to serve only while
     the other nodes are down, paused or cut off completely
     """
+    detection_s: Callable[[int, Mapping[str, Any]], float] | None = None
+    """``(n, config)``: the longest time until all of n members stop listing one that has crashed; None: never"""
     small: Callable[[Draws, Mapping[str, Any]], dict[str, Any]] = no_settings
     """``(draws, config)``: chooses limits so small that a dozen requests reach them: a log of two entries, tiny
     snapshot pieces. The short runs of a hunt apply them on top of the ``config`` from ``tuned``

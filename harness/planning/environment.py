@@ -32,6 +32,10 @@ class Cluster(FaultPort, Runtime, Protocol):
         """Kill the node if it is up, and never start it again, whoever asks. This also holds for ``start_all``."""
         ...
 
+    def up(self, node: str) -> bool:
+        """Return whether the node's process is running, even if it is paused."""
+        ...
+
     async def tend(self) -> None:
         """Perform any manual repairs that the system needs from its operator after the last fault is healed."""
         ...

@@ -118,6 +118,7 @@ async def take(
         gone = gone.union(node for node in cluster.nodes if node not in _remaining(cluster, ledger))
     await cluster.tend()
     await cluster.sleep_until(cluster.now() + int((settle_s if early else quiet_s)(planned) * SECOND))
+    await _await_detection(planned, cluster, away(recorded_faults(ledger.faults)))
     if planned.system is None and not spec.operations:
         await requests.settle(planned, cluster, interpreter, gone)
     ledger.nemesis(cluster.now(), "phase", {"name": "final"})
@@ -128,6 +129,22 @@ async def take(
     ended.put(True)
     await cluster.refresh()
     trust(unhealed(ledger.faults, await cluster.observe(), quiet, cluster.links()))
+
+
+async def _await_detection(planned: Plan, cluster: Cluster, gone: frozenset[str]) -> None:
+    """Extend the quiet period while a running node lists a permanently crashed one as a member.
+
+    The wait is limited to the system's ``detection_s`` for each crashed node, as one crash can hide the next.
+    """
+    system = planned.system
+    crashed = {node for node in gone if not cluster.up(node)}
+    if not crashed or system is None or system.detection_s is None:
+        return
+    limit_s = len(crashed) * system.detection_s(len(cluster.nodes), planned.config)
+    deadline_ns = cluster.now() + int(limit_s * SECOND)
+    pause_ns = int(settle_s(planned) * SECOND) or PAUSE_NS
+    while cluster.now() < deadline_ns and not all(map(crashed.isdisjoint, (await cluster.roster()).values())):
+        await cluster.sleep_until(min(deadline_ns, cluster.now() + pause_ns))
 
 
 def _remaining(cluster: Cluster, ledger: Ledger) -> list[str]:

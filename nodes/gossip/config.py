@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from math import log10
 from typing import Annotated, Any, Literal
 
 import msgspec
@@ -123,6 +124,22 @@ def recovery_s(config: Mapping[str, Any]) -> float:
     settings = msgspec.convert(dict(config), GossipConfig)
     detect_ms = settings.probe_interval_ms * (1 + settings.suspicion_mult)
     return max(detect_ms, settings.reconnect_interval_ms) / 1000
+
+
+def detection_s(n: int, config: Mapping[str, Any]) -> float:
+    """Return the most seconds that one of ``n`` members needs to declare a crashed neighbour dead.
+
+    The neighbour may come first in one round of probes and last in the next. With Lifeguard, each probe may take
+    ``awareness_max_multiplier`` intervals: crashed peers send no nacks, so the survivors find themselves slow. The
+    suspicion follows, and a second one at the members that only hear of the death.
+    """
+    settings = msgspec.convert(dict(config), GossipConfig)
+    probes = 2.0 * (n - 1)
+    suspicion = settings.suspicion_mult * max(1.0, log10(n))
+    if settings.lifeguard:
+        probes *= settings.awareness_max_multiplier
+        suspicion *= settings.suspicion_max_timeout_mult
+    return (probes + 2 * suspicion) * settings.probe_interval_ms / 1000
 
 
 def standstill_s(n: int, config: Mapping[str, Any]) -> float:
