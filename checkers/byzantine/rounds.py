@@ -21,7 +21,8 @@ from checkers.words import seconds
 class BftProgress(Testimony):
     """Finds BFT decisions that took too many rounds while no faults other than Byzantine ones were active.
 
-    Options: ``rounds_max`` (default twice the number of members).
+    Options: ``rounds_max`` (default twice the number of members). The harness multiplies that for a simulated
+    run whose ``recovery_s`` is a multiple of the system's own.
     """
 
     name = "bft-progress"

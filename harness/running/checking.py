@@ -70,9 +70,21 @@ def options_of(planned: Plan) -> dict[str, Any]:
         **({"snapshot_entries": due(planned.config)} if system and (due := system.snapshot_entries) else {}),
         **({"cache_bytes": system.cache_bytes(spec.nodes)} if system and system.cache_bytes else {}),
         **({"monotonic_replicas": True} if system is not None and system.monotonic_replicas else {}),
+        **_rounds_option(planned),
         **planned.workload.judging,
         **spec.options.get("checker", {}),
     }
+
+
+def _rounds_option(planned: Plan) -> dict[str, Any]:
+    """Allow more rounds if a simulated run states that it is slower than the timeouts assume: they must grow
+    first.
+    """
+    spec, system = planned.spec, planned.system
+    if system is None or not (spec.simulated and system.timeouts_grow and system.recovery_s):
+        return {}
+    slower = int((spec.recovery_s or 0.0) / system.recovery_s(planned.config))
+    return {"rounds_max": 2 * spec.nodes * slower} if slower > 1 else {}
 
 
 def _quorum_options(planned: Plan) -> dict[str, Any]:
