@@ -27,7 +27,7 @@ from checkers.liveness.pace import ASKED_MIN, SHOWN_MAX, SILENT_NS, timed_out
 from checkers.liveness.quorums import KINDS, RECOVERIES, STEPS, Health, Quorum, allowance_ns
 from checkers.record import TraceEvent
 from checkers.result import Anomaly
-from checkers.runs.stats import refused
+from checkers.runs.stats import refused, shows_life
 from checkers.stepwise import KEPT_MAX, names
 from checkers.words import listing, plural, seconds
 
@@ -129,7 +129,7 @@ class Outages:
         failures = sorted(streak.failures, key=lambda failure: failure.op)
         if streak.node is not None and not self._leaderless:
             # A rejection shows that the node lives.
-            alive = max((failure.ended for failure in failures if refused(failure.error)), default=0)
+            alive = max((failure.ended for failure in failures if shows_life(failure.error)), default=0)
             begin = max(begin, alive)
         begin = max(begin, streak.since)
         for start in self._starts(failures, begin):

@@ -49,7 +49,7 @@ from checkers.operations import Operation
 from checkers.record import Record, TraceEvent
 from checkers.result import Anomaly, Result
 from checkers.running import Running
-from checkers.runs.stats import answered, refused
+from checkers.runs.stats import answered, shows_life
 from checkers.stepwise import SECOND, Disturbances, number, span
 from checkers.words import canonical, identity, plural, seconds
 
@@ -200,7 +200,7 @@ class Progress(Running):
             self._patient = True
         late = invoke.time - (self._heal.time if self._heal is not None else self._begin or 0) > self._bound
         subjects: list[tuple[dict[Hashable, _Silent | None], Any, bool]] = [
-            (self._nodes, invoke.node, good or refused(op.error)),
+            (self._nodes, invoke.node, good or shows_life(op.error)),
             (self._keys, None if contended else invoke.key, good),
         ]
         for known, name, alive in subjects:
@@ -217,7 +217,7 @@ class Progress(Running):
                 silent.nodes.add((identity(invoke.node), invoke.f))
                 if len(silent.shown) < SHOWN_MAX:
                     silent.shown.append(invoke.index)
-        if late and refused(op.error):
+        if late and shows_life(op.error):
             keys = self._rejected.setdefault((identity(invoke.node), invoke.f), set())
             if len(keys) <= 1:
                 keys.add(identity(invoke.key))

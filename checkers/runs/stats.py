@@ -17,6 +17,8 @@ ANSWERS = frozenset({20, 21, 22})
 
 SILENCE = frozenset({None, 0, 1, 13})
 """error codes that do not come from the node: no answer, no node, or a failure on the way"""
+REJECTED_FIRST = "rejected at first"
+"""how the error of a timeout begins if the node that was asked first had rejected the request"""
 
 PPM = 1_000_000
 
@@ -36,6 +38,11 @@ def refused(error: Any) -> bool:
     crash.
     """
     return error_code(error) not in SILENCE
+
+
+def shows_life(error: Any) -> bool:
+    """Return whether the node that was asked first responded, even if the request then timed out at other nodes."""
+    return refused(error) or (isinstance(error, str) and error.startswith(REJECTED_FIRST))
 
 
 def error_code(error: Any) -> int | None:

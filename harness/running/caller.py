@@ -7,6 +7,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, Protocol
 
+from checkers.runs.stats import REJECTED_FIRST
 from checkers.words import canonical
 from harness.runtime import Believe
 from nodes.description import Translate
@@ -161,6 +162,8 @@ class Caller:
         deadline = runtime.now() + self._timeout_ns
         at = self._nodes.index(node)
         unknown = False
+        rejection = ""
+        """what the node that was asked first has answered: the history books a failure under that node"""
         pause = self._pause_ns
         while True:
             refusal: CallError | None = None
@@ -177,6 +180,8 @@ class Caller:
                 code, text = reply.get("code", 13), str(reply.get("text", ""))
                 unknown = unknown or code not in DEFINITE
                 refusal = CallError(code, text, definite=not unknown)
+                if code == UNAVAILABLE and self.answered_by == node:
+                    rejection = f"{REJECTED_FIRST} ({code}: {text}), then "
             # Retry only if the system deduplicates requests (sessions). Never retry an error that a quorum agreed on,
             # or whose code is not in ``RETRIED``.
             last = not self._sessions or (
@@ -185,7 +190,7 @@ class Caller:
             if last or runtime.now() + pause >= deadline:
                 if refusal is not None:
                     raise refusal
-                raise CallTimeoutError("no answer in time")
+                raise CallTimeoutError(f"{rejection}no answer in time")
             await runtime.sleep_until(runtime.now() + pause)
             pause = min(2 * pause, 8 * self._pause_ns)
             at = (at + 1) % len(self._nodes)

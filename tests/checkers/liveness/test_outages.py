@@ -52,7 +52,7 @@ def check(
                 error, process = outcome(node, f, ms), len(ops)
                 ops.append(Op(-1, ms * MS, process, "invoke", f, node=node))
                 kind, took = (
-                    ("ok", 5) if error is None else ("info", 150) if error == TIMEOUT else ("fail", 5)
+                    ("ok", 5) if error is None else ("info", 150) if TIMEOUT in error else ("fail", 5)
                 )
                 ops.append(Op(-1, (ms + took) * MS, process, kind, f, node=node, error=error))
     ops.sort(key=lambda op: op.time)
@@ -211,3 +211,10 @@ def test_permanent_faults_demand_service_of_a_quorum_and_nothing_without_one() -
 def test_the_allowance_has_no_floor_in_simulation() -> None:
     assert allowance_s(0.01, simulated=True) == pytest.approx(0.04)
     assert allowance_s(0.01, simulated=False) == allowance_s(None, simulated=True) == 5
+
+
+def test_a_backup_is_not_blamed_for_the_silence_of_the_nodes_that_its_client_asks_next() -> None:
+    moved_on = f"rejected at first (11: not now), then {TIMEOUT}"
+    assert found(failing(["n1"], until=9000), KILL) >= NODE
+    assert found(failing(["n1"], until=9000, error=moved_on), KILL) == set()
+    assert found(failing(error=moved_on), KILL) == CLUSTER

@@ -7,6 +7,8 @@ from typing import Any
 
 import pytest
 
+from checkers.liveness.pace import timed_out
+from checkers.runs.stats import shows_life
 from harness.running.caller import Caller, ReplyQuorum
 from harness.runtime import Believe
 from nodes.description import Ask
@@ -137,3 +139,19 @@ def test_a_request_is_made_of_the_systems_own(value: int, kinds: list[str]) -> N
         assert refused.value.definite
     assert list(dict.fromkeys(body["type"] for body in members.asked)) == kinds
     assert caller.answered_by == "n1"
+
+
+@pytest.mark.parametrize(("first", "lives"), [("n0", True), ("n1", False)])
+def test_a_timeout_tells_whether_the_first_node_rejected_the_request(first: str, lives: bool) -> None:
+    class OneBackup(Members):
+        async def ask_all(self, *request: Any) -> dict[str, Any]:
+            if request[1] == ("n0",):
+                return request[-1]("n0", BUSY[0])
+            self.time += request[-2]
+            raise CallTimeoutError("down")
+
+    with pytest.raises(CallTimeoutError) as caught:
+        run(Caller(OneBackup({}), ("n0", "n1", "n2"), 4, 10**9, sessions=True)(first, {"type": "read"}))
+    assert shows_life(str(caught.value)) == lives
+    assert ("n0 is draining" in str(caught.value)) == lives
+    assert timed_out(str(caught.value))
