@@ -45,7 +45,7 @@ def parse(identity: str) -> tuple[int, int] | None:
 def named(identity: str) -> str:
     """Describe a log entry id for a message, such as ``c4:12: process 4's 12th operation``."""
     if not identity:
-        return "the empty entry of a new leader"
+        return "an empty entry"
     found = parse(identity)
     return f"{identity}: process {found[0]}'s {ordinal(found[1])} operation" if found else identity
 

@@ -316,12 +316,16 @@ class Agreement(Stepwise):
             return
         first, told, node = _unpacked(place)
         if first != index:
+            retried = type(value) is str and parse(value) is not None
+            hint = (
+                ' (trace "" as the value of a retried request that is not executed again)' if retried else ""
+            )
             self._report(
                 "duplicate",
                 [],
                 [told, event.index],
                 f"{event.node} decided {_text(value)} at index {index} ({seconds(event.time)}), and "
-                f"{[*self._bits][node - 1]} had decided it at index {first}",
+                f"{[*self._bits][node - 1]} had decided it at index {first}{hint}",
                 node=event.node,
                 index=index,
                 entries=_entries(value),

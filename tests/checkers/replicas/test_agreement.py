@@ -221,3 +221,10 @@ def test_what_a_log_has_decided_and_a_delivery_that_parts_from_it() -> None:
     (anomaly,) = judge(Agreement(), append("n1", 1, "a"), commit("n1", 1), deliver("n0", "b")).anomalies
     assert anomaly.type == "prefix"
     assert "n1 delivered a as its" in anomaly.explanation
+
+
+@pytest.mark.parametrize(("again", "told"), [("c0:1", True), ("", False)])
+def test_a_retried_request_is_traced_as_an_empty_entry(again: str, told: bool) -> None:
+    result = judge(Agreement(), decide("n0", 1, "c0:1"), decide("n0", 2, again))
+    assert ("duplicate" in types(result)) == told
+    assert any('trace "" as' in anomaly.explanation for anomaly in result.anomalies) == told

@@ -373,7 +373,7 @@ LOST: dict[str, tuple[list[Event], str, list[int]]] = {
         ("c40:21", "c40:21: process 40's 21st operation"),
         ("c4:102", "c4:102: process 4's 102nd operation"),
         ("c4:113", "c4:113: process 4's 113th operation"),
-        ("", "the empty entry of a new leader"),
+        ("", "an empty entry"),
         ("x:1", "x:1"),
         ("c4", "c4"),
         ("c4:x", "c4:x"),
@@ -444,7 +444,7 @@ def test_several_lost_entries_are_told_by_the_first_that_a_client_asked_for() ->
     assert anomaly.data["entries"] == ["c1:1", "c1:2"]
     events = [*BASE, append("n0", 1, empty), append("n1", 1, empty), commit("n0", 1, 1, 1)]
     (nameless,) = judge(*events, lead("n2", 2)).result().anomalies
-    assert "without entry 1 of term 1 (the empty entry of a new leader) which n0" in nameless.explanation
+    assert "without entry 1 of term 1 (an empty entry) which n0" in nameless.explanation
 
 
 @pytest.mark.parametrize("name", PAIRS)
