@@ -99,12 +99,14 @@ def judge(
         if entry.verdict != "valid" and not (entry.failed or entry.refused):
             name = f"without faults {entry.system} {entry.workload}"
             demand(False, name, f"{name} is {entry.verdict}", VERDICT_CODES[entry.verdict])
-    if sound:
+    any_short = short is not None and short.runs > 0
+    if sound or any_short:
         for name, count, most, code in (
             ("invalid runs", total.invalid, gate.invalid, INVALID),
             ("unknown runs", total.unknown, gate.unknown, UNKNOWN),
         ):
             demand(count <= most, name, f"{name} {count}, at most {most}", code)
+    if sound:
         _check_totals(gate, total, demand)
         _check_convergence(gate, total, sound, demand)
         _check_leader_changes(gate, [entry.leader_changes or 0 for entry in sound], demand)
@@ -115,7 +117,7 @@ def judge(
         demand(again <= gate.invalid, name, f"{name} {again}, at most {gate.invalid}", INVALID)
     for hunt in hunts(entries):
         demand(hunt.caught, f"{hunt.name} caught", describe(hunt), INVALID)
-    if not entries:
+    if not (entries or any_short):
         demand(False, "something ran", "nothing ran", UNKNOWN)
     # The most severe exit code wins: internal error, invalid, could not start, unknown.
     code = next((code for code in (FAILED, INVALID, USAGE, UNKNOWN) if code in codes), OK)

@@ -17,6 +17,7 @@ from harness.cli.dask_option import DaskOption, place_of
 from harness.cli.run import say_known
 from harness.cli.shrink import CAMPAIGN_S, say_failures, shrink_failures
 from harness.cli.test import one_of_envs, options, spec_of
+from harness.errors import UsageError
 from harness.storage.store import slug, utc_now
 from nemeses.words import count
 
@@ -52,7 +53,7 @@ def hunt(
     seed: Annotated[
         int | None, typer.Option(min=0, help="Seed of the first run (default: random).", metavar="N")
     ] = None,
-    runs: Annotated[int | None, typer.Option(min=1, help="Maximum number of long runs.", metavar="N")] = None,
+    runs: Annotated[int | None, typer.Option(min=0, help="Maximum number of long runs.", metavar="N")] = None,
     first: Annotated[bool, typer.Option("--first", help="Stop at the first failure.")] = False,
     binary: Annotated[
         str | None,
@@ -102,6 +103,8 @@ def hunt(
     }
     name = slug(Path(binary or system).stem + (f"-{bug}" if bug else ""))
     base = spec_of({**stated, "name": name}, "hunt")
+    if runs == 0 and (short_runs == 0 or not base.simulated):
+        raise UsageError("hunt: --runs: 0 leaves nothing to run; expected short runs, which need --env sim")
     place = place_of(dask, jobs, simulated=base.simulated)
     space = prepared(base, say)
     first_seed = secrets.randbelow(1 << 32) if seed is None else seed

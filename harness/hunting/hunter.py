@@ -82,7 +82,7 @@ class Hunter(Conductor):
         self._numbered = self._long = 1
         self._long_done, self._long_s, self._short_s = 0, 0.0, 0.0
         self._short_max = bounds.short_runs if space.base.simulated else 0
-        if self._short_max is None and bounds.runs is not None:
+        if self._short_max is None and bounds.runs:
             self._short_max = SHORT_PER_LONG * bounds.runs
         self._short_begun = 0
         """how many short runs belong to the series that have begun"""
@@ -102,6 +102,8 @@ class Hunter(Conductor):
         campaign = Campaign(name=f"hunt-{space.base.name}", baseline=False)
         first = Planned(0, 1, "", "valid", drawn(space, seed, self._stated))
         super().__init__(campaign, [first], "hunt", store, progress, known)
+        if bounds.runs == 0:  # the first run then only gives the campaign its seed
+            self._lane_by_number[first.number].waiting.remove(first)
 
     def run(self, jobs: int | Place) -> Judgement:
         """Execute runs until a limit is reached or the user presses Ctrl-C, and judge the completed ones."""

@@ -138,3 +138,11 @@ def test_clients_of_tendermint_wait_for_the_batch_before_their_own() -> None:
     space = search_space(RunSpec(system="bft"))
     for run in (drawn(space, seed) for seed in range(1200, 1300)):
         assert run.op_timeout >= 8 * run.options["disk"]["max_us"] / 1e6
+
+
+def test_no_long_runs_means_short_runs_only(call: Call) -> None:
+    called = call("hunt", "--runs", "0", "--short-runs", "5", "--seed", "1", "--jobs", "1")
+    assert called.code == 0, called
+    state = json.loads((newest("hunt-raft") / "campaign.json").read_bytes())
+    assert (state["runs"], state["tried"]["short"]["runs"]) == ([], 5)
+    assert "leaves nothing to run" in call("hunt", "--runs", "0", "--short-runs", "0").err
