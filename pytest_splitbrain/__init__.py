@@ -79,6 +79,12 @@ def pytest_configure_node(node: Any) -> None:
     node.workerinput["splitbrain_seed"] = str(node.config.stash[_FIRST])
 
 
+def pytest_ignore_collect(collection_path: Path) -> bool | None:
+    """Skip the regression tests in stored runs. pytest still collects a path that the command line names."""
+    marks = ("shrunk/test_shrunk.py", "results.json")
+    return all(os.path.isfile(collection_path / mark) for mark in marks) or None  # noqa: PTH113 (never raises)
+
+
 @pytest.hookimpl(tryfirst=True)
 def pytest_collect_directory(path: Path) -> None:
     """Free the names that a directory of tests defines, if a conftest.py has already used the API."""

@@ -36,7 +36,8 @@ with own_packages():
     from harness.running.replay import load_spec
     from harness.running.run import execute
     from harness.shrinking import inspection
-    from harness.shrinking.search import report_with_messages, shrink
+    from harness.shrinking.search import report_with_messages
+    from harness.shrinking.search import shrink as shrink_run
     from harness.storage import run_reader
     from harness.storage.messages_file import MESSAGE, Activity
     from harness.storage.store import Store, slug
@@ -49,6 +50,8 @@ RUNS = 1_000
 """runs of a hunt for which no limit is given"""
 RUNS_PER_LONG = 100
 """one in so many runs of a simulated hunt is a long one"""
+MESSAGES_S = 1.5
+"""CPU seconds that a report may spend on replays for its sequence diagram; a failing test waits for it"""
 HUNT_FIELDS = ("bug", "env", "bin", "hosts", "nodes", "options")
 
 
@@ -149,12 +152,13 @@ def hunt(
     seed: int | None = None,
     invariants: Iterable[Invariant | str] = (),
     jobs: int = 1,
+    shrink: bool = True,
     store: StrPath | None = None,
     **fields: Any,
 ) -> Outcome:
     """Search with random workloads, faults and settings until a run fails, and shrink that run. Raises UsageError.
 
-    The search ends after ``runs`` runs or ``minutes``, whichever comes first.
+    The search ends after ``runs`` runs or ``minutes``, whichever comes first. Shrinking also ends with ``minutes``.
     """
     __tracebackhide__ = True
     for name, value, kinds in (
@@ -164,6 +168,9 @@ def hunt(
     ):
         if value is not None and not (type(value) in kinds and value > 0):
             raise UsageError(f"hunt: --{name}: expected a number above 0, got {value!r}")
+    if type(shrink) is not bool:
+        raise UsageError(f"hunt: shrink: expected True or False, got {shrink!r}")
+    called = time.monotonic()
     effort = getattr(_test(), "effort", 1)
     total = None if minutes and not runs else max(1, round((runs or RUNS) * effort))
     with own_packages():
@@ -199,7 +206,9 @@ def hunt(
         failed = next((entry for entry in entries if entry.verdict == "invalid"), None)
         if failed is not None:
             until = time.monotonic() + max(CAMPAIGN_S, hunt_command.SHARE * (time.monotonic() - began))
-            return _shrunk(hunter.folder / failed.folder, until)
+            return _of_failure(
+                hunter.folder / failed.folder, min(until, called + seconds) if shrink else called
+            )
         if judgement.code in (USAGE, FAILED):
             why = next((entry.why for entry in entries if entry.failed or entry.refused), "")
             raise (UsageError if judgement.code == USAGE else HarnessError)(f"hunt: {why}")
@@ -293,18 +302,32 @@ def _is_named(spec: RunSpec) -> bool:
     return not any(map(is_local, (spec.system, *spec.invariants)))
 
 
-def _shrunk(folder: Path, until: float) -> Outcome:
-    with suppress(UsageError, HarnessError):  # a run that cannot be shrunk has failed all the same
-        folder = shrink(folder, 1, lambda *_: None, ends=lambda: time.monotonic() > until)[0] or folder
-    stored = run_reader.read(folder)
-    return _of_run(
-        folder, "invalid", stored.results, [f"the smallest failing run has {size(load_spec(folder)[0])}"]
-    )
+def _of_failure(folder: Path, until: float) -> Outcome:
+    """Shrink the failed run of a hunt until the monotonic time ``until``, and describe what is left of it."""
+
+    def ends() -> bool:
+        return time.monotonic() >= until
+
+    smallest = None
+    if not ends():
+        with suppress(UsageError, HarnessError):  # a run that cannot be shrunk has failed all the same
+            smallest = shrink_run(folder, 1, lambda *_: None, ends=ends, report=False)[0]
+    folder = smallest or folder
+    spec = load_spec(folder)[0]
+    first = f"the {'smallest ' if smallest else ''}failing run has {size(spec)}"
+    if ends() and _is_named(spec):
+        first += f"; to make it smaller: splitbrain shrink {folder}"
+    return _of_run(folder, "invalid", run_reader.read(folder).results, [first])
 
 
 def _of_run(folder: Path, verdict: Verdict, results: list[Result], first: Sequence[str]) -> Outcome:
-    write = report_with_messages if verdict == "invalid" else run_report
-    return Outcome(verdict, results, folder, lambda: [*first, *run_headline(folder)], lambda: write(folder))
+    def report() -> Path:
+        if verdict != "invalid":
+            return run_report(folder)
+        until = time.process_time() + MESSAGES_S
+        return report_with_messages(folder, lambda: time.process_time() >= until)
+
+    return Outcome(verdict, results, folder, lambda: [*first, *run_headline(folder)], report)
 
 
 def _store(given: StrPath | None) -> Store:

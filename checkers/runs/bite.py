@@ -95,7 +95,8 @@ def _complaints(family: str, row: dict[str, int], planned: list[str], idle: str)
     applied = row[BIT] + row[MISSED]
     if family in planned and not row[BIT]:
         rest = ", ".join(f"{row[k]} {k.replace('_', ' ')}" for k in OUTCOMES[1:] if row[k])
-        return [f"no {family} fault bit ({rest or 'none was applied'}){idle and f': {idle}'}"]
+        rest = rest or "none was applied; to make room for one, raise time_limit or lower interval"
+        return [f"no {family} fault bit ({rest}){idle and f': {idle}'}"]
     if row[MISSED] * 2 > applied:
         return [f"{row[MISSED]} of {plural(applied, f'{family} fault')} did not bite"]
     return []

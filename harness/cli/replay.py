@@ -51,6 +51,9 @@ def replay(
     heartbeats: Annotated[
         bool, typer.Option("--heartbeats", help="With --messages: do not fold periodic messages.")
     ] = False,
+    no_clients: Annotated[
+        bool, typer.Option("--no-clients", help="With --messages: leave out requests and replies.")
+    ] = False,
 ) -> int:
     """Repeat a run. Return the exit code of the worst verdict, or 255 if a simulation diverged from its record."""
     place = None if env is None else one_of_envs(env, "replay: --env")
@@ -62,15 +65,16 @@ def replay(
         raise UsageError(
             "replay: --times: a simulated run repeats itself byte for byte; expected one in real time"
         )
-    if heartbeats and not messages:
-        raise UsageError("replay: --heartbeats goes with --messages; alone it would do nothing")
+    if (heartbeats or no_clients) and not messages:
+        flag = "--heartbeats" if heartbeats else "--no-clients"
+        raise UsageError(f"replay: {flag} goes with --messages; alone it would do nothing")
     if messages and (place is not None or times > 1):
         raise UsageError("replay: --messages shows the run as it was; expected no --env or --times beside it")
     say(f"seed {spec.seed}: {folder}")
     _warn_of_changed_files(made_by)
     with _in_original_directory(made_by):
         if messages:
-            return _print_messages(folder, where, fold=not heartbeats)
+            return _print_messages(folder, where, fold=not heartbeats, clients=not no_clients)
         if not simulated:
             return _replay_schedule(folder, where, place, times)
         result = again(folder, where, place)
@@ -86,17 +90,19 @@ def replay(
     return _report_divergence(result)
 
 
-def _print_messages(folder: Path, store: Store, *, fold: bool) -> int:
+def _print_messages(folder: Path, store: Store, *, fold: bool, clients: bool) -> int:
     """Print the messages of a run, and return the exit code of its recorded verdict."""
     from harness.diagnosis import message_flow  # noqa: PLC0415 (only this option needs them)
     from harness.diagnosis.case import of_run  # noqa: PLC0415
     from harness.diagnosis.findings import findings  # noqa: PLC0415
     from harness.shrinking.inspection import activities  # noqa: PLC0415
     from harness.storage import run_reader  # noqa: PLC0415
+    from harness.storage.messages_file import REPLY, REQUEST  # noqa: PLC0415
 
     if load_spec(folder)[0].simulated and not (folder / "history.jsonl").is_file():
         again(folder, store)  # restores what a campaign has dropped
     found, case = activities(folder), of_run(run_reader.read(folder))
+    found = [one for one in found if clients or one.kind not in (REQUEST, REPLY)]
     say("\n".join(message_flow.lines(message_flow.with_faults(found, findings(case, [])), fold=fold)))
     say(f"verdict: {case.verdict}")
     _write_report(folder)

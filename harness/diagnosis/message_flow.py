@@ -30,7 +30,10 @@ def focus_ns(case: Case, found: Findings) -> int:
     if not found.incidents:
         return case.end
     worst = found.incidents[0]
-    return worst.damaged if worst.type in SILENCES else worst.seen
+    if worst.type in SILENCES:
+        return worst.damaged
+    # An anomaly in the trace also cites the clients' operations, which may end much later.
+    return max((event.time for event in worst.events), default=worst.seen)
 
 
 def with_faults(activities: Sequence[Activity], found: Findings) -> list[Activity]:
@@ -136,13 +139,17 @@ def folded(activities: Sequence[Activity]) -> Iterator[Activity | list[Activity]
 
 
 def summary(stretch: Sequence[Activity]) -> str:
-    """Count a stretch of periodic activities: ``8 heartbeat, 2 heartbeat (partitioned), 4 timers``."""
+    """Count a stretch of periodic activities: ``8 heartbeat, 2 heartbeat (partitioned), 4 timer tick (n0 n1)``."""
     counts = Counter(
         one.type if one.fate == DELIVERED else f"{one.type} ({one.fate})"
         for one in stretch
         if one.kind == MESSAGE
     )
-    counts.update(f"timer {one.type}" for one in stretch if one.kind == TIMER)
+    timers = defaultdict(list)
+    for one in stretch:
+        if one.kind == TIMER:
+            timers[one.type].append(one.src)
+    counts.update({f"timer {name} ({' '.join(sorted(set(at)))})": len(at) for name, at in timers.items()})
     return one_line("repeated: " + (", ".join(f"{n} \u00d7 {what}" for what, n in counts.items()) or "state"))
 
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+from itertools import chain
 from typing import Any
 
 import msgspec
@@ -39,6 +41,8 @@ class Plan(Subject, kw_only=True):
 
 FAULTY_PERCENT = 60
 """With ``heal: quorum``, the share of the main phase in which faults start and heal; the rest is calm."""
+REDRAWS = 20
+"""How often a schedule is drawn again if it lacks one of the fault families of the run."""
 SPARES = (1, 3)
 """Range of the random number of spare nodes, used when a run has membership faults but does not set ``spares``."""
 
@@ -236,7 +240,8 @@ def _planned_faults(subject: Plan, streams: Streams, swarm: int) -> tuple[list[s
     limit_ms = int(spec.time_limit * 1000)
     if spec.heal == "quorum":
         limit_ms = limit_ms * FAULTY_PERCENT // 100
-    schedule = plan(
+    draw = partial(
+        plan,
         nemesis,
         spec.member_names(),
         limit_ms,
@@ -248,6 +253,10 @@ def _planned_faults(subject: Plan, streams: Streams, swarm: int) -> tuple[list[s
         may_fail=system.may_fail(spec.nodes) if system is not None else None,
         bears=subject.bears,
     )
+    # Faults of one family can crowd out all those of another, and the run would then be unknown for certain.
+    schedule, wanted = draw(), {nemeses.parse(name)[0].name for name in nemesis}
+    drawn = chain([schedule], (draw() for _ in range(REDRAWS)))
+    schedule = next((one for one in drawn if wanted <= {fault.family for fault in one.faults}), schedule)
     if spec.heal == "quorum":
         lying = liars if any(nemeses.get(name).liars for name in nemesis) else 0
         faults = [*schedule.faults, *_permanent(subject, streams, lying, limit_ms)]

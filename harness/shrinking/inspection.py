@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_right
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -32,16 +33,23 @@ def _replayed(folder: Path, tap: Tap) -> Tap:
     return tap
 
 
-def activities(folder: Path) -> list[Activity]:
+def _whole(folder: Path, tap: Tap) -> Tap:
+    if _replayed(folder, tap).is_over():
+        raise UsageError(f"{folder}: its messages were not recorded in time")
+    return tap
+
+
+def activities(folder: Path, ends: Callable[[], bool] | None = None) -> list[Activity]:
     """Return the messages of a run and what its nodes did, and keep them in its folder for the report.
 
-    Raises UsageError if the run was on a real cluster whose messages the harness did not carry, or does not repeat.
+    Raises UsageError if the run was on a real cluster whose messages the harness did not carry, if it does not
+    repeat, or once ``ends()`` is true.
     """
     if (folder / MESSAGES_FILE).is_file():
         return read_messages(folder)
     if not load_spec(folder)[0].simulated:
         raise UsageError(f"{folder}: has no messages; expected a simulated run, or one of --bin")
-    run, first = run_reader.read(folder), _replayed(folder, Tap())
+    run, first = run_reader.read(folder), _whole(folder, Tap(ends=ends))
     if run.summary.get("world", {}).get("hash", first.world.hash) != first.world.hash:
         raise UsageError(
             f"{folder}: does not repeat: its code has changed, or is not deterministic; run it anew"
@@ -50,7 +58,7 @@ def activities(folder: Path) -> list[Activity]:
     if found:
         at = bisect_right(found, focus_ns(case, findings(case, [])), key=lambda one: one.time_ns)
         begin, end = found[max(0, at - DETAILED_BEFORE)], found[min(at + DETAILED_AFTER, len(found) - 1)]
-        second = _replayed(folder, Tap(detailed=range(begin.step, end.step + 1)))
+        second = _whole(folder, Tap(detailed=range(begin.step, end.step + 1), ends=ends))
         second.finish()
         found = second.activities
     write_messages(folder, found)

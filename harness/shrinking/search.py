@@ -178,6 +178,7 @@ def shrink(
     *,
     tries: int = TRIES,
     ends: Callable[[], bool] = never,
+    report: bool = True,
 ) -> tuple[Path | None, Shrunk]:
     """Shrink the failed run in ``folder``. Return the shrunk run's folder (None if nothing smaller fails) and
     statistics.
@@ -206,7 +207,8 @@ def shrink(
             tried, over = search.tried, search.over
     outcome = Shrunk(sign=sign, tried=tried, repeats=repeats, complete=not over)
     if best in (spec, played):
-        report_with_messages(folder)
+        if report:
+            report_with_messages(folder)
         return None, outcome
     if found is not None:
         smallest.mkdir(exist_ok=True)
@@ -214,16 +216,17 @@ def shrink(
         execute(best, smallest, report=False)
     write_atomic(smallest / SHRUNK_FILE, msgspec.json.encode(outcome))
     write_atomic(smallest / FILE, regression(best, sign, repeats))
-    report_with_messages(smallest)
+    if report:
+        report_with_messages(smallest)
     return smallest, outcome
 
 
-def report_with_messages(folder: Path) -> Path:
-    """Write the report of a run, with a sequence diagram if its messages can be had."""
+def report_with_messages(folder: Path, ends: Callable[[], bool] | None = None) -> Path:
+    """Write the report of a run, with a sequence diagram if its messages can be had before ``ends()`` is true."""
     from harness.shrinking.inspection import activities  # noqa: PLC0415 (imports every environment)
 
     with suppress(UsageError):
-        activities(folder)
+        activities(folder, ends)
     return run_report(folder)
 
 

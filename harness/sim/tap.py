@@ -32,10 +32,13 @@ class Tap:
     """The record of one replay.
 
     Changes of state are recorded between the steps ``detailed``. After the step ``until`` the replay ends with
-    Reached, and ``cores`` has the cores of the running nodes.
+    Reached, and ``cores`` has the cores of the running nodes. It also ends once ``ends()`` is true.
     """
 
-    def __init__(self, detailed: range = range(0), until: int | None = None) -> None:
+    def __init__(
+        self, detailed: range = range(0), until: int | None = None, ends: Callable[[], bool] | None = None
+    ) -> None:
+        self._ends = ends
         self.activities: list[Activity] = []
         self.detailed = detailed
         self.nodes: dict[str, TappedNode] = {}
@@ -73,7 +76,8 @@ class Tap:
 
     def is_over(self) -> bool:
         """Return whether the step ``until`` has passed. From then on no core may change."""
-        if self._cores is None and self._until is not None and self.world.steps > self._until:
+        passed = self._until is not None and self.world.steps > self._until
+        if self._cores is None and (passed or (self._ends is not None and self._ends())):
             self._cores = self.cores
             self.world.at(self.world.time, _stop)
         return self._cores is not None

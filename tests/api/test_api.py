@@ -11,11 +11,15 @@ import splitbrain
 from harness.cli.init_templates import PROTOCOL
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.space import search_space
-from harness.planning.plan import checked
+from harness.planning.plan import checked, make_plan
 from harness.planning.spec import RunSpec
 from splitbrain import strategies
 
 RUN = {"nodes": 3, "time_limit": 2, "rate": 20}
+
+
+def never_holds(_):
+    return False
 
 
 @pytest.mark.splitbrain(seeds=2)
@@ -32,7 +36,9 @@ def test_raft_gives_the_same_run_as_the_command_and_a_campaign(seed, call, tmp_p
     vote = next(one for one in result.messages() if one.body.get("term"))
     assert result.state(vote.src, 0) is None
     assert result.state(vote.src).term >= vote.body["term"]
-    assert "repeated: " in call("replay", str(result.directory), "--messages").out
+    printed = call("replay", str(result.directory), "--messages", "--no-clients").out
+    assert re.search(r"repeated: .*timer \S+ \(n\d", printed)
+    assert not re.search(r"c\d+ -> |-> c\d", printed)
     assert splitbrain.check(result.directory).verdict == "valid"
     with pytest.raises(splitbrain.UsageError) as raised:
         splitbrain.run(nodes=0)
@@ -52,6 +58,25 @@ def test_an_invariant_fails_and_its_text_stays_text(tmp_path):
 def test_raft_survives_generated_runs(tmp_path_factory, faults, operations):
     store = tmp_path_factory.mktemp("store")
     splitbrain.run(faults=faults, operations=operations, store=store, **RUN).assert_valid(allow_unknown=True)
+
+
+@pytest.mark.parametrize("limit", [{"shrink": False}, {"minutes": 1e-6}])
+def test_a_failure_is_told_without_shrinking_or_a_slow_diagram(limit, tmp_path, monkeypatch):
+    monkeypatch.setattr("splitbrain._api.MESSAGES_S", 0)
+    (tmp_path / "slow.py").write_text(PROTOCOL)
+    result = splitbrain.hunt(tmp_path / "slow.py", invariants=[never_holds], store=tmp_path, **limit)
+    with pytest.raises(AssertionError, match=r"(?s)smaller: splitbrain shrink .*never_holds.*report: "):
+        result.assert_valid()
+    assert not list(tmp_path.rglob("shrunk"))
+    assert 'id="messages"' not in result.report.read_text()
+    assert result.messages()
+
+
+def test_a_schedule_has_each_named_fault():
+    for seed in range(40):
+        spec = RunSpec(nodes=3, nemesis=["partition", "power-loss"], heal="quorum", seed=seed)
+        healed = {fault.family for fault in make_plan(spec).schedule.faults if not fault.permanent}
+        assert healed == {"partition", "power-loss"}
 
 
 def test_a_hunt_can_plan_its_runs_if_no_node_may_fail(tmp_path):
@@ -81,3 +106,6 @@ def test_the_gate_finds_the_bug_in_a_project_that_has_our_names(call, tmp_path):
     source = tmp_path / "splitbrain/protocol.py"
     source.write_text(source.read_text().replace("sync=False", "sync=True"))
     assert "1 passed" in pytest_of(regression)
+    collected = pytest_of("--collect-only")
+    assert "test_hunt" in collected
+    assert "test_shrunk" not in collected

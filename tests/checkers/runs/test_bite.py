@@ -171,7 +171,9 @@ def test_every_planned_family_must_bite() -> None:
     assert h.judge(Bite(), nemesis=["partition"]).verdict == "valid"
     result = h.judge(Bite(), nemesis=["partition", "kill"])
     assert result.verdict == "unknown"
-    assert result.why == "no kill fault bit (none was applied)"
+    assert result.why == (
+        "no kill fault bit (none was applied; to make room for one, raise time_limit or lower interval)"
+    )
 
 
 def test_unfired_is_told_from_not_bitten() -> None:
