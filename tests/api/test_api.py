@@ -74,7 +74,7 @@ def test_a_failure_is_told_without_shrinking_or_a_slow_diagram(limit, tmp_path, 
 
 def test_a_schedule_has_each_named_fault():
     for seed in range(40):
-        spec = RunSpec(nodes=3, nemesis=["partition", "power-loss"], heal="quorum", seed=seed)
+        spec = RunSpec(nodes=3, nemesis=["partition", "power-loss"], heal="quorum", recovery_s=0.6, seed=seed)
         healed = {fault.family for fault in make_plan(spec).schedule.faults if not fault.permanent}
         assert healed == {"partition", "power-loss"}
 

@@ -144,5 +144,5 @@ def test_no_long_runs_means_short_runs_only(call: Call) -> None:
     called = call("hunt", "--runs", "0", "--short-runs", "5", "--seed", "1", "--jobs", "1")
     assert called.code == 0, called
     state = json.loads((newest("hunt-raft") / "campaign.json").read_bytes())
-    assert (state["runs"], state["tried"]["short"]["runs"]) == ([], 5)
+    assert (state["runs"], state["tried"]["short"]["valid"]) == ([], 5)
     assert "leaves nothing to run" in call("hunt", "--runs", "0", "--short-runs", "0").err
