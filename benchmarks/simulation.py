@@ -18,6 +18,7 @@ from __future__ import annotations
 
 import argparse
 import cProfile
+import pickle
 import pstats
 import subprocess
 import sys
@@ -31,7 +32,8 @@ from statistics import median
 from harness.campaigns.hunt_coverage import ShortRuns
 from harness.campaigns.limits import resident_mb
 from harness.hunting.execute_short_runs import batch
-from harness.hunting.space import search_space
+from harness.hunting.frontier import Frontier
+from harness.hunting.space import SearchSpace, search_space
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
 
@@ -96,10 +98,25 @@ def short_runs(commit: str, seconds: float) -> None:
             )
 
 
+def go_on(space: SearchSpace, totals: ShortRuns, frontier: Frontier) -> Frontier:
+    """Make the next batch of a series, as a hunt does, which sends the frontier to a worker and back."""
+    began = time.process_time()
+    made = batch(space, frozenset(), range(totals.runs, totals.runs + BATCH), sent(frontier))
+    frontier = sent(made.frontier)
+    made.totals.cpu_s = time.process_time() - began
+    totals.add(made.totals)
+    return frontier
+
+
+def sent(frontier: Frontier) -> Frontier:
+    received: Frontier = pickle.loads(pickle.dumps(frontier))
+    return received
+
+
 def in_turns(system: str, earlier: str, seconds: float) -> tuple[float, float]:
     """Return the runs a second of the earlier hunt, and the short runs a second of this one."""
     space, totals, runs, spent_s = search_space(RunSpec(system=system)), ShortRuns(), 0, 0.0
-    command = [sys.executable, "-c", EARLIER, system]
+    command, frontier = [sys.executable, "-c", EARLIER, system], Frontier()
     with subprocess.Popen(
         command, cwd=earlier, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
     ) as other:
@@ -113,15 +130,15 @@ def in_turns(system: str, earlier: str, seconds: float) -> tuple[float, float]:
                 continue
             runs, spent_s = runs + int(made), spent_s + float(took_s)
             while totals.cpu_s < turn * seconds / TURNS / 2:
-                totals.add(batch(space, frozenset(), range(totals.runs, totals.runs + BATCH)).totals)
+                frontier = go_on(space, totals, frontier)
     return runs / spent_s, totals.telling / totals.cpu_s
 
 
 def memory(runs: int) -> None:
-    space, totals = search_space(RunSpec()), ShortRuns()
+    space, totals, frontier = search_space(RunSpec()), ShortRuns(), Frontier()
     for tenth in range(1, 11):
         while totals.runs < runs * tenth // 10:
-            totals.add(batch(space, frozenset(), range(totals.runs, totals.runs + BATCH)).totals)
+            frontier = go_on(space, totals, frontier)
         print(f"{resident_mb():4} MB after {totals.verdicts}", flush=True)
 
 
