@@ -215,8 +215,10 @@ class SimFiles:
         """Simulate power loss: revert unsynced directory changes, and drop or tear unsynced data. Return the
         bytes lost.
         """
+        kept = self._durable_names.values()
+        vanished = sum(len(file.data) for file in self._names.values() if file not in kept)
         self._names = dict(self._durable_names)
-        return sum(self._names[name].lose_power(stream) for name in sorted(self._names))
+        return vanished + sum(self._names[name].lose_power(stream) for name in sorted(self._names))
 
     def damage(self, damage: Damage) -> int:
         """Corrupt or wipe the files of a stopped node. Return the number of bytes changed or removed."""

@@ -253,3 +253,13 @@ def test_an_overwrite_that_was_synced_survives_and_one_that_was_not_may_not():
         file.lose_power(Streams(seed).stream("power"))
         found.add(bytes(file.data))
     assert found == {b"bbaa", b"ccaa"}
+
+
+@pytest.mark.parametrize(("listed", "lost"), [(True, 0), (False, 5)])
+def test_a_file_that_vanishes_with_its_directory_entry_counts_as_lost(listed, lost):
+    files = SimFiles()
+    files.append("new", b"hello")
+    files.fdatasync("new")
+    if listed:
+        files.sync_directory()
+    assert files.lose_power(Streams(1).stream("power")) == lost
