@@ -117,7 +117,8 @@ class Allowance:
             key = self.search.current
             if key != self._key:
                 self._key = key
-                self._share = budget.share(self._keys - key)
+                # A reused search that explains one key still has the last key of the check before.
+                self._share = budget.share(max(1, self._keys - key))
             new = explored - self._explored
             self._explored = explored
             if self._share is not budget:

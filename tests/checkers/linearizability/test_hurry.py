@@ -55,3 +55,17 @@ def test_few_operations_are_explained_whatever_the_budget():
     ops = one_by_one(("push", 1, 1), ("push", 2, 2), ("pop", None, 1))
     told = [check(ops, "stack", budget_s=s).anomalies for s in (1000, 0)]
     assert told[0] == told[1]
+
+
+def test_an_explanation_does_not_depend_on_how_many_keys_the_check_before_had():
+    def explanation():
+        return check(HISTORIES["register"], "register", budget_s=0).anomalies[0].explanation
+
+    alone = explanation()
+    writes = [(kind, key) for key in range(8) for kind in ("invoke", "ok")]
+    check(
+        [Op(i, 0, 0, kind, "write", key, 1) for i, (kind, key) in enumerate(writes)],
+        "register",
+        engine="search",
+    )
+    assert explanation() == alone
