@@ -316,7 +316,7 @@ class Gossip:
             self._exchange(member, answer=True)
         is_unknown = self.members.has_left(self.id) or (self.restarted and not self.joined)
         if not self.membership.left and is_unknown and not self.members.is_founder(self.id):
-            self._contact_one_gone()  # this node is joining, and all initial members may have been replaced
+            self._contact_gone()  # this node is joining, and all initial members may have been replaced
         elif young:
             for member in self.members.outsiders(ASKED_MAX, self.choices):
                 self._exchange(member, answer=True)  # it may have joined before this node lost its disk
@@ -335,14 +335,13 @@ class Gossip:
     def _reconnect(self) -> None:
         if self.membership.left:
             return
-        self._contact_one_gone()
+        self._contact_gone()
         self.membership.reap(self._now.monotonic_ns)
         self._compact()
         self._tick(RECONNECT, self.config.reconnect_interval_ms * MS)
 
-    def _contact_one_gone(self) -> None:
-        gone = self.members.one_gone(self.choices)
-        if gone is not None:
+    def _contact_gone(self) -> None:
+        for gone in self.members.next_gone(self.choices):
             self._exchange(gone, answer=True)
 
     def _compact(self) -> None:

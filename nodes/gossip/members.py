@@ -7,6 +7,7 @@ member declared dead can return only by raising its own incarnation number.
 
 from __future__ import annotations
 
+from bisect import bisect
 from collections.abc import Iterator, Sequence
 
 from nodes.gossip.config import GossipConfig
@@ -24,6 +25,7 @@ class Members:
     """The membership view of the member ``me``."""
 
     __slots__ = (
+        "_contacted",
         "_differing",
         "_near",
         "_overlay",
@@ -42,6 +44,8 @@ class Members:
         self._start = places(config.members or names)
         """the members that the cluster starts with"""
         self._differing: dict[str, Claim] = {}
+        self._contacted: dict[State, str] = {}
+        """dead or left -> the last such neighbour that this member tried to reconnect to"""
         self.checksum = 0
         """checksum of the membership view; equal on members with the same view"""
         self._overlay = config.overlay
@@ -188,14 +192,22 @@ class Members:
             if name != self.me and name not in self._start and name not in self._differing
         ]
 
-    def one_gone(self, choices: Choices) -> str | None:
-        """Pick a random neighbour that is dead, has left, or is not known to have joined; None if there is none.
+    def next_gone(self, choices: Choices) -> list[str]:
+        """Pick the neighbours to reconnect to: one that is dead, and one that has left or is not known to have
+        joined.
 
-        The caller tries to reconnect to it. Neighbours not known to have joined are included because they may have
-        replaced all initial members without this member's knowledge.
+        The latter may have replaced all initial members without this member's knowledge. Each group is gone through
+        in turn from a random start, as SWIM does with probes (section 4.3), so no neighbour waits longer than a
+        round.
         """
-        gone = [name for name, claim in self._differing.items() if claim.state in GONE]
-        gone += self._outsiders()
         near = self._places if self._overlay == "mesh" else set(self.near)
-        gone = [name for name in gone if name != self.me and name in near]
-        return gone[choices.below(len(gone))] if gone else None
+        gone = [name for name, claim in self._differing.items() if claim.state in GONE]
+        gone = sorted(name for name in (*gone, *self._outsiders()) if name != self.me and name in near)
+        picked = []
+        for state in GONE:
+            if group := [name for name in gone if self.of(name)[1] == state]:
+                last = self._contacted.get(state)
+                place = choices.below(len(group)) if last is None else bisect(group, last) % len(group)
+                self._contacted[state] = group[place]
+                picked.append(group[place])
+        return picked

@@ -159,3 +159,13 @@ def test_collected_tombstones_are_no_longer_queued_for_gossip():
     for _ in range(3):
         one.core.replica.collect([])
     assert len(one.core.replica.news.take(1 << 20, 1)[0]) == one.core.replica.log.size == 1
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_every_absent_neighbour_is_contacted_within_one_round_of_its_group(seed):
+    one = One(n=7, seed=seed, members=names(4))
+    for member, state in (("n1", "dead"), ("n2", "left")):
+        one.receive("n3", news(member, state, 0, "n3"))
+    contacted = [{e.to for e in sent(one.timer("reconnect"), PushPull)} for _ in range(4)]
+    assert all("n1" in peers and len(peers) == 2 for peers in contacted)
+    assert set().union(*contacted) == {"n1", "n2", "n4", "n5", "n6"}

@@ -45,7 +45,7 @@ def test_a_correct_node_passes():
         (Data, "apply", lambda *_: [], "lacks the value"),
         (Data, "read", lambda *_: [], "a read contradicts its log"),
         (Replica, "records", lambda replica: [Born(replica.origin)], "compaction changes `have`"),
-        (Gossip, "_contact_one_gone", lambda _: None, "contacts nobody"),
+        (Gossip, "_contact_gone", lambda _: None, "contacts nobody"),
     ],
 )
 def test_a_broken_rule_is_reported(monkeypatch, owner, name, broken, why):
