@@ -311,7 +311,12 @@ class Raft:
             self.removed = True
             self._follow(max(m.term, self.term), None)
         elif m.term > self.term:
+            asking = self.pre_votes is not None
             self._follow(m.term, None)
+            if asking:
+                # Ask again at once. A peer that campaigns without pre-votes, and does not know this node, would be
+                # another term ahead after the next time-out.
+                self._ask_for_pre_votes()
         elif m.granted and m.asked == self.term + 1 and self.pre_votes is not None:
             self.pre_votes.add(src)
             self._count_pre_votes()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from nodes.kernel import Persist, Send, SetTimer
-from nodes.raft.messages import Append, Heartbeat, RequestVote, Vote
+from nodes.raft.messages import Append, Heartbeat, PreVote, RequestPreVote, RequestVote, Vote
 from tests.nodes.raft.paper.members import (
     Cluster,
     One,
@@ -182,3 +182,12 @@ def test_5_2_a_rejected_candidate_does_not_put_off_the_election_of_a_node_with_a
     assert timers(one.receive("n2", RequestVote(3, 2, 1))) == ["election"], "a granted vote resets the timer"
     one.elect()
     assert timers(one.receive("n1", RequestVote(9, 1, 1))) == ["election"], "a leader had no timer running"
+
+
+def test_5_2_a_pre_vote_that_meets_a_later_term_is_repeated_at_once():
+    one = One(term=3, terms=(1, 3))
+    one.core.edition = 1
+    assert set(messages(one.timer())) == {RequestPreVote(4, 2, 3)}
+    assert set(messages(one.receive("n1", PreVote(8, 4, granted=False)))) == {RequestPreVote(9, 2, 3)}
+    assert set(messages(one.receive("n1", PreVote(8, 9, granted=True)))) == {RequestVote(9, 2, 3)}
+    assert messages(one.receive("n2", PreVote(12, 4, granted=False))) == [], "no pre-vote is in progress"
