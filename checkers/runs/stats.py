@@ -118,17 +118,26 @@ def _reason(found: list[Operation]) -> str:
 
 
 def _served(found: list[Operation]) -> list[Operation]:
-    """Drop the requests that were rejected by a node with no successful operation. Such a node may be a backup, which
-    rejects all requests by design.
+    """Drop the requests that a node rejected while another one served that kind of request, or that it rejected
+    without ever serving any. Such a node may be a backup, which rejects them by design.
     """
     serving = {operation.invoke.node for operation in found if operation.type == "ok"}
-    return [
-        operation
-        for operation in found
-        if operation.invoke.node in serving
-        or operation.completion is None
-        or not refused(operation.completion.error)
-    ]
+    last: dict[str, str | None] = {}
+    for operation in reversed(found):  # before its first success, a kind belongs to the node that had it
+        if operation.type == "ok":
+            last[operation.invoke.f] = operation.invoke.node
+    kept = []
+    for operation in found:
+        f, node, done = operation.invoke.f, operation.invoke.node, operation.completion
+        if operation.type == "ok":
+            last[f] = node
+        if (
+            done is None
+            or not refused(done.error)
+            or (node in serving and (answers(done) or last.get(f, node) == node))
+        ):
+            kept.append(operation)
+    return kept
 
 
 def _latencies(found: list[Operation]) -> list[int]:

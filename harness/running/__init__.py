@@ -7,6 +7,7 @@
 | `early_end` | ends a short run as soon as the system is well again |
 | `requests` | the client requests of each phase |
 | `client_threads` | hands a generator's operations to clients, and records them |
+| `leader_routing` | sends clients to the leader if followers reject them |
 | `caller` | one client's calls to nodes: timeouts, retries, errors |
 | `nemesis_driver` | executes the fault schedule |
 | `membership_changes` | adds and removes nodes as an operator would |

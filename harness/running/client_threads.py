@@ -11,6 +11,7 @@ from collections.abc import Callable, Container
 from checkers.history import Op
 from harness.planning.random_streams import Stream
 from harness.running.caller import Caller
+from harness.running.leader_routing import LeaderRouting
 from harness.running.self_checks.ledger import Sink
 from harness.runtime import Runtime
 from workloads.generators import PENDING, Context, Gen
@@ -35,7 +36,9 @@ class Interpreter:
         caller: Callable[[int], Caller],
         stream: Stream,
         poll_ns: int = POLL_NS,
+        routing: LeaderRouting | None = None,
     ) -> None:
+        self._routing = routing
         self._poll_ns = poll_ns
         self._workload = workload
         self._runtime = runtime
@@ -130,7 +133,8 @@ class Interpreter:
         thread = op.process % len(self._threads)
         busy.add(thread)
         self._asked += 1
-        op.node = op.node or self._nodes[thread % len(self._nodes)]
+        if not op.node:
+            op.node = self._routing.node(thread) if self._routing else self._nodes[thread % len(self._nodes)]
         self._recorder.record(op)
         self._runtime.spawn(self._perform(op, thread))
         return op
@@ -159,4 +163,6 @@ class Interpreter:
             completion.type = "fail" if definite or e.definite else "info"
         completion.time = self._runtime.now()
         self._recorder.record(completion)
+        if self._routing is not None:
+            self._routing.completed(thread, completion)
         self._done.put((thread, completion))

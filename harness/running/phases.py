@@ -20,6 +20,7 @@ from harness.running import requests
 from harness.running.caller import PAUSE_NS, Caller
 from harness.running.client_threads import POLL_NS, Interpreter
 from harness.running.early_end import EarlyEnd, Simulated, UntilWell
+from harness.running.leader_routing import LeaderRouting
 from harness.running.nemesis_driver import NemesisDriver, Triggers
 from harness.running.online_checking import Until, Watch
 from harness.running.self_checks.audit import Attempts, Outcomes, trust, unhealed
@@ -58,6 +59,7 @@ async def take(
     spec, workload = planned.spec, planned.workload
     attempts = Attempts(cluster)
     caller = partial(caller_of(planned, cluster), attempts)
+    routing = routing_of(planned, cluster)
     interpreter = Interpreter(
         workload,
         cluster,
@@ -67,6 +69,7 @@ async def take(
         lambda process: caller(process=process),
         planned.streams.stream("generator"),
         spec.short_ns // SHORT_PAUSES or POLL_NS,
+        routing,
     )
     if hasattr(cluster, "on_prompt"):  # only the simulator can time requests to a step
         cluster.on_prompt(interpreter.prompt)
@@ -116,6 +119,8 @@ async def take(
     gone = away(recorded_faults(ledger.faults))
     if spec.short_ns:  # its few final requests are not spent on spares
         gone = gone.union(node for node in cluster.nodes if node not in _remaining(cluster, ledger))
+    if routing is not None:
+        routing.end(gone)
     await cluster.tend()
     await cluster.sleep_until(cluster.now() + int((settle_s if early else quiet_s)(planned) * SECOND))
     await _await_detection(planned, cluster, away(recorded_faults(ledger.faults)))
@@ -174,6 +179,13 @@ def caller_of(planned: Plan, cluster: Cluster) -> Callable[..., Caller]:
         translate=system.translate,
         pause_ns=planned.spec.short_ns // SHORT_PAUSES or PAUSE_NS,
     )
+
+
+def routing_of(planned: Plan, cluster: Cluster) -> LeaderRouting | None:
+    """Return the routing of a third-party system's clients. Other clients stay with their nodes, or retry."""
+    if planned.adapter is None or planned.spec.operations:
+        return None
+    return LeaderRouting(planned.served, cluster.leader)
 
 
 def quiet_s(planned: Plan) -> float:

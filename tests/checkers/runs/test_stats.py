@@ -79,3 +79,14 @@ def test_a_backup_that_refuses_all_does_not_say_that_too_little_was_done() -> No
 def test_why_nothing_was_ok_is_said_in_the_words_of_the_node() -> None:
     why = history(0, 3, [10, "not supported: write"]).judge(Stats()).why
     assert why == "no write was ok (n0: error 10, not supported: write)"
+
+
+@pytest.mark.parametrize(("rejecting", "verdict"), [("n0", "valid"), ("n1", "unknown")])
+def test_rejections_count_only_at_the_node_that_serves(rejecting: str, verdict: str) -> None:
+    h = history(1)
+    h.invoke(1, "write", 1, node="n1")
+    h.ok(1, "write", 1)
+    for i in range(99):
+        h.invoke(2, "write", i, node=rejecting)
+        h.op(2, "fail", "write", i, error=[11, "ask the primary"])
+    assert h.judge(Stats()).verdict == verdict

@@ -1,0 +1,68 @@
+"""Sends clients to the leader of a third-party system whose followers reject requests.
+
+Each client begins at its home node. Once followers are seen to reject one kind of operation, clients differ:
+
+| client | goes to | so that |
+|---|---|---|
+| the first of each node | its home node, always | every node is tested, and read at the end |
+| every other one of the rest | the newest leader, at once | a new leader gets writes while the old one is cut off |
+| the remaining ones | the leader, once their node rejects them or is down | a deposed leader is still asked |
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Collection
+
+from checkers.history import Op
+from checkers.runs.stats import error_code
+from harness.systems.port import UNAVAILABLE, UNSERVED
+
+REJECTIONS = 5
+"""clients follow once followers have rejected this many operations of one kind, and served none"""
+
+
+class LeaderRouting:
+    """The choice of a node for each operation. ``leader`` returns the newest leader, or None if none is known."""
+
+    def __init__(self, nodes: tuple[str, ...], leader: Callable[[], str | None]) -> None:
+        self._nodes = nodes
+        self._leader = leader
+        self._rejected: Counter[str] = Counter()
+        self._served: set[str] = set()
+        self._following = self._final = False
+        self._away: Collection[str] = ()
+        self._at: dict[int, str] = {}
+        """client -> its node, if it has moved"""
+        self._leaving: set[int] = set()
+        """the clients whose last operation was turned away"""
+
+    def node(self, thread: int) -> str:
+        """Return the node for the client's next operation."""
+        home = self._nodes[thread % len(self._nodes)]
+        if not self._following or thread < len(self._nodes):
+            return home
+        eager = (thread - len(self._nodes)) % 2 == 0
+        if (eager or self._final or thread in self._leaving) and (leader := self._leader()) in self._nodes:
+            self._at[thread] = leader
+        node = self._at.get(thread, home)
+        return home if node in self._away else node
+
+    def completed(self, thread: int, op: Op) -> None:
+        """Learn from the completion of a client's operation."""
+        code = error_code(op.error) if op.type == "fail" else None
+        if code in (UNAVAILABLE, UNSERVED):
+            self._leaving.add(thread)
+        else:
+            self._leaving.discard(thread)
+        if self._following or self._leader() in (None, op.node):
+            return
+        if op.type == "ok":
+            self._served.add(op.f)
+        elif code == UNAVAILABLE and op.f not in self._served:
+            self._rejected[op.f] += 1
+            self._following = self._rejected[op.f] >= REJECTIONS
+
+    def end(self, away: Collection[str]) -> None:
+        """Prepare for the final reads: no client stays with a deposed leader, or goes to a node that is ``away``."""
+        self._final, self._away = True, away
