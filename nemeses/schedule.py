@@ -2,7 +2,8 @@
 
 Faults of one family never overlap. They start roughly one interval apart and last 20 to 120 % of it. The interval is
 either fixed or a random multiple of the system's recovery time. Faults of different families may overlap
-(nemeses/together.py). All faults end before the run's time limit.
+(nemeses/together.py). All faults end before the run's time limit. On a real cluster, faults that may hit the leader
+normally outlast the failover.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ import yaml
 
 from nemeses import strict_yaml
 from nemeses.draws import Draws, weighted
-from nemeses.family import LENGTH_MS_MIN, Family, Shape, Slot
+from nemeses.family import LENGTH_MS_MIN, LIFE, MESSAGES, MOTION, Family, Shape, Slot
 from nemeses.fault import Fault
 from nemeses.kill import NEVER_STARTS
 from nemeses.registry import parse
@@ -37,6 +38,13 @@ JOINT_PPM = 600_000
 """share of the runs in which faults of the first two families act together"""
 SOON_MS = 100
 """longest time between two faults of which the second is planned to follow closely"""
+
+OUTLAST_PPM = 800_000
+"""on a real cluster, the share of the later faults that outlast a failover; the first of each family always does"""
+NO_SUCCESSOR = frozenset({"all", "majority", "follower", "followers"})
+"""targets that spare the leader, or leave no quorum to replace it"""
+SUCCESSION = 5
+"""recovery times that a fault on a new leader needs: for the election, for the fault, and before both"""
 
 
 class MalformedScheduleError(ValueError):
@@ -64,6 +72,11 @@ class Schedule(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 # --- planning -----------------------------------------------------------------------------------------------
 
 
+def outlasting_ms(recovery_ms: int) -> int:
+    """Return how long a fault must last for a failover, even a slow one, and for some writes after it."""
+    return recovery_ms * 3 // 2 + 1_000
+
+
 def plan(
     nemesis: Sequence[str],
     nodes: Sequence[str],
@@ -76,6 +89,7 @@ def plan(
     scale_ms: int | None = None,
     may_fail: int | None = None,
     bears: Collection[str] = (),
+    outlast: bool = False,
 ) -> Schedule:
     """Generate a random schedule of the faults named in ``nemesis``, such as ``kill`` or ``partition:halves``.
 
@@ -86,10 +100,13 @@ def plan(
     | ``scale_ms`` | how long the system takes to recover; if known, it replaces ``interval_ms`` |
     | ``may_fail`` | how many members may fail while the rest still serves; None: a minority |
     | ``bears`` | optional fault variants, such as ``disk:lost``, that this system tolerates |
+    | ``outlast`` | whether faults that may hit the leader last through a failover of ``scale_ms`` |
 
     If a name has no variant, variants are chosen at random. Raises ValueError if a name is unknown, or if a variant
     needs more nodes or a leader.
     """
+    hold_ms = outlasting_ms(scale_ms) if outlast and led and scale_ms else 0
+    succession = led and not (hold_ms and SUCCESSION * (scale_ms or 0) > time_limit_ms)
     wanted: dict[str, tuple[Family, list[Shape]]] = {}
     for name in nemesis:
         family, shape = parse(name)
@@ -97,7 +114,7 @@ def plan(
         shapes.extend(
             [_plannable(name, shape, len(nodes), led=led)]
             if shape
-            else _drawable(family, len(nodes), led=led, bears=bears)
+            else _drawable(family, len(nodes), led=succession, bears=bears)
         )
     families = list(wanted.values())
     tracks = [[rank] for rank in range(len(families))]
@@ -116,7 +133,7 @@ def plan(
         if scale_ms is not None:
             scaled = tuple(max(1, scale_ms * percent // 100) for percent in SCALES)
             spans = (time_limit_ms // 2,) if stream.chance(LONG_PPM) else scaled
-        found.extend(_plan_track(on_track, time_limit_ms, spans, stream, scale_ms or 0))
+        found.extend(_plan_track(on_track, time_limit_ms, spans, stream, scale_ms or 0, hold_ms))
     found.sort(key=lambda item: (item[1].start_ms, item[0]))
     if len(families) > 1:
         together = Together(len(nodes), (len(nodes) - 1) // 2 if may_fail is None else may_fail, stream)
@@ -159,19 +176,28 @@ class _PlannedFamily(NamedTuple):
 
 
 def _plan_track(
-    track: Sequence[_PlannedFamily], time_limit_ms: int, spans: tuple[int, ...], stream: Draws, scale_ms: int
+    track: Sequence[_PlannedFamily],
+    time_limit_ms: int,
+    spans: tuple[int, ...],
+    stream: Draws,
+    scale_ms: int,
+    hold_ms: int,
 ) -> list[tuple[int, Fault]]:
     """Plan faults of the one or two families in ``track`` up to the time limit. Return (family index, fault) pairs.
 
     Each interval between faults is picked at random from ``spans``. ``scale_ms`` is the system's recovery time (0 if
-    unknown); a larger value allows longer fault-free gaps.
+    unknown); a larger value allows longer fault-free gaps. ``hold_ms``, unless 0, is how long most faults that may
+    hit the leader last at least.
     """
     out: list[tuple[int, Fault]] = []
     start = min(FIRST_MS, time_limit_ms // 4)
     start += stream.below(1 + min(spans[0] // 2, time_limit_ms // 4))
+    if hold_ms:  # some writes come before the first fault, which must still fit
+        start = max(min(scale_ms, time_limit_ms) // 5, min(start, time_limit_ms - hold_ms - FIRST_MS))
     while start + LENGTH_MS_MIN <= time_limit_ms:
         interval_ms = spans[0] if len(spans) == 1 else stream.choice(spans)
-        bouts = _bouts(track, start, interval_ms, time_limit_ms, stream, scale_ms)
+        least_ms = hold_ms if hold_ms and (not out or stream.chance(OUTLAST_PPM)) else 0
+        bouts = _bouts(track, start, interval_ms, time_limit_ms, stream, scale_ms, least_ms)
         out.extend((planned.rank, f) for planned, bout in bouts for f in bout if f.end_ms <= time_limit_ms)
         # Leave a fault-free gap, so that the effects of successive faults can be distinguished.
         end_ms = max(bout[-1].end_ms for _, bout in bouts)
@@ -187,6 +213,7 @@ def _bouts(
     time_limit_ms: int,
     stream: Draws,
     scale_ms: int,
+    least_ms: int,
 ) -> list[tuple[_PlannedFamily, list[Fault]]]:
     """Plan the next fault, or series of faults, for each family in ``track``.
 
@@ -197,6 +224,8 @@ def _bouts(
     for planned in track:
         shape = weighted(stream, planned.shapes)
         length = length or max(LENGTH_MS_MIN, interval_ms * stream.between(*shape.percent) // 100)
+        if least_ms and _may_depose(planned.family, shape):
+            length = max(length, least_ms)
         length = min(length, time_limit_ms - start)
         if length < LENGTH_MS_MIN:
             break
@@ -212,6 +241,12 @@ def _bouts(
             (two, [with_early_restart(two.family, second, first)]),
         ]
     return found
+
+
+def _may_depose(family: Family, shape: Shape) -> bool:
+    """Return whether such a fault may take the leader away from a quorum that can replace it."""
+    removes = not {LIFE, MOTION, MESSAGES}.isdisjoint(family.takes)
+    return removes and any(way not in NO_SUCCESSOR for way, _ in shape.targets)
 
 
 # --- YAML ---------------------------------------------------------------------------------------------------

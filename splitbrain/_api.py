@@ -52,7 +52,7 @@ RUNS_PER_LONG = 100
 """one in so many runs of a simulated hunt is a long one"""
 MESSAGES_S = 1.5
 """CPU seconds that a report may spend on replays for its sequence diagram; a failing test waits for it"""
-HUNT_FIELDS = ("bug", "env", "bin", "hosts", "nodes", "options")
+HUNT_FIELDS = ("bug", "env", "bin", "hosts", "nodes", "options", "rate", "recovery_s")
 
 
 class Outcome:
@@ -187,7 +187,7 @@ def hunt(
                 "hunt: --jobs: workers load the system and invariants; expected top-level names in modules"
             )
         if "env" not in fields:
-            base = msgspec.structs.replace(base, env=hunt_command.default_env(base.system, base.bin))
+            base = msgspec.structs.replace(base, env=test_command.default_env(base.system, base.bin))
         space = hunt_command.prepared(msgspec.structs.replace(base, seed=1), lambda _: None)
         long = total and (max(1, total // RUNS_PER_LONG) if base.simulated else total)
         seconds = minutes * 60 * effort if minutes else 1e9

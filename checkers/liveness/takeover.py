@@ -176,7 +176,8 @@ class Takeover(Stepwise):
                 f"no other member was seen to lead after the leader was cut off, stopped or killed "
                 f"{plural(len(hit), 'time')}, first at {seconds(first.time)}: none said that it leads, and none "
                 "began to serve clients after it had refused them. So no change of leaders was tested. "
-                "If a failover takes longer than these faults, state recovery_s, its length, in place of interval"
+                "If a failover takes longer than these faults, state its length as recovery_s (--recovery-s), in "
+                "place of interval"
             )
         if not self._held.leases or any(self._held.over(since, time) for since, time in taken):
             return ""

@@ -15,6 +15,7 @@
 | `markdown_summary`, `junit` | the result as Markdown and as JUnit's XML |
 | `html_report` | the result as an HTML page |
 | `matrix_labels` | labels such as `nodes=3` for the cells of a parameter matrix |
+| `failover_trial` | measures a real cluster's failover and restart |
 | `recovery_calibration` | measures how long a system takes to recover from a fault |
 | `hunt_coverage` | which faults and workloads a hunt has covered |
 | `fleet_advice` | recommends a cluster for a fleet of agents, and builds the campaign that tests it |

@@ -7,21 +7,28 @@ would end too early to expose bugs in it.
 from __future__ import annotations
 
 import tempfile
+from io import BytesIO
 from pathlib import Path
 
 import msgspec
 
 from checkers.result import Result
+from harness.campaigns import failover_trial
+from harness.campaigns.failover_trial import FailoverTrial, Recovery
 from harness.errors import HarnessError, UsageError
-from harness.planning.environment import environment_of
-from harness.planning.plan import looked_up
+from harness.planning.environment import Cluster, environment_of
+from harness.planning.plan import looked_up, make_plan
 from harness.planning.spec import RunSpec
 from harness.planning.subject import Subject
 from nemeses.fault import Fault
 
 FAULT_MS = 8_000
-"""how long a leader stays killed or cut off; also how long all members may take to start again after they were
-killed together"""
+"""in simulation, how long a leader stays killed or cut off, and how long all nodes may take to start again"""
+NO_FAILOVER_S = 8.0
+"""The recovery time of a system that reports a leader and was not seen to replace it. With less, a system that has no
+failover by design would be reported for standing still."""
+RATE = 30.0
+"""requests a second while a real cluster is measured"""
 CALM_MS = 3_000
 MOMENT_MS = 200
 LEAST_S = 0.5
@@ -41,7 +48,7 @@ class Recoveries:
         """Return ``spec`` with ``recovery_s`` set to the time that the system needs to recover from a fault.
 
         This time determines the default fault interval and lease duration. ``spec`` is returned unchanged if it
-        already has a value, has no nemesis, or needs neither default. Measuring the time can take half a minute, so
+        already has a value, has no nemesis, or needs neither default. Measuring the time can take minutes, so
         the result is cached per system, environment, cluster size and configuration.
         """
         if (
@@ -81,7 +88,62 @@ def recovery_s(subject: Subject) -> float | None:
 
 
 def measured_s(subject: Subject) -> float | None:
-    """Measure recovery time as the longest outage, in seconds, in a calibration run. Return None on failure.
+    """Measure the recovery time in seconds. Return None on failure."""
+    return _simulated_s(subject) if subject.spec.simulated else planned_s(measure(subject))
+
+
+def measure(subject: Subject) -> Recovery:
+    """Start a real cluster, and measure its failover and restart."""
+    trial = None
+    try:
+        spec = msgspec.structs.replace(
+            subject.spec,
+            nemesis=[],
+            faults=failover_trial.faults(environment_of(subject).faults(subject)),
+            operations=[],
+            heal="all",
+            rate=RATE,
+            concurrency="3n",
+        )
+        planned = make_plan(spec)
+        trial = FailoverTrial(planned)
+
+        async def main(cluster: Cluster) -> None:
+            assert trial is not None
+            await cluster.start_all()
+            await trial.run(cluster)
+
+        if spec.faults:
+            with tempfile.TemporaryDirectory(prefix="splitbrain-recovery-") as scratch:
+                Path(scratch).chmod(0o711)  # nodes may switch to another user
+                planned.environment.drive(planned, Path(scratch), BytesIO(), [], lambda *_: None, main)
+    except (UsageError, HarnessError):
+        pass  # if the system does not even start, the campaign's own runs report that
+    return Recovery() if trial is None else trial.found
+
+
+def planned_s(found: Recovery) -> float | None:
+    """Return the recovery time to plan with: the longest that was measured. None if nothing was."""
+    seen = [seconds for seconds in (found.failover_s, found.restart_s) if seconds is not None]
+    least_s = NO_FAILOVER_S if found.led and found.waited_s else LEAST_S
+    return round(max(least_s, *seen), 3) if seen else None
+
+
+def in_words(found: Recovery) -> list[str]:
+    """Return lines that say what was measured, and what to do if no failover was seen."""
+    times = (("failover", found.failover_s), ("restart", found.restart_s))
+    seen = ", ".join(f"{name} {seconds:.1f} s" for name, seconds in times if seconds is not None)
+    lines = [f"recovery time: {seen}"] if seen else []
+    if found.waited_s:
+        remedy = "--recovery-s" if found.led else "--recovery-s, or `leads` in the client file"
+        lines.append(
+            f"no other node took over within {found.waited_s:g} s; for a slower failover give {remedy}"
+        )
+    return lines
+
+
+def _simulated_s(subject: Subject) -> float | None:
+    """Return the longest outage in a simulated run, in seconds; None on failure.
 
     The run kills the leader (or a random node), then isolates the leader, then restarts all nodes at once.
     """

@@ -16,7 +16,7 @@ from harness.cli.common import DEFAULT_STORE, STYLES, StoreOption, console, open
 from harness.cli.dask_option import DaskOption, place_of
 from harness.cli.run import say_known
 from harness.cli.shrink import CAMPAIGN_S, say_failures, shrink_failures
-from harness.cli.test import one_of_envs, options, spec_of
+from harness.cli.test import RecoveryOption, default_env, one_of_envs, options, spec_of
 from harness.errors import UsageError
 from harness.storage.store import slug, utc_now
 from nemeses.words import count
@@ -86,21 +86,27 @@ def hunt(
             metavar="N",
         ),
     ] = None,
+    recovery_s: RecoveryOption = None,
+    rate: Annotated[
+        float | None,
+        typer.Option(help="Operations per second in long runs (default: random for each run).", metavar="N"),
+    ] = None,
 ) -> int:
     """Run random tests, minimize the first failure of each kind, write a report, and return the exit code."""
     from harness.campaigns.html_report import campaign_report  # noqa: PLC0415
     from harness.hunting.display import HuntProgress, lines  # noqa: PLC0415 (after the arguments)
     from harness.hunting.hunter import Bounds, Hunter  # noqa: PLC0415
 
-    stated = {
+    stated: dict[str, object] = {
         "system": system,
         "bug": bug,
         "env": one_of_envs(env, "hunt: --env") if env else default_env(system, binary),
         "bin": binary,
         "hosts": None if hosts is None else str(hosts.absolute()),
         "options": options(option or []),
-        **({} if nodes is None else {"nodes": nodes}),
     }
+    fixed = {"nodes": nodes, "recovery_s": recovery_s, "rate": rate}
+    stated |= {field: value for field, value in fixed.items() if value is not None}
     name = slug(Path(binary or system).stem + (f"-{bug}" if bug else ""))
     base = spec_of({**stated, "name": name}, "hunt")
     if runs == 0 and (short_runs == 0 or not base.simulated):
@@ -115,8 +121,8 @@ def hunt(
     hunter = Hunter(space, first_seed, stated, bounds, where, progress, known)
     hunter.open(resume=False)
     tested = {"system": system} if binary is None else {"bin": binary}
-    again = {**tested, "bug": bug, "env": env, "hosts": hosts, "nodes": nodes}
-    flags = [f"--{flag}={value}" for flag, value in again.items() if value is not None]
+    again = {**tested, "bug": bug, "env": env, "hosts": hosts, **fixed}
+    flags = [f"--{flag.replace('_', '-')}={value}" for flag, value in again.items() if value is not None]
     flags += [f"--option={given}" for given in option or []]
     say(f"seed {first_seed}; again: {shlex.join(['splitbrain', 'hunt', *flags, f'--seed={first_seed}'])}")
     processes = jobs or os.cpu_count() or 1
@@ -137,13 +143,6 @@ def hunt(
     return judgement.code
 
 
-def default_env(system: str, binary: str | None) -> str:
-    """Return the simulator for a protocol, and processes for any other system."""
-    from harness.planning.system_registry import protocol  # noqa: PLC0415
-
-    return "sim" if binary is None and protocol(system) is not None else "process"
-
-
 def prepared(base: RunSpec, say: Callable[[str], None]) -> SearchSpace:
     """Find the workloads and faults of a system, and its recovery time. ``say`` is told what trial runs showed."""
     from harness.hunting.space import measured, search_space, without_unsupported  # noqa: PLC0415
@@ -158,9 +157,7 @@ def prepared(base: RunSpec, say: Callable[[str], None]) -> SearchSpace:
         if left_out := [name for name in asked if name not in space.workloads]:
             say(f"left out, as it does not answer them: {', '.join(left_out)}")
     if not space.base.simulated:
-        space = measured(space)
-        if space.base.recovery_s is not None:
-            say(f"once its leader or all members are gone it serves again after {space.base.recovery_s:g} s")
+        space = measured(space, say)
     elif (protocol := described(space.base)) is not None and protocol.recovery_s is None:
         space = measured(space)
     return space

@@ -14,6 +14,7 @@ import yaml
 
 from harness.cli.common import DEFAULT_STORE, StoreOption, console, open_store, say, say_results
 from harness.errors import VERDICT_CODES, UsageError, nearest, one_line
+from harness.planning.random_settings import room_s
 from harness.planning.spec import SECOND, EnvName, RunSpec, known
 from harness.storage.store import slug
 from harness.user_input import decode, in_words, read_text
@@ -26,6 +27,15 @@ if TYPE_CHECKING:
 PROGRESS_INTERVAL_S = 30
 """Seconds between progress lines when standard output is not a terminal."""
 FLAGS = {field: "--" + field.replace("_", "-") for field in RunSpec.__struct_fields__}
+
+RecoveryOption = Annotated[
+    float | None,
+    typer.Option(
+        "--recovery-s",
+        help="Seconds that a failover takes. Faults and the checkers' patience are scaled to it.",
+        metavar="S",
+    ),
+]
 
 
 def register(app: typer.Typer) -> None:
@@ -62,15 +72,19 @@ def one_run(
         ),
     ] = None,
     time_limit: Annotated[
-        float, typer.Option(help="Duration of the workload, in seconds.", metavar="S")
-    ] = 10.0,
+        float | None,
+        typer.Option(help="Seconds of workload (default: 10, or enough for --recovery-s).", metavar="S"),
+    ] = None,
     seed: Annotated[
         int | None, typer.Option(help="Seed for the faults and operations (default: random).", metavar="N")
     ] = None,
     env: Annotated[
-        str,
-        typer.Option(help="Where the nodes run: sim (simulation), process, docker or ssh.", metavar="ENV"),
-    ] = "sim",
+        str | None,
+        typer.Option(
+            help="Where the nodes run: sim, process, docker or ssh (default: sim if possible, else process).",
+            metavar="ENV",
+        ),
+    ] = None,
     transport: Annotated[
         str,
         typer.Option(
@@ -133,9 +147,10 @@ def one_run(
             help="all, or quorum: some nodes stay down or cut off; the rest must serve.", metavar="WHAT"
         ),
     ] = "all",
+    recovery_s: RecoveryOption = None,
 ) -> int:
     """Execute one test run, check its history, and return the exit code for the verdict."""
-    env = one_of_envs(env, "test: --env")
+    env = default_env(system, binary) if env is None else one_of_envs(env, "test: --env")
     for flag, idle, partner in (
         ("--hosts", hosts is not None and env != "ssh", "--env ssh"),
         ("--image", image is not None and env != "docker", "--env docker"),
@@ -153,7 +168,7 @@ def one_run(
         "heal": heal,
         "nodes": nodes,
         "spares": spares,
-        "time_limit": time_limit,
+        **({} if time_limit is None else {"time_limit": time_limit}),
         "seed": secrets.randbelow(1 << 32) if seed is None else seed,
         "env": env,
         "transport": transport,
@@ -164,12 +179,15 @@ def one_run(
         "concurrency": concurrency,
         "rate": rate,
         "interval": interval,
+        "recovery_s": recovery_s,
         "quiet": quiet,
         "op_timeout": op_timeout,
         "stop_on_violation": stop_on_violation,
         "options": options(option or []) | ({} if image is None else {"image": image}),
     }
     spec = spec_of(fields, "test")
+    if time_limit is None and recovery_s is not None:
+        spec.time_limit = max(spec.time_limit, room_s(spec.nemesis, recovery_s))
     if schedule is not None:
         spec = msgspec.structs.replace(spec, faults=load_schedule(schedule, spec).faults)
     return make_run(spec, store)
@@ -279,6 +297,13 @@ def spec_of(fields: dict[str, Any], command: str) -> RunSpec:
             got = "" if what.startswith("unknown") else f", got {value!r}"
             raise UsageError(f"{command}: {FLAGS[field]}: {what or e}{got}") from e
     return msgspec.convert(fields, RunSpec)
+
+
+def default_env(system: str, binary: str | None) -> str:
+    """Return the simulator for a protocol, and processes for any other system."""
+    from harness.planning.system_registry import protocol  # noqa: PLC0415
+
+    return "sim" if binary is None and protocol(system) is not None else "process"
 
 
 def one_of_envs(name: str, where: str) -> EnvName:

@@ -62,12 +62,14 @@ def drawn(space: SearchSpace, seed: int, stated: Container[str] = (), number: in
         spec.nemesis = [*spec.nemesis, draws.choice(asked)]
     spec = varied(spec, stated)
     system = described(spec) if spec.simulated and spec.recovery_s is not None else None
-    if system is not None and system.serves is None and draws.chance(FLOOD_PPM):
+    any_rate = "rate" not in stated  # the special runs below choose their own
+    if any_rate and system is not None and system.serves is None and draws.chance(FLOOD_PPM):
         return _flooded(spec, stated)
-    if system is not None and system.monotonic_replicas and draws.chance(WRITES_PPM):
+    if any_rate and system is not None and system.monotonic_replicas and draws.chance(WRITES_PPM):
         return _flooded_with_writes(space, spec, stated, draws)
     if (
-        system is not None
+        any_rate
+        and system is not None
         and system.timeouts_grow
         and "latency" not in space.base.options
         and not draws.below(6)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import tempfile
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 
 import msgspec
@@ -11,7 +11,7 @@ import msgspec
 from checkers.result import UNREADABLE
 from harness.campaigns.hunt_coverage import SHORT, ShortRuns, Tried, add_counts
 from harness.campaigns.journal_entry import Entry, why
-from harness.campaigns.recovery_calibration import measured_s, recovery_s
+from harness.campaigns.recovery_calibration import in_words, measure, measured_s, planned_s, recovery_s
 from harness.errors import HarnessError, UsageError, one_line
 from harness.planning.plan import checked, looked_up
 from harness.planning.random_settings import NODES_MAX
@@ -132,11 +132,14 @@ def _unled(shapes: list[str]) -> list[str]:
     return [name for name, shape in parsed.items() if shape is None or not shape.succession]
 
 
-def measured(space: SearchSpace) -> SearchSpace:
+def measured(space: SearchSpace, say: Callable[[str], None] = lambda _: None) -> SearchSpace:
     """Measure the system's recovery time and return ``space`` with ``recovery_s`` set to it.
 
     Built-in systems are measured too, because their declared recovery time covers elections but not process restarts.
+    A time that the user has stated is kept. ``say`` is told what a real cluster showed.
     """
+    if space.base.recovery_s is not None:
+        return space
     subject = looked_up(
         msgspec.structs.replace(
             space.base,
@@ -145,7 +148,16 @@ def measured(space: SearchSpace) -> SearchSpace:
             rate=50.0,
         )
     )
-    found_s = recovery_s(subject) if subject.system is None else measured_s(subject)
+    if subject.adapter is not None and subject.adapter.recovery_s is not None:
+        found_s = recovery_s(subject)
+    elif subject.spec.simulated:
+        found_s = measured_s(subject)
+    else:
+        say("measuring the recovery time (--recovery-s skips this)")
+        found = measure(subject)
+        for line in in_words(found):
+            say(line)
+        found_s = planned_s(found)
     return msgspec.structs.replace(space, base=msgspec.structs.replace(space.base, recovery_s=found_s))
 
 

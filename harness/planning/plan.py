@@ -252,6 +252,7 @@ def _planned_faults(subject: Plan, streams: Streams, swarm: int) -> tuple[list[s
         led=subject.roles.leader is not None,
         may_fail=system.may_fail(spec.nodes) if system is not None else None,
         bears=subject.bears,
+        outlast=not spec.simulated,
     )
     # Faults of one family can crowd out all those of another, and the run would then be unknown for certain.
     schedule, wanted = draw(), {nemeses.parse(name)[0].name for name in nemesis}

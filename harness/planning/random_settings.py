@@ -6,7 +6,7 @@ Settings given by the user are kept. The chosen values are stored in the specifi
 from __future__ import annotations
 
 import math
-from collections.abc import Container
+from collections.abc import Container, Sequence
 from typing import Any
 
 import msgspec
@@ -18,6 +18,7 @@ from harness.planning.system_registry import adapter, described
 from nemeses import registry as nemeses
 from nemeses.clock import RATE_PPM_MAX
 from nemeses.draws import weighted
+from nemeses.schedule import SUCCESSION, outlasting_ms
 from nodes.description import System, minority, no_tuning
 
 NODES = ((3, 10), (5, 5), (4, 5), (6, 1), (7, 2), (8, 1), (9, 1))
@@ -44,6 +45,10 @@ SYNC_LIVE_US = 30_000
 RECOVERIES, RECOVERIES_LIVE = 20, 8
 """the main phase lasts this many recovery times of the system, in simulation and on real clusters"""
 TIME_LIMIT_S, TIME_LIMIT_LIVE_S = (5.0, 120.0), (10.0, 40.0)
+PATIENCE_LIVE_S = 3.0
+"""Clients of a third-party system wait no longer than this, or a sixth of a slow failover. With a longer timeout, all
+of them would soon be waiting for the old leader, and none would reach the new one.
+"""
 OPERATIONS = ((300, 6), (1_000, 2), (2_000, 1))
 """about how many operations the main phase has, with weights. Most runs are short, because many short simulated runs
 find more than a few long ones in the same time
@@ -93,7 +98,12 @@ def varied(spec: RunSpec, stated: Container[str] = ()) -> RunSpec:
         recovery_s = recovery_s or foreign.recovery_s
     drawn: dict[str, Any] = {"nodes": weighted(draws, _sizes(spec, system))}
     if recovery_s is not None:
-        clients = _clients(draws, recovery_s, served, drawn["nodes"], simulated=spec.simulated)
+        least_s = 0.0 if spec.simulated else room_s(spec.nemesis, recovery_s)
+        clients = _clients(draws, recovery_s, served, drawn["nodes"], least_s, simulated=spec.simulated)
+        if foreign is not None:
+            # One client stays at each node, so only a second one can follow the leader.
+            clients["concurrency"] = draws.choice(("2n", "3n", "4n"))
+            clients["op_timeout"] = min(clients["op_timeout"], max(PATIENCE_LIVE_S, round(recovery_s / 6, 3)))
         clients["op_timeout"] = max(clients["op_timeout"], answer_s)
         drawn |= {"recovery_s": recovery_s, **clients}
     return msgspec.structs.replace(
@@ -101,6 +111,18 @@ def varied(spec: RunSpec, stated: Container[str] = ()) -> RunSpec:
         **{name: value for name, value in drawn.items() if name not in stated},
         options={**{name: value for name, value in options.items() if name not in stated}, **spec.options},
     )
+
+
+def room_s(nemesis: Sequence[str], recovery_s: float) -> float:
+    """Return the shortest main phase in which the faults of up to two families can each outlast a failover."""
+    try:
+        parsed = [nemeses.parse(name) for name in nemesis]
+    except ValueError:
+        return 0.0  # unknown fault name; reported later, when the plan is validated
+    faults = min(2, len({family.name for family, _ in parsed}))
+    needed_s = faults * outlasting_ms(round(recovery_s * 1000)) / 1000 + recovery_s / 2
+    succession = any(shape is not None and shape.succession for _, shape in parsed)
+    return round(max(needed_s, SUCCESSION * recovery_s if succession else 0.0), 3)
 
 
 def tuned_config(
@@ -179,16 +201,16 @@ def _machines(draws: Stream, *, simulated: bool) -> tuple[dict[str, Any], int]:
 
 
 def _clients(
-    draws: Stream, recovery_s: float, served: float, nodes: int, *, simulated: bool
+    draws: Stream, recovery_s: float, served: float, nodes: int, least_s: float, *, simulated: bool
 ) -> dict[str, Any]:
     """Pick the run's duration, client count, request rate and request timeout.
 
     ``served`` is the system's capacity in operations per second. The rate is at most half of that, and the timeout is
-    long enough for all clients to send a request at once.
+    long enough for all clients to send a request at once. The run lasts at least ``least_s``.
     """
     shortest, longest = TIME_LIMIT_S if simulated else TIME_LIMIT_LIVE_S
     recoveries = RECOVERIES if simulated else RECOVERIES_LIVE
-    time_limit = round(min(longest, max(shortest, recoveries * recovery_s)), 3)
+    time_limit = round(max(least_s, min(longest, max(shortest, recoveries * recovery_s))), 3)
     patience = draws.choice((recovery_s / 2, recovery_s, 3 * recovery_s))
     counts = OPERATIONS[:1] if nodes >= LARGE else OPERATIONS
     operations = weighted(draws, counts if simulated else OPERATIONS_LIVE)

@@ -8,13 +8,19 @@ from typing import Any
 import msgspec
 import pytest
 
-import harness.running.run
-from checkers.result import Result
-from harness.campaigns.recovery_calibration import LEAST_S, Recoveries, recovery_s
-from harness.errors import HarnessError
+from harness.campaigns import recovery_calibration
+from harness.campaigns.failover_trial import Recovery
+from harness.campaigns.recovery_calibration import (
+    LEAST_S,
+    NO_FAILOVER_S,
+    Recoveries,
+    in_words,
+    planned_s,
+    recovery_s,
+)
 from harness.planning.plan import looked_up
 from harness.planning.spec import RunSpec
-from harness.running.run import Outcome
+from harness.planning.subject import Subject
 from harness.systems.port import Adapter
 
 CLIENT = """
@@ -31,33 +37,29 @@ def theirs(tmp_path: Path) -> RunSpec:
     return RunSpec(system=str(path), env="process", nodes=3, nemesis=["kill"])
 
 
-def answering(monkeypatch: pytest.MonkeyPatch, *gaps_ms: float, answered: int = 9) -> list[RunSpec]:
-    """Replace runs by fakes whose longest times without an answer are these. Returns the list of runs made."""
+def answering(monkeypatch: pytest.MonkeyPatch, *found: Recovery) -> list[RunSpec]:
+    """Replace trials by fakes that find these. Returns the list of trials made."""
     made: list[RunSpec] = []
 
-    def execute(spec: RunSpec, folder: Path, **_: Any) -> Outcome:
-        made.append(spec)
-        coverage = {"answered": answered, "longest_gap_ms": gaps_ms[len(made) - 1]}
-        return Outcome("valid", [Result("valid", "availability", coverage=coverage)], {}, folder)
+    def measure(subject: Subject) -> Recovery:
+        made.append(subject.spec)
+        return found[len(made) - 1]
 
-    monkeypatch.setattr(harness.running.run, "execute", execute)
+    monkeypatch.setattr(recovery_calibration, "measure", measure)
     return made
 
 
-def test_one_run_of_each_size_measures_it(theirs: RunSpec, monkeypatch: pytest.MonkeyPatch) -> None:
-    made = answering(monkeypatch, 2_600.0, 4_000.0)
+def test_one_trial_of_each_size_measures_it(theirs: RunSpec, monkeypatch: pytest.MonkeyPatch) -> None:
+    made = answering(monkeypatch, Recovery(2.6, 1.0), Recovery(1.0, 4.0))
     known = Recoveries()
     assert [known.with_recovery_time(theirs).recovery_s for _ in range(2)] == [2.6, 2.6]
     assert known.with_recovery_time(msgspec.structs.replace(theirs, nodes=5)).recovery_s == 4.0
     assert [spec.nodes for spec in made] == [3, 5]
-    first = made[0].faults[0]
-    assert (first.family, first.target) == ("kill", "leader")
-    assert first.stop_ms < made[0].time_limit * 1_000
 
 
 def test_leases_outlast_a_recovery(theirs: RunSpec, monkeypatch: pytest.MonkeyPatch) -> None:
     Path(theirs.system).write_text(CLIENT + "requests = {'grant', 'release'}\n")
-    answering(monkeypatch, 2_600.0)
+    answering(monkeypatch, Recovery(2.6))
     run = msgspec.structs.replace(theirs, workload="lease", interval=1.0)
     asked = {
         stated: looked_up(
@@ -83,16 +85,13 @@ def test_what_a_system_says_is_believed(theirs: RunSpec, monkeypatch: pytest.Mon
     assert recovery_s(looked_up(theirs)) == 3.0
 
 
-def test_nothing_is_known_where_the_run_could_not_tell(
-    theirs: RunSpec, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    answering(monkeypatch, 3.0)
-    assert recovery_s(looked_up(theirs)) == LEAST_S, "members take as long to start"
-    answering(monkeypatch, 9_000.0, answered=0)
+def test_nothing_is_known_of_a_system_that_does_not_start(theirs: RunSpec) -> None:
     assert recovery_s(looked_up(theirs)) is None
 
-    def execute(*_: Any, **__: Any) -> Outcome:
-        raise HarnessError("no member starts")
 
-    monkeypatch.setattr(harness.running.run, "execute", execute)
-    assert recovery_s(looked_up(theirs)) is None
+def test_a_failover_that_was_not_seen_is_not_taken_for_a_fast_one() -> None:
+    assert planned_s(Recovery(0.003, 0.003)) == LEAST_S
+    assert planned_s(Recovery(None, 0.7, waited_s=10.0)) == 0.7
+    stuck = Recovery(None, 0.7, waited_s=90.0, led=True)
+    assert planned_s(stuck) == NO_FAILOVER_S
+    assert "within 90 s; for a slower failover give --recovery-s" in in_words(stuck)[-1]

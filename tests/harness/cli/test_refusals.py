@@ -43,7 +43,7 @@ FLAGS = [
     (["test", "--bug", "short-red-quorum"], ["short-red-quorum", "'short-read-quorum'"]),
     (["test", "--option", "keys"], ["--option", "NAME=VALUE"]),
     (["test", "--option", "config={null: 1}"], ["options.config", "Expected `str`"]),
-    (["test", "--bin", "./node"], ["./node", "simulation"]),
+    (["test", "--bin", "./node", "--env", "sim"], ["./node", "simulation"]),
     (["test", "--workload", "unique-ids"], ["unique-ids", "generate", "raft"]),
     (["run"], ["CAMPAIGN"]),
     (["run", "absent.yaml"], ["absent.yaml", "no such file"]),

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import pytest
+
 from checkers.replicas.growth import ENTRIES_SLACK, INTERVALS
 from harness.hunting.generate_long_run import WRITES, drawn
-from harness.hunting.space import runnable, search_space
+from harness.hunting.space import SearchSpace, runnable, search_space
+from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 
 
@@ -29,3 +32,19 @@ def test_some_tendermint_runs_miss_the_first_timeout_for_several_snapshot_interv
         assert (
             run.rate * run.time_limit > INTERVALS * run.options["config"]["snapshot_heights"] + ENTRIES_SLACK
         )
+
+
+@pytest.mark.parametrize("recovery_s", [0.5, 11.0, 30.0])
+def test_faults_on_the_leader_of_a_real_cluster_outlast_its_failover(recovery_s: float) -> None:
+    base = RunSpec(env="process", recovery_s=recovery_s)
+    space = SearchSpace(base, ["register"], {"kill": ["kill:leader"]})
+    for seed in range(10):
+        spec = drawn(space, seed, {"recovery_s"})
+        first = make_plan(spec).schedule.faults[0]
+        assert first.stop_ms - first.start_ms >= 1500 * recovery_s
+        assert 200 * recovery_s <= first.start_ms < first.stop_ms <= 1000 * spec.time_limit
+
+
+def test_a_stated_rate_holds_for_all_long_runs() -> None:
+    space = search_space(RunSpec(system="gossip", rate=7.0))
+    assert {drawn(space, seed, {"rate"}).rate for seed in range(60)} == {7.0}

@@ -1,0 +1,170 @@
+"""Measures the recovery time of a real cluster, holding each fault until the system has recovered from it.
+
+The leader is cut off, then the next one is killed, then all nodes are restarted at once. Only acknowledged writes
+count as service: a follower may serve reads, or reject a compare-and-set, all through a failover.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container
+from functools import partial
+
+import msgspec
+
+from checkers.history import Op
+from checkers.runs.stats import refused
+from harness.planning.environment import Cluster
+from harness.planning.plan import Plan
+from harness.planning.spec import SECOND
+from harness.running import phases, requests
+from harness.running.client_threads import Interpreter
+from harness.running.online_checking import Until
+from nemeses import registry as nemeses
+from nemeses.fault import Fault
+
+LIMIT_S = 90.0
+"""the longest failover or restart that can be measured"""
+UNLED_LIMIT_S = 10.0
+"""the limit for a failover if the system reports no leader, and so may have no failover at all"""
+REJOIN_S = 15.0
+"""how long the next fault waits for the node that the last one hit"""
+POLL_NS = SECOND // 50
+SHAPES = (("partition", "isolated-leader", "leader"), ("kill", "leader", "leader"), ("kill", "all", "all"))
+
+
+class Recovery(msgspec.Struct):
+    """What a trial measured, in seconds. None: it was not seen."""
+
+    failover_s: float | None = None
+    """the longest time from a fault on the leader to a write that another node acknowledged"""
+    restart_s: float | None = None
+    """the longest time from the end of a fault to the next acknowledged write"""
+    waited_s: float = 0.0
+    """how long a fault on the leader was held in vain; 0 if another node always took over"""
+    led: bool = False
+    """whether the system reports its leader"""
+
+
+def faults(able: Container[str]) -> list[Fault]:
+    """Return the trial's faults of the families in ``able``. The trial ignores their times."""
+    return [
+        Fault(start_ms=number, stop_ms=number + 1, family=family, shape=shape, target=target)
+        for number, (family, shape, target) in enumerate(SHAPES)
+        if family in able
+    ]
+
+
+class _Service:
+    """A sink of ops that keeps, for each node, when the last operation began that it served or rejected."""
+
+    def __init__(self, reads: frozenset[str]) -> None:
+        self._reads = reads
+        self._began: dict[int | str, int] = {}
+        self._writes = False
+        self.served: dict[str | None, int] = {}
+        """Only writes count, if the workload has any."""
+        self.responded: dict[str | None, int] = {}
+
+    def record(self, op: Op) -> Op:
+        if op.type == "invoke":
+            self._began[op.process] = op.time
+            self._writes |= op.f not in self._reads
+        elif (began := self._began.pop(op.process, None)) is not None:
+            if op.type == "ok" or refused(op.error):
+                self.responded[op.node] = max(began, self.responded.get(op.node, 0))
+            if op.type == "ok" and not (self._writes and op.f in self._reads):
+                self.served[op.node] = max(began, self.served.get(op.node, 0))
+        return op
+
+    def serves(self, since: int, besides: str = "") -> bool:
+        return any(began >= since for node, began in self.served.items() if node != besides)
+
+    def responds(self, since: int, node: str) -> bool:
+        return self.responded.get(node, -1) >= since
+
+
+class FailoverTrial:
+    """A trial of the plan's workload and ``faults``. ``found`` is filled as it goes, so an error loses nothing."""
+
+    def __init__(self, planned: Plan) -> None:
+        self._planned = planned
+        self._service = _Service(planned.workload.reads)
+        self._over = False
+        self.found = Recovery()
+
+    async def run(self, cluster: Cluster) -> None:
+        """Measure on a cluster that has started."""
+        planned = self._planned
+        caller = partial(phases.caller_of(planned, cluster), cluster)
+        await requests.set_up(
+            planned.workload, cluster, caller(process=phases.SETUP_PROCESS), size=len(planned.served)
+        )
+        clients = Interpreter(
+            planned.workload,
+            cluster,
+            self._service,
+            planned.served,
+            planned.spec.clients(),
+            lambda process: caller(process=process),
+            planned.streams.stream("generator"),
+            routing=phases.routing_of(planned, cluster),
+        )
+
+        async def load() -> None:
+            await clients.run(Until(lambda: self._over, requests.main(planned, cluster)))
+
+        cluster.spawn(load())
+        try:
+            if await _took_s(cluster, partial(self._service.serves, 0), REJOIN_S) is None:
+                return
+            await cluster.sleep_until(cluster.now() + SECOND)  # for the leader to be reported
+            for fault in planned.schedule.faults:
+                if fault.target == "all":
+                    await self._restart(cluster, fault)
+                elif not self.found.waited_s and len(planned.served) > 1:
+                    await self._fail_over(cluster, fault)
+        finally:
+            self._over = True
+
+    async def _fail_over(self, cluster: Cluster, fault: Fault) -> None:
+        service, found = self._service, self.found
+        leader = cluster.leader()
+        found.led |= leader is not None
+        hit = leader or str(max(service.served, key=service.served.__getitem__))
+        limit_s = UNLED_LIMIT_S if leader is None else LIMIT_S
+        aimed = msgspec.structs.replace(fault, target=(hit,), shape="explicit")
+        async with nemeses.get(fault.family).applied(aimed, cluster, self._planned.streams.stream("nemesis")):
+            # Clients of other nodes may still reach the old leader, so their writes alone show no failover.
+            since = cluster.now()
+            elected_s = await _took_s(
+                cluster, lambda: not leader or cluster.leader() not in (None, hit), limit_s
+            )
+            serves = partial(service.serves, cluster.now(), hit)
+            if elected_s is None or await _took_s(cluster, serves, limit_s - elected_s) is None:
+                found.waited_s = limit_s
+            else:
+                found.failover_s = max(found.failover_s or 0.0, (cluster.now() - since) / SECOND)
+        await self._recover(cluster, cluster.now())
+        await _took_s(cluster, partial(service.responds, cluster.now(), hit), REJOIN_S)
+        await cluster.sleep_until(cluster.now() + int(min(2.0, found.failover_s or 0.0) * SECOND))
+
+    async def _restart(self, cluster: Cluster, fault: Fault) -> None:
+        async with nemeses.get(fault.family).applied(fault, cluster, self._planned.streams.stream("nemesis")):
+            since = cluster.now()
+        await cluster.tend()
+        await self._recover(cluster, since)
+
+    async def _recover(self, cluster: Cluster, since: int) -> None:
+        limit_s = LIMIT_S if self.found.led else UNLED_LIMIT_S
+        if await _took_s(cluster, partial(self._service.serves, since), limit_s) is not None:
+            self.found.restart_s = max(self.found.restart_s or 0.0, (cluster.now() - since) / SECOND)
+
+
+async def _took_s(cluster: Cluster, done: Callable[[], bool], limit_s: float) -> float | None:
+    """Wait until ``done()``, and return how many seconds that took; None after ``limit_s``."""
+    began = cluster.now()
+    while not done():
+        if cluster.now() - began > limit_s * SECOND:
+            return None
+        await cluster.sleep_until(cluster.now() + POLL_NS)
+    return (cluster.now() - began) / SECOND

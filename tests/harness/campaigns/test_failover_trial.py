@@ -1,0 +1,47 @@
+"""The trial holds a fault until another node serves. Simulated Raft stands in for a real cluster."""
+
+from __future__ import annotations
+
+from io import BytesIO
+from pathlib import Path
+
+import pytest
+
+from harness.campaigns import failover_trial
+from harness.campaigns.failover_trial import FailoverTrial, Recovery
+from harness.planning.environment import Cluster
+from harness.planning.plan import make_plan
+from harness.planning.spec import RunSpec
+
+
+def measured(election_s: int) -> Recovery:
+    config = {
+        "election_ms_min": election_s * 1000,
+        "election_ms_max": election_s * 1300,
+        "heartbeat_ms": 2000,
+    }
+    faults = failover_trial.faults({"kill", "partition"})
+    planned = make_plan(RunSpec(nodes=3, rate=2, faults=faults, options={"config": config, "retries": False}))
+    trial = FailoverTrial(planned)
+
+    async def main(cluster: Cluster) -> None:
+        await cluster.start_all()
+        await cluster.sleep_until(3 * election_s * 10**9)
+        await trial.run(cluster)
+
+    planned.environment.drive(planned, Path(), BytesIO(), [], lambda *_: None, main)
+    return trial.found
+
+
+def test_a_slow_failover_is_measured_as_one() -> None:
+    found = measured(30)
+    assert found.failover_s is not None
+    assert 28 < found.failover_s < 90
+    assert found.restart_s is not None
+    assert (found.led, found.waited_s) == (True, 0)
+
+
+def test_a_fault_is_not_held_beyond_the_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(failover_trial, "LIMIT_S", 10.0)
+    found = measured(30)
+    assert (found.failover_s, found.waited_s) == (None, 10.0)
