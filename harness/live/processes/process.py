@@ -10,6 +10,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import threading
 from contextlib import suppress
 from pathlib import Path
 from typing import BinaryIO
@@ -39,6 +40,24 @@ _libc = ctypes.CDLL(None, use_errno=True)
 def die_with_harness() -> None:
     """Ask the kernel to kill this child when the harness dies; a third-party binary might ignore EOF on stdin."""
     _libc.prctl(PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
+
+
+def exit_descriptor(pid: int) -> int:
+    """Return a file descriptor that becomes readable when the child exits. The child is not reaped.
+
+    Some builds of Python lack ``os.pidfd_open``, and some kernels and sandboxes reject it. A thread waits instead.
+    """
+    with suppress(AttributeError, OSError):
+        return os.pidfd_open(pid)
+    readable, writable = os.pipe()
+
+    def wait() -> None:
+        with suppress(ChildProcessError):
+            os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)
+        os.close(writable)
+
+    threading.Thread(target=wait, daemon=True, name=f"splitbrain-wait-{pid}").start()
+    return readable
 
 
 def find_binary(name: str) -> str:
@@ -131,7 +150,7 @@ class ProcessMember(LocalData):
         self._reaper.watch(process.pid)
         self._process = process
         self._ended = asyncio.Event()
-        self._pidfd = os.pidfd_open(process.pid)
+        self._pidfd = exit_descriptor(process.pid)
         asyncio.get_running_loop().add_reader(self._pidfd, self._exited)
         self.up = True
         await self.open(process)
