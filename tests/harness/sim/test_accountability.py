@@ -131,19 +131,11 @@ def test_every_fork_has_its_guilty_and_nobody_is_framed(tmp_path):
 
 
 @pytest.mark.nightly
-def test_as_many_liars_as_a_chain_bears_do_no_harm(tmp_path):
-    seen = Counter()
-    for seed in range(ATTACKS):
-        way = WAYS[seed % len(WAYS)]
-        results, guilty = attack(tmp_path, seed, 1, way)
-        # some runs have one compare-and-set, and it may come to nothing: "stats" cannot say much then
-        others = {
-            name: result.why
-            for name, result in results.items()
-            if name != "stats" and result.verdict != "valid"
-        }
-        assert not others, seed
-        told = results["accountability"].coverage["told_to_lie"]
-        assert guilty == told or (way != "equivocate" and not guilty), seed
-        seen.update(runs=1, named=len(guilty))
-    sys.stdout.write(f"{dict(seen)}\n")
+@pytest.mark.splitbrain(seeds=ATTACKS)
+def test_as_many_liars_as_a_chain_bears_do_no_harm(tmp_path, seed):
+    way = WAYS[seed % len(WAYS)]
+    results, guilty = attack(tmp_path, seed, 1, way)
+    del results["stats"]  # some runs have one compare-and-set, and it may fail: then "stats" is unknown
+    assert not {name: result.why for name, result in results.items() if result.verdict != "valid"}
+    told = results["accountability"].coverage["told_to_lie"]
+    assert guilty == told or (way != "equivocate" and not guilty)

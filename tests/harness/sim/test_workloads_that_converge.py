@@ -72,10 +72,10 @@ def test_what_a_lost_disk_excuses_stops_no_run(tmp_path: Path) -> None:
 
 @pytest.mark.nightly
 @pytest.mark.parametrize("workload", WORKLOADS)
-def test_so_it_is_with_other_seeds(tmp_path: Path, workload: str) -> None:
-    for seed in range(100, 130):
-        found = execute(spec(workload, seed), tmp_path / str(seed), report=False)
-        assert found.verdict == "valid", (seed, [(r.checker, r.why) for r in found.results if r.why])
+@pytest.mark.splitbrain(seeds=30)
+def test_so_it_is_with_other_seeds(tmp_path: Path, workload: str, seed: int) -> None:
+    found = execute(spec(workload, seed), tmp_path, report=False)
+    assert found.verdict == "valid", [(r.checker, r.why) for r in found.results if r.why]
 
 
 def test_an_element_that_should_be_gone_is_told_to_somebody_who_was_not_there(tmp_path: Path) -> None:

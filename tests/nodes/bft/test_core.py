@@ -94,7 +94,7 @@ def test_a_request_that_one_member_knows_reaches_the_others():
     assert chain.replies["c1", 1] == {"n3": OK}
 
 
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.splitbrain(seeds=20)
 def test_whoever_dies_says_nothing_else_after_it(seed):
     """Members die at any moment, and their statements before and after that never contradict each other."""
     draw = Streams(seed).stream("deaths")

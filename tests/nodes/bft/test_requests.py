@@ -92,7 +92,7 @@ def test_nobody_loses_an_earlier_request_by_a_later_one():
     assert [c.identity for c in waiting.next(1, 6)] == ["a:1"]
 
 
-@pytest.mark.parametrize("seed", range(30))
+@pytest.mark.splitbrain(seeds=30)
 def test_a_full_members_proposal_is_valid(seed):
     draw = Streams(seed).stream("requests")
     ledger = Ledger(BftConfig())
@@ -152,7 +152,7 @@ def test_what_is_known_of_a_clients_earlier_requests():
     assert told.answer("c1", (1 << 62) - 1) == sessions.OVERTAKEN
 
 
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.splitbrain(seeds=20)
 def test_every_request_is_answered_once_and_truly(seed):
     """Clients have several requests under way, each at some of the members, while messages are lost."""
     draw = Streams(seed).stream("requests")

@@ -149,7 +149,7 @@ def test_who_gives_a_false_state_or_none_is_passed_over(lie):
     assert len(chain.told("n3", "false_state")) == ("text" in lie)
 
 
-@pytest.mark.parametrize("seed", range(sized(4, 20)))
+@pytest.mark.splitbrain(seeds=sized(4, 20))
 def test_members_that_come_and_go_end_in_one_state(seed):
     """One is away at a time, for a few heights or many, and any may die. n0's snapshots are false."""
     draw = Streams(seed).stream("absences")
@@ -415,7 +415,7 @@ def test_a_new_snapshot_does_not_restart_a_download_that_gets_on():
     assert requests <= len(offer.chunks) + 2, "only the last chunks are requested from several peers"
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.splitbrain(seeds=3)
 def test_reordered_decisions_need_no_tick(seed):
     chain, draw = Chain(page_heights=4), Streams(seed).stream("order")
     chain.away = {"n3"}

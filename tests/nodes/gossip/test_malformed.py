@@ -11,6 +11,7 @@ from nodes.gossip.messages import GossipMessage, GossipRecord, Missing, News, Up
 from nodes.kernel import Request
 from tests.nodes.gossip.one import Few, One, replies, sent
 from tests.nodes.malformed import check_output, mutated, mutated_message, nested
+from tests.sample_size import sized
 
 TIMERS = ("gossip", "gossip", "probe", "probe", "indirect", "relay", "suspicion", "push_pull", "reconnect")
 REQUESTS = (
@@ -89,10 +90,9 @@ def storm(seed, steps):
             assert again.core.replica.log.have == replica.log.have
 
 
-@pytest.mark.parametrize("seeds", [range(6), pytest.param(range(6, 1000), marks=pytest.mark.nightly)])
-def test_no_input_raises_or_spoils_the_log(seeds):
-    for seed in seeds:
-        storm(seed, 300)
+@pytest.mark.splitbrain(seeds=sized(6, 1000))
+def test_no_input_raises_or_spoils_the_log(seed):
+    storm(seed, 300)
 
 
 def test_values_that_older_nodes_accepted_still_replicate():

@@ -7,6 +7,7 @@ import pytest
 from harness.planning.random_streams import Streams
 from nodes.gossip.messages import Born
 from tests.nodes.gossip.one import Few, One, names, sent
+from tests.sample_size import sized
 
 NODES = names(4)
 
@@ -57,19 +58,18 @@ class Cluster(Few):
                     self.flight += [(send.to, more) for more in sent(effects)]
 
 
-@pytest.mark.parametrize("runs", [50, pytest.param(1000, marks=pytest.mark.nightly)])
-def test_no_register_empties_no_value_returns_and_all_converge(runs):
-    for seed in range(runs):
-        cluster = Cluster(seed)
-        had = {node: (set(), frozenset(), frozenset()) for node in NODES}
-        for _ in range(160):
-            cluster.step()
-            for node, one in cluster.members.items():
-                keys, before, dropped = had[node]
-                now, registers = live(one), set(one.core.replica.data.keys("lww-register"))
-                assert keys <= registers, seed
-                assert not now & dropped, seed
-                had[node] = registers, now, dropped | (before - now)
-        for _ in range(10):
-            cluster.timer("probe", 1000)
-        assert len(set(map(live, cluster.members.values()))) == 1, seed
+@pytest.mark.splitbrain(seeds=sized(50, 1000))
+def test_no_register_empties_no_value_returns_and_all_converge(seed):
+    cluster = Cluster(seed)
+    had = {node: (set(), frozenset(), frozenset()) for node in NODES}
+    for _ in range(160):
+        cluster.step()
+        for node, one in cluster.members.items():
+            keys, before, dropped = had[node]
+            now, registers = live(one), set(one.core.replica.data.keys("lww-register"))
+            assert keys <= registers
+            assert not now & dropped
+            had[node] = registers, now, dropped | (before - now)
+    for _ in range(10):
+        cluster.timer("probe", 1000)
+    assert len(set(map(live, cluster.members.values()))) == 1

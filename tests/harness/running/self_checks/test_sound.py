@@ -13,7 +13,7 @@ from tests.harness.running.fake import FLAWED_KEY, clients, install
 from tests.harness.running.plants import Patch, ops, run, whys
 
 
-@pytest.mark.parametrize("seed", range(1, 9))
+@pytest.mark.splitbrain(seeds=8)
 def test_a_sound_system_under_a_sound_harness(tmp_path: Path, monkeypatch: Patch, seed: int) -> None:
     oracle = install(monkeypatch)
     outcome = run(tmp_path, seed=seed)
@@ -25,7 +25,7 @@ def test_a_sound_system_under_a_sound_harness(tmp_path: Path, monkeypatch: Patch
     assert kinds == {"invoke", "ok", "fail", "info"}
 
 
-@pytest.mark.parametrize("seed", range(1, 5))
+@pytest.mark.splitbrain(seeds=4)
 def test_a_flawed_system_under_a_sound_harness(tmp_path: Path, monkeypatch: Patch, seed: int) -> None:
     oracle = install(monkeypatch, "lies")
     outcome = run(tmp_path, seed=seed)

@@ -37,7 +37,7 @@ def test_5_6_the_default_heartbeat_is_well_below_the_election_timeout():
     assert 2 * config.heartbeat_ms < config.election_ms_min < config.election_ms_max
 
 
-@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.splitbrain(seeds=3)
 def test_5_6_where_messages_are_fast_a_leader_is_elected_and_stays(seed):
     candidates, leaders = elections(1_000, seed=seed)
     assert len(leaders) == 1
