@@ -6,6 +6,7 @@ The checker ``invariants`` turns these events into anomalies.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from types import CoroutineType, GeneratorType
 from typing import Any
 
 from harness.errors import one_line
@@ -73,6 +74,10 @@ def _violation(invariant: Callable[..., object], *given: object) -> str | None:
         return str(e).partition("\n")[0]  # pytest adds lines with memory addresses
     except Exception as e:  # noqa: BLE001  state that an invariant cannot even read does not satisfy it
         return f"it raised {type(e).__name__}: {e}"
+    if result is None or result is True:
+        return None
     if isinstance(result, str):
         return result or None
-    return None if result is None or result else ""
+    if isinstance(result, GeneratorType | CoroutineType):  # is true, although its body has not run
+        return f"it returned a {type(result).__name__}; expected a bool, a message or None"
+    return None if result else ""
