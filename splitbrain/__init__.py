@@ -1,14 +1,15 @@
 """Splitbrain's public API (docs/api.md): ``run``, ``hunt`` and ``check``, and the types that protocols are made of.
 
-Submodules ``adapters``, ``checkers``, ``faults`` and ``workloads`` are for their authors, and ``strategies`` for
-Hypothesis. Names are imported on first use, so importing this package costs almost nothing.
+Submodules ``adapters``, ``checkers``, ``faults`` and ``workloads`` are for their authors, ``strategies`` is for
+Hypothesis, and ``fleet`` is the fleet's client. Names are imported on first use, so importing this package costs
+almost nothing.
 """
 
 from importlib import import_module
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from harness.errors import UsageError
+    from harness.errors import HarnessError, UsageError
     from nodes.description import Bug, Membership, Roles, System, builder
     from nodes.kernel import (
         CancelTimer,
@@ -38,6 +39,7 @@ __all__ = [
     "CancelTimer",
     "Effect",
     "Event",
+    "HarnessError",
     "KeyValue",
     "Membership",
     "Message",
@@ -66,7 +68,7 @@ __all__ = [
 ]
 
 _SOURCES = {
-    "harness.errors": "UsageError",
+    "harness.errors": "HarnessError UsageError",
     "nodes.description": "Bug Membership Roles System builder",
     "nodes.kernel": "CancelTimer Effect Event Message Now Persist Receive Record "
     "Reply Request Send SetTimer Start Stored Timer Trace error",
@@ -74,7 +76,7 @@ _SOURCES = {
     "nodes.sessions": "Sessions",
     "splitbrain._api": "Outcome check hunt run",
 }
-_SUBMODULES = ("adapters", "checkers", "faults", "strategies", "workloads")
+_SUBMODULES = ("adapters", "checkers", "faults", "fleet", "strategies", "workloads")
 
 if not TYPE_CHECKING:  # so that type checkers reject unknown names
 
