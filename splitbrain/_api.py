@@ -7,17 +7,27 @@ import os
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterable, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from functools import cached_property
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
+from splitbrain._arguments import (
+    BOOLEAN,
+    NAME,
+    NUMBER,
+    PATH,
+    POSITIVE_INTEGER,
+    POSITIVE_NUMBER,
+    brief_errors,
+    expect,
+)
 from splitbrain_loader import OwnFileError, check_late_imports
 from splitbrain_loader.names import own_packages
-from splitbrain_loader.references import is_file, is_local, reference_of, split
+from splitbrain_loader.references import is_file, is_local, is_test, reference_of, split
 
 with own_packages():
     from checkers.result import Anomaly, Result, Verdict, merge
@@ -27,10 +37,11 @@ with own_packages():
     from harness.cli import test as test_command
     from harness.cli.check_request import Request
     from harness.cli.common import DEFAULT_STORE, open_store, result_lines
+    from harness.cli.replay import in_original_directory
     from harness.cli.shrink import CAMPAIGN_S, size
     from harness.diagnosis.console import history_headline, run_headline
     from harness.diagnosis.severity import signs, worst_first
-    from harness.errors import FAILED, USAGE, HarnessError, UsageError, nearest
+    from harness.errors import FAILED, USAGE, HarnessError, UsageError, nearest, one_line
     from harness.planning.spec import RunSpec
     from harness.report import run_report
     from harness.running.replay import load_spec
@@ -39,7 +50,7 @@ with own_packages():
     from harness.shrinking.search import report_with_messages
     from harness.shrinking.search import shrink as shrink_run
     from harness.storage import run_reader
-    from harness.storage.messages_file import MESSAGE, Activity
+    from harness.storage.messages_file import MESSAGE, MESSAGES_FILE, Activity
     from harness.storage.store import Store, slug
     from nodes.description import Invariant, System
     from nodes.systems import SYSTEMS
@@ -76,6 +87,10 @@ class Outcome:
     def __repr__(self) -> str:
         return f"<Outcome {' '.join((self.verdict, *self.signs))}>"
 
+    def __bool__(self) -> bool:
+        """Return whether the verdict is valid, so that ``assert run(...)`` cannot pass by mistake."""
+        return self.verdict == "valid"
+
     @property
     def anomalies(self) -> list[Anomaly]:
         """The anomalies, worst first."""
@@ -105,45 +120,52 @@ class Outcome:
         if self.verdict == "valid" or (allow_unknown and self.verdict == "unknown"):
             return
         lines = [self.diagnosis, f"report: {self.report}"]
-        if self.directory is not None and _is_named(load_spec(self.directory)[0]):
+        if self.directory is not None and _has_messages(self.directory):
             lines.append(f"messages: splitbrain replay {self.directory} --messages")
         raise AssertionError("\n".join(lines))
 
+    @brief_errors
     def messages(self, *, everything: bool = False) -> list[Activity]:
         """List the messages between nodes; with ``everything`` also requests, writes, timers and changes of state."""
-        with own_packages():
-            return [one for one in inspection.activities(self._run()) if everything or one.kind == MESSAGE]
+        with self._replaying() as folder:
+            return [one for one in inspection.activities(folder) if everything or one.kind == MESSAGE]
 
+    @brief_errors
     def state(self, node: str, step: int | None = None) -> Any:
         """Return the core of ``node`` after ``step``, or at the end; None if the node is down. It replays the run."""
-        with own_packages():
-            return inspection.core_at(self._run(), node, step)
+        with self._replaying() as folder:
+            return inspection.core_at(folder, node, step)
 
-    def _run(self) -> Path:
+    @contextmanager
+    def _replaying(self) -> Iterator[Path]:
+        """Yield the run's directory, from the working directory to which the run's file names are relative."""
         if self.directory is None:
             raise UsageError(
-                "this outcome has no run to replay; expected that of run, or of a hunt that failed"
+                "this outcome has no run to replay; expected that of run, a failed hunt or a run's directory"
             )
-        return self.directory
+        with own_packages(), in_original_directory(load_spec(self.directory)[1]):
+            yield self.directory
 
 
+@brief_errors
 def run(
     system: System | StrPath = "raft",
     *,
+    seed: int | None = None,
     invariants: Iterable[Invariant | str] = (),
     store: StrPath | None = None,
     **fields: Any,
 ) -> Outcome:
-    """Execute one run and check it. ``fields`` are those of a campaign's run, and ``seed``. Raises UsageError."""
-    __tracebackhide__ = True
+    """Execute one run and check it. ``fields`` are those of a campaign's run. Raises UsageError."""
     with own_packages():
-        planned = test_command.plan_of(spec_of(system, invariants, {"seed": _seed(), **fields}))
+        planned = test_command.plan_of(spec_of(system, invariants, {**fields, "seed": _seed(seed)}))
         folder = _store(store).new(planned.spec.name, planned.spec.seed, latest=_test() is None)
         _note(folder, store)
         outcome = execute(planned, folder, report=False)
         return _of_run(folder, outcome.verdict, outcome.results, [])
 
 
+@brief_errors
 def hunt(
     system: System | StrPath = "raft",
     *,
@@ -160,16 +182,10 @@ def hunt(
 
     The search ends after ``runs`` runs or ``minutes``, whichever comes first. Shrinking also ends with ``minutes``.
     """
-    __tracebackhide__ = True
-    for name, value, kinds in (
-        ("runs", runs, (int,)),
-        ("minutes", minutes, (int, float)),
-        ("jobs", jobs, (int,)),
-    ):
-        if value is not None and not (type(value) in kinds and value > 0):
-            raise UsageError(f"hunt: --{name}: expected a number above 0, got {value!r}")
-    if type(shrink) is not bool:
-        raise UsageError(f"hunt: shrink: expected True or False, got {shrink!r}")
+    expect("hunt: --runs", runs, POSITIVE_INTEGER, optional=True)
+    expect("hunt: --minutes", minutes, POSITIVE_NUMBER, optional=True)
+    expect("hunt: --jobs", jobs, POSITIVE_INTEGER)
+    expect("hunt: shrink", shrink, BOOLEAN)
     called = time.monotonic()
     effort = getattr(_test(), "effort", 1)
     total = None if minutes and not runs else max(1, round((runs or RUNS) * effort))
@@ -181,7 +197,7 @@ def hunt(
 
         for name in fields.keys() - HUNT_FIELDS:
             raise UsageError(f"hunt: unknown argument {name!r}{nearest(name, HUNT_FIELDS)}")
-        base = spec_of(system, invariants, {**fields, "seed": _seed() if seed is None else seed}, "hunt")
+        base = spec_of(system, invariants, {**fields, "seed": _seed(seed)}, "hunt")
         if jobs > 1 and not _is_named(base):
             raise UsageError(
                 "hunt: --jobs: workers load the system and invariants; expected top-level names in modules"
@@ -217,6 +233,7 @@ def hunt(
         return Outcome(verdict, [], None, lambda: summary, lambda: campaign_report(hunter.folder))
 
 
+@brief_errors
 def check(
     history: StrPath,
     *,
@@ -230,22 +247,24 @@ def check(
     **options: Any,
 ) -> Outcome:
     """Check a history file or a run's directory. ``options`` go to the checkers. Raises UsageError."""
-    __tracebackhide__ = True
-    try:
-        given = [f"{name}={msgspec.json.encode(value).decode()}" for name, value in options.items()]
-        request = Request(
-            Path(history),
-            model,
-            checker,
-            format,
-            Path(trace) if trace else None,
-            engine,
-            budget_s,
-            budget_mb,
-            given,
-        )
-    except TypeError as e:
-        raise UsageError(f"check: {e}") from e
+    expect("check: history", history, PATH)
+    expect("check: --format", format, NAME)
+    for flag, value, kind in (
+        ("model", model, NAME),
+        ("checker", checker, NAME),
+        ("trace", trace, PATH),
+        ("engine", engine, NAME),
+        ("budget-s", budget_s, NUMBER),
+        ("budget-mb", budget_mb, NUMBER),
+    ):
+        expect(f"check: --{flag}", value, kind, optional=True)
+    given = [
+        f"{name}={msgspec.json.encode(value).decode()}" for name, value in _plain(options, "check").items()
+    ]
+    path = Path(history)
+    request = Request(
+        path, model, checker, format, Path(trace) if trace else None, engine, budget_s, budget_mb, given
+    )
     with own_packages():
         found = check_command.checked(request)
 
@@ -257,7 +276,8 @@ def check(
     def headline() -> list[str]:
         return [] if found.history is None else history_headline(found.history, found.results, found.trace)
 
-    return Outcome(merge(found.results), found.results, None, headline, report)
+    directory = path.resolve() if (path / "run.yaml").is_file() else None
+    return Outcome(merge(found.results), found.results, directory, headline, report)
 
 
 def spec_of(system: object, invariants: Any, fields: dict[str, Any], command: str = "test") -> RunSpec:
@@ -271,25 +291,39 @@ def spec_of(system: object, invariants: Any, fields: dict[str, Any], command: st
         raise UsageError(f"{command}: --system: expected a System, a name or a path, got {system!r}")
     if isinstance(invariants, str) or not isinstance(invariants, Iterable):
         raise UsageError(f"invariants: expected a list of functions, got {invariants!r}")
-    named = [
-        f if isinstance(f, str) else reference_of(f, getattr(f, "__name__", "object")) for f in invariants
-    ]
-    try:
-        plain = msgspec.to_builtins(fields, enc_hook=os.fspath)
-    except TypeError as e:
-        raise UsageError(f"{command}: expected values that a campaign file can hold: {e}") from e
+    named = list(map(_invariant_reference, invariants))
+    plain = _plain(fields, command)
     if isinstance(plain.get("nemesis"), str):
         plain["nemesis"] = test_command.split_names(plain["nemesis"])
     name = slug(Path(str(plain.get("bin") or shown)).stem)
     return test_command.spec_of({"name": name, **plain, "system": system, "invariants": named}, command)
 
 
+def _plain(fields: dict[str, Any], command: str) -> dict[str, Any]:
+    """Convert arguments to what a campaign file can hold. A set is sorted: its order differs between processes."""
+    plain = {}
+    for name, value in fields.items():
+        try:
+            ordered = sorted(value) if isinstance(value, set | frozenset) else value
+            plain[name] = msgspec.to_builtins(ordered, enc_hook=os.fspath)
+        except (TypeError, RecursionError) as e:
+            expected = "expected names, paths, numbers, or lists and mappings of them"
+            raise UsageError(one_line(f"{command}: {name}: {expected}, got {value!r}")) from e
+    return plain
+
+
+def _invariant_reference(invariant: object) -> str:
+    if isinstance(invariant, str):
+        return invariant
+    if not callable(invariant):
+        raise UsageError(one_line(f"invariants: expected a function, got {invariant!r}"))
+    return reference_of(invariant, getattr(invariant, "__name__", "object"))
+
+
 def _protocol_reference(system: System) -> str:
     reference = reference_of(system, system.name)
     file = split(reference)[0]
-    if is_file(reference) and not Path(file).name.startswith(
-        ("test_", "conftest")
-    ):  # tests run outside of runs
+    if is_file(reference) and not is_test(file):  # tests run outside of runs
         try:
             check_late_imports(file)
         except OwnFileError as e:
@@ -300,6 +334,12 @@ def _protocol_reference(system: System) -> str:
 def _is_named(spec: RunSpec) -> bool:
     """Return whether another process can load what the run refers to."""
     return not any(map(is_local, (spec.system, *spec.invariants)))
+
+
+def _has_messages(folder: Path) -> bool:
+    """Return whether ``splitbrain replay --messages`` can print the messages of a run."""
+    spec = load_spec(folder)[0]
+    return _is_named(spec) and (spec.simulated or (folder / MESSAGES_FILE).is_file())
 
 
 def _of_failure(folder: Path, until: float) -> Outcome:
@@ -325,12 +365,14 @@ def _of_run(folder: Path, verdict: Verdict, results: list[Result], first: Sequen
         if verdict != "invalid":
             return run_report(folder)
         until = time.process_time() + MESSAGES_S
-        return report_with_messages(folder, lambda: time.process_time() >= until)
+        with in_original_directory(load_spec(folder)[1]):
+            return report_with_messages(folder, lambda: time.process_time() >= until)
 
     return Outcome(verdict, results, folder, lambda: [*first, *run_headline(folder)], report)
 
 
 def _store(given: StrPath | None) -> Store:
+    expect("--store", given, PATH, optional=True)
     return open_store(Path(given or os.environ.get("SPLITBRAIN_STORE") or DEFAULT_STORE).absolute())
 
 
@@ -339,8 +381,8 @@ def _test() -> Any:
     return getattr(sys.modules.get("pytest_splitbrain"), "current", None)
 
 
-def _seed() -> int:
-    return getattr(_test(), "seed", 1)
+def _seed(given: int | None) -> int:
+    return getattr(_test(), "seed", 1) if given is None else given
 
 
 def _note(folder: Path, store: StrPath | None) -> None:

@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from splitbrain._api import spec_of
+from splitbrain._arguments import POSITIVE_INTEGER, brief_errors, expect
 from splitbrain_loader.names import own_packages
 
 with own_packages():
@@ -23,8 +24,10 @@ SCHEDULES = 20
 """faults are chosen from the schedules of so many seeds"""
 
 
+@brief_errors
 def faults(system: Any = "raft", *, max_size: int = 4, **fields: Any) -> st.SearchStrategy[list[Fault]]:
     """Generate schedules of the faults in ``nemesis`` that fit a run with these fields. Raises UsageError."""
+    expect("faults: max_size", max_size, POSITIVE_INTEGER)
     with own_packages():
         spec = spec_of(system, (), fields)
         pool = [
@@ -52,6 +55,7 @@ def _in_turn(chosen: list[Fault]) -> list[Fault]:
     return kept
 
 
+@brief_errors
 def operations(
     system: Any = "raft", *, max_size: int = 20, **fields: Any
 ) -> st.SearchStrategy[list[Invocation]]:
@@ -59,6 +63,7 @@ def operations(
 
     They come from a short simulated run without faults, each at most once, so written values stay unique.
     """
+    expect("operations: max_size", max_size, POSITIVE_INTEGER)
     with own_packages():
         spec = spec_of(system, (), fields)
         if not spec.simulated:

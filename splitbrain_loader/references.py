@@ -33,6 +33,12 @@ def is_local(reference: str) -> bool:
     return reference.startswith("<")
 
 
+def is_test(file: str) -> bool:
+    """Return whether a file has the name of a test module or a ``conftest.py``."""
+    name = file.rpartition(os.sep)[2]
+    return name.startswith(("test_", "conftest")) or name.endswith("_test.py")
+
+
 def split(reference: str) -> tuple[str, str]:
     """Return the file and the name in a reference; the name may be empty."""
     file, colon, name = reference.rpartition(".py:")
@@ -52,9 +58,10 @@ def reference_of(value: object, name: str) -> str:
     key = next((key for key, known in _given.items() if known is value), None)
     if key is None:
         # A module moves to the end of ``sys.modules`` when it has run, so the one that made the value comes first.
+        # That does not hold for a test module that is still running, or that pytest has loaded by its own means.
         places = (
             f"{Path(file).resolve()}:{attribute}"
-            for file, module in _files()
+            for file, module in sorted(_files(), key=lambda found: is_test(found[0]))
             for attribute, known in list(vars(module).items())
             if known is value
         )

@@ -72,7 +72,7 @@ def replay(
         raise UsageError("replay: --messages shows the run as it was; expected no --env or --times beside it")
     say(f"seed {spec.seed}: {folder}")
     _warn_of_changed_files(made_by)
-    with _in_original_directory(made_by):
+    with in_original_directory(made_by):
         if messages:
             return _print_messages(folder, where, fold=not heartbeats, clients=not no_clients)
         if not simulated:
@@ -109,7 +109,7 @@ def _print_messages(folder: Path, store: Store, *, fold: bool, clients: bool) ->
     return VERDICT_CODES[case.verdict]
 
 
-def _in_original_directory(made_by: dict[str, Any]) -> AbstractContextManager[None]:
+def in_original_directory(made_by: dict[str, Any]) -> AbstractContextManager[None]:
     """Temporarily change to the original run's working directory, so that its relative paths resolve."""
     folder = made_by.get("folder")
     return chdir(folder) if isinstance(folder, str) and Path(folder).is_dir() else nullcontext()

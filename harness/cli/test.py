@@ -296,7 +296,7 @@ def spec_of(fields: dict[str, Any], command: str) -> RunSpec:
             _, _, what = str(e).removeprefix(": ").partition(": ")
             got = "" if what.startswith("unknown") else f", got {value!r}"
             raise UsageError(f"{command}: {FLAGS[field]}: {what or e}{got}") from e
-    return msgspec.convert(fields, RunSpec)
+    return decode(fields, RunSpec, command, known)
 
 
 def default_env(system: str, binary: str | None) -> str:

@@ -1,8 +1,8 @@
 """The API and the plugin, as a user's project meets them."""
 
 import re
-import subprocess
-import sys
+from functools import partial
+from importlib import import_module
 
 import pytest
 from hypothesis import given, settings
@@ -14,6 +14,8 @@ from harness.hunting.space import search_space
 from harness.planning.plan import checked, make_plan
 from harness.planning.spec import RunSpec
 from splitbrain import strategies
+from tests.api.projects import pytest_in
+from tests.command_line import refused
 
 RUN = {"nodes": 3, "time_limit": 2, "rate": 20}
 
@@ -53,6 +55,69 @@ def test_an_invariant_fails_and_its_text_stays_text(tmp_path):
     assert "<img" not in result.report.read_text()
 
 
+def test_an_invariant_that_yields_does_not_pass_unchecked(tmp_path):
+    def yields(_):
+        yield "violated"
+
+    result = splitbrain.run(invariants=[yields], store=tmp_path, nodes=1, time_limit=0.1, quiet=0)
+    assert not result
+    assert "it returned a generator" in result.anomalies[0].explanation
+
+
+@pytest.mark.parametrize(
+    ("function", "arguments", "message"),
+    [
+        (splitbrain.run, {"seed": "x"}, "test: --seed: expected an integer"),
+        (splitbrain.run, {"store": 3}, "--store: expected a path, got 3"),
+        (splitbrain.run, {"invariants": [3]}, "invariants: expected a function, got 3"),
+        (splitbrain.run, {"checkers": [len]}, "test: checkers: expected names, "),
+        (splitbrain.hunt, {"jobs": None}, "hunt: --jobs: expected an integer above 0, got None"),
+        (splitbrain.hunt, {"minutes": True}, "hunt: --minutes: expected a number above 0"),
+        (splitbrain.check, {"history": []}, "check: history: expected a path"),
+        (splitbrain.check, {"history": "h", "model": 3}, "check: --model: expected a name, got 3"),
+        (splitbrain.check, {"history": "h", "budget_s": "x"}, "check: --budget-s: expected a number"),
+        (strategies.faults, {"max_size": -1}, "faults: max_size: expected an integer above 0"),
+        (strategies.operations, {"max_size": 0}, "operations: max_size: expected an integer above 0"),
+    ],
+)
+def test_a_wrong_argument_raises_usage_error(function, arguments, message):
+    with pytest.raises(splitbrain.UsageError, match=f"^{message}") as raised:
+        function(**arguments)
+    assert len(raised.traceback) == 2, "this test, and a frame that pytest hides"
+
+
+def test_a_system_is_named_by_its_own_file_and_not_by_a_test_that_is_being_imported(tmp_path, monkeypatch):
+    (tmp_path / "imported.py").write_text(PROTOCOL)
+    (tmp_path / "test_importing.py").write_text(
+        "from imported import SYSTEM\nfrom splitbrain._api import spec_of\nSPEC = spec_of(SYSTEM, (), {})"
+    )
+    monkeypatch.syspath_prepend(tmp_path)
+    assert import_module("test_importing").SPEC.system.endswith("/imported.py:SYSTEM")
+
+
+@pytest.mark.parametrize("env", ["docker", "ssh"])
+def test_a_protocol_in_a_file_is_rejected_where_it_is_not_copied(env, call, tmp_path):
+    (tmp_path / "local.py").write_text(PROTOCOL)
+    refused(call("test", "--system=local.py", f"--env={env}"), "local.py", "expected env: sim or process")
+
+
+def test_a_stored_run_can_be_inspected_from_another_directory(tmp_path, monkeypatch):
+    (tmp_path / "stored.py").write_text(PROTOCOL)
+    monkeypatch.chdir(tmp_path)
+    result = splitbrain.run("stored.py", seed="3", store="store", **RUN)  # a campaign may quote numbers, too
+    assert result
+    monkeypatch.chdir("store")
+    stored = splitbrain.check(result.directory)
+    assert {one.type for one in stored.messages()} == {"ask", "answer"}
+    assert stored.state("n0").writes > stored.state("n1").writes == 0
+
+
+@pytest.mark.parametrize("name", ["", ".adapters", ".checkers", ".faults", ".fleet", ".workloads"])
+def test_every_exported_name_exists(name):
+    module = getattr(splitbrain, name[1:]) if name else splitbrain
+    assert [one for one in module.__all__ if not hasattr(module, one)] == []
+
+
 @settings(max_examples=5)
 @given(strategies.faults(nemesis=["kill", "partition"], **RUN), strategies.operations(**RUN))
 def test_raft_survives_generated_runs(tmp_path_factory, faults, operations):
@@ -87,10 +152,7 @@ def test_a_hunt_can_plan_its_runs_if_no_node_may_fail(tmp_path):
 
 
 def test_the_gate_finds_the_bug_in_a_project_that_has_our_names(call, tmp_path):
-    def pytest_of(*arguments):
-        command = [sys.executable, "-m", "pytest", "-p", "pytest_splitbrain", *arguments]
-        return subprocess.run(command, capture_output=True, text=True, check=False).stdout
-
+    pytest_of = partial(pytest_in, tmp_path)
     call("init", "--protocol")
     (tmp_path / "workloads").mkdir()
     for name in ("splitbrain/harness.py", "nodes.py", "workloads/__init__.py"):

@@ -1,0 +1,25 @@
+"""Runs pytest in a user's project."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+from harness.cli.init_templates import PROTOCOL
+
+CORRECT_PROTOCOL = PROTOCOL.replace("sync=False", "sync=True")
+
+
+def pytest_in(directory: Path, *arguments: str, python: tuple[str, ...] = (), stdin: str = "") -> str:
+    """Return the output of pytest. To start sooner, it loads no other plugin unless ``-p`` names one."""
+    inherited = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
+    done = subprocess.run(
+        [sys.executable, *python, "-m", "pytest", "-p", "pytest_splitbrain", *arguments],
+        cwd=directory,
+        env={**inherited, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "SPLITBRAIN_STORE": "store"},
+        input=stdin,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    return done.stdout + done.stderr
