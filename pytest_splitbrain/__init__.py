@@ -1,6 +1,6 @@
 """The pytest plugin: the marker ``splitbrain``, and options for the seed and the effort (docs/pytest.md).
 
-pytest loads it in every project of an environment, so it imports nothing of Splitbrain.
+pytest loads it in every project of an environment, so it imports nothing of Splitbrain unless the project uses it.
 """
 
 from __future__ import annotations
@@ -10,7 +10,8 @@ import re
 import shlex
 import shutil
 import sys
-from collections.abc import Generator
+from collections.abc import Collection, Generator
+from importlib import import_module
 from pathlib import Path
 from typing import Any
 
@@ -27,6 +28,7 @@ PACKAGES = (
     "splitbrain_loader",
     "workloads",
 )
+"""the other packages of the distribution; a test keeps this list complete"""
 
 
 class RunningTest:
@@ -41,6 +43,7 @@ class RunningTest:
 
 current: RunningTest | None = None
 _FIRST = pytest.StashKey[int]()
+_FAILED = pytest.StashKey[Collection[str]]()
 _TEST = pytest.StashKey[RunningTest]()
 
 
@@ -61,6 +64,17 @@ def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginMa
     getattr(pluginmanager.rewrite_hook, "_must_rewrite", set()).difference_update(PACKAGES)
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
+    """Keep the directory that ``splitbrain init`` writes from hiding the package.
+
+    With ``--import-mode=importlib``, pytest makes a module of each directory whose name is not imported yet.
+    """
+    directory = early_config.rootpath / "splitbrain"
+    if directory.is_dir() and not (directory / "__init__.py").exists():
+        import_module("splitbrain")
+
+
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line(
         "markers", f"splitbrain(seeds={SEEDS}): run the test once for each of so many seeds"
@@ -71,6 +85,14 @@ def pytest_configure(config: pytest.Config) -> None:
     if not 0 < (effort := config.getoption("splitbrain_effort")) <= 1e6:
         raise pytest.UsageError(f"--splitbrain-effort: expected a number above 0, got {effort:g}")
     config.stash[_FIRST] = int.from_bytes(os.urandom(4)) if given == "random" else int(given)
+
+
+def _repeated(config: pytest.Config) -> Collection[str]:
+    """Return the failed tests that ``--lf`` or ``--ff`` repeats."""
+    if _FAILED not in config.stash:
+        repeats = config.getoption("lf", default=False) or config.getoption("failedfirst", default=False)
+        config.stash[_FAILED] = config.cache.get("cache/lastfailed", {}) if repeats else ()
+    return config.stash[_FAILED]
 
 
 @pytest.hookimpl(optionalhook=True)
@@ -102,13 +124,8 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
         pytest.fail(f"{metafunc.definition.nodeid}: expected splitbrain(seeds=N) with N >= 1", pytrace=False)
     first = config.stash[_FIRST]
     seeds = set(range(first, first + max(1, round(given[0] * config.getoption("splitbrain_effort")))))
-    if config.getoption("lf", default=False) or config.getoption("failedfirst", default=False):
-        failed = re.compile(re.escape(metafunc.definition.nodeid) + r"\[(?:.*-)?seed(\d+)[]-]")
-        seeds |= {
-            int(found[1])
-            for test in config.cache.get("cache/lastfailed", {})
-            if (found := failed.match(test))
-        }
+    failed = re.compile(re.escape(metafunc.definition.nodeid) + r"\[(?:.*-)?seed(\d+)[]-]")
+    seeds |= {int(found[1]) for test in _repeated(config) if (found := failed.match(test))}
     if "seed" not in metafunc.fixturenames:
         metafunc.fixturenames.append("seed")
     metafunc.parametrize("seed", sorted(seeds), ids="seed{}".format)
@@ -119,16 +136,27 @@ def _seed_of(item: pytest.Item) -> int | None:
     return params.get("seed") if item.get_closest_marker("splitbrain") else None
 
 
+def _cache_key(item: pytest.Item) -> str:
+    """Return where the seed and effort of a failed test are kept. One key for each, as workers write at once."""
+    from hashlib import sha256  # noqa: PLC0415 (only failures need it)
+
+    return f"splitbrain/{sha256(os.fsencode(item.nodeid)).hexdigest()}"
+
+
+def _running(item: pytest.Item) -> RunningTest:
+    config = item.config
+    if (seed := _seed_of(item)) is not None:
+        return RunningTest(seed, 1)  # the effort has multiplied its seeds, so it must not multiply its hunts
+    given = config.stash[_FIRST], config.getoption("splitbrain_effort")
+    repeated = item.nodeid in _repeated(config)
+    return RunningTest(*(config.cache.get(_cache_key(item), given) if repeated else given))
+
+
 @pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_call(item: pytest.Item) -> Generator[None, Any, None]:
+def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, Any, None]:
     global current  # noqa: PLW0603
-    outer, seed, config = current, _seed_of(item), item.config
-    # The effort multiplies the seeds of a marked test, so it must not multiply its hunts as well.
-    current = item.stash[_TEST] = (
-        RunningTest(config.stash[_FIRST], config.getoption("splitbrain_effort"))
-        if seed is None
-        else RunningTest(seed, 1)
-    )
+    outer, current = current, _running(item)
+    item.stash[_TEST] = current
     yield
     current = outer
 
@@ -137,13 +165,17 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, Any, None]:
 def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> Generator[None, Any, None]:
     outcome = yield
     test = item.stash.get(_TEST, None)
-    if call.when != "call" or test is None or not (test.used or _seed_of(item) is not None):
+    if test is None or not (test.used or _seed_of(item) is not None):
         return
     report = outcome.get_result()
-    if report.passed:
+    if call.when == "setup":
+        test.directories.clear()  # other tests may share a fixture's runs
+    if call.when == "call" and report.passed:
         for directory in test.directories:
             shutil.rmtree(directory, ignore_errors=True)
     elif report.failed:
+        if _seed_of(item) is None and hasattr(item.config, "cache"):
+            item.config.cache.set(_cache_key(item), [test.seed, test.effort])
         words = [
             "pytest",
             os.path.relpath(item.path, item.config.invocation_params.dir)

@@ -283,10 +283,13 @@ SYSTEM = System(
 GATE = '''\
 """The gate for protocol.py. It fails until the bug there is fixed."""
 
+from pathlib import Path
+
 import pytest
-from protocol import SYSTEM
 
 import splitbrain
+
+SYSTEM = Path(__file__).with_name("protocol.py")  # or the System object, if you import it
 
 
 def only_the_primary_writes(cores):

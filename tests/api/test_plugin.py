@@ -1,0 +1,79 @@
+"""The pytest plugin, together with pytest's options and other tools."""
+
+import re
+import shlex
+
+import coverage
+import pytest
+
+from harness.cli.init_templates import PROTOCOL
+from tests.api.projects import pytest_in
+
+GATE = """
+import pytest
+import splitbrain
+
+def run(*invariants):
+    return splitbrain.run("protocol.py", invariants=invariants, nodes=2, time_limit=0.3, rate=30, quiet=0)
+
+@pytest.fixture
+def shared():
+    return run()
+
+@pytest.mark.splitbrain(seeds=2)
+def test_marked(seed, shared):
+    assert f"seed: {seed}\\n" in (shared.directory / "run.yaml").read_text()
+    run(lambda _: seed % 2 == 0 or "an odd seed").assert_valid(allow_unknown=True)
+
+def test_unmarked():
+    assert "seed: 1\\n" in (run().directory / "run.yaml").read_text()
+"""
+
+
+@pytest.fixture
+def project(tmp_path):
+    (tmp_path / "protocol.py").write_text(PROTOCOL)
+    (tmp_path / "test_gate.py").write_text(GATE)
+    return tmp_path
+
+
+def commands(out):
+    return sorted(re.findall(r"^again: pytest (.*)", out, re.MULTILINE))
+
+
+def test_workers_share_a_random_seed_and_lf_repeats_what_failed_with_it(project):
+    out = pytest_in(project, "-p", "xdist.plugin", "-n2", "--splitbrain-seed=random", "--splitbrain-effort=2")
+    assert "3 failed, 2 passed" in out, out
+    assert re.search(r"(?s)failed after a step.*an odd seed.*report: \S+report.html", out)
+    assert len(list(project.glob("store/*/*/run.yaml"))) == 4 + 3, "those of fixtures and of failed tests"
+    again = pytest_in(project, "--lf")
+    assert "3 failed" in again
+    assert commands(again) == commands(out)
+    assert commands(out)[-1].endswith("--splitbrain-effort=2")
+
+
+def test_pdb_stops_in_the_test_and_its_command_repeats_it_under_coverage(project):
+    out = pytest_in(project, "--pdb", "-k", "seed7", "--splitbrain-seed=6", stdin="p seed * 111\ncontinue\n")
+    assert "(Pdb) 777" in out, out
+    (command,) = commands(out)
+    again = pytest_in(
+        project, *shlex.split(command), python=("-m", "coverage", "run", "--include=protocol.py")
+    )
+    assert " 1 failed in " in again
+    data = coverage.CoverageData(str(project / ".coverage"))
+    data.read()
+    in_a_handler = PROTOCOL.splitlines().index("        match event:") + 1
+    assert in_a_handler in data.lines(str(project / "protocol.py"))
+
+
+def test_a_project_that_does_not_use_the_plugin_imports_none_of_our_packages(tmp_path):
+    (tmp_path / "test_other.py").write_text(
+        "import sys, pytest_splitbrain\ndef test(): assert not sys.modules.keys() & pytest_splitbrain.PACKAGES"
+    )
+    assert "1 passed" in pytest_in(tmp_path)
+
+
+def test_the_directory_of_init_does_not_hide_the_package_in_importlib_mode(call, tmp_path):
+    call("init", "--protocol")
+    (tmp_path / "splitbrain/conftest.py").write_text("from splitbrain import UsageError")
+    assert "4 tests collected in" in pytest_in(tmp_path, "splitbrain", "--import-mode=importlib", "--co")
