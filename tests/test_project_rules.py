@@ -13,15 +13,18 @@ from pathlib import Path
 
 import pytest
 
+import pytest_splitbrain
 from harness.campaigns.campaign import Campaign, Group
 from harness.campaigns.gate import Gate
 from harness.campaigns.limits import Limits
 from harness.cli import COMMANDS
+from harness.cli.init_templates import FILES, OWN_PROTOCOL, OWN_WORKLOAD
 from harness.planning.options import MAPPINGS, SCALARS
 from harness.planning.spec import RunSpec
+from harness.shrinking.regression import regression
+from harness.storage.provenance import PACKAGES
 
 ROOT = Path(__file__).parents[1]
-PACKAGES = ("checkers", "fleet", "harness", "nemeses", "nodes", "splitbrain_loader", "workloads")
 
 FLEET_CLIENTS = (
     "fleet/client.py",
@@ -40,6 +43,7 @@ BANS: dict[str, tuple[str, ...]] = {
         "harness/live",
         "harness/hunting",
         "harness/campaigns/limits.py",
+        "splitbrain/_api.py",
         "checkers",
         "nodes/daemon.py",
         *FLEET_CLIENTS,
@@ -177,6 +181,28 @@ def test_nothing_decides_by_address_or_hash() -> None:
         if name in UNSTABLE
     ]
     assert found == []
+
+
+def test_every_list_of_our_packages_is_complete() -> None:
+    """The plugin and the configuration cannot import the list."""
+    found = {path.parent.name for path in ROOT.glob("*/__init__.py")} - {"tests"}
+    tool = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]
+    assert {name.rstrip("*") for name in tool["setuptools"]["packages"]["find"]["include"]} == found
+    assert set(tool["mypy"]["packages"]) == set(tool["importlinter"]["root_packages"]) == found
+    (forbidden,) = (
+        contract["forbidden_modules"]
+        for contract in tool["importlinter"]["contracts"]
+        if contract.get("source_modules") == ["pytest_splitbrain"]
+    )
+    assert set(PACKAGES) == set(pytest_splitbrain.PACKAGES) == set(forbidden) == found - {"pytest_splitbrain"}
+
+
+def test_docs_and_generated_files_import_only_splitbrain() -> None:
+    internal = "|".join(name for name in PACKAGES if name != "splitbrain")
+    statement = re.compile(rf"^ *(?:from (?:{internal})\b\S* import|import (?:{internal})\b).*", re.MULTILINE)
+    texts = [page.read_text() for page in (ROOT / "README.md", *(ROOT / "docs").glob("*.md"))]
+    texts += [*(FILES | OWN_PROTOCOL | OWN_WORKLOAD).values(), regression(RunSpec(), "checker:anomaly")]
+    assert [line for text in texts for line in statement.findall(text)] == []
 
 
 def test_no_benchmark_hides_a_package() -> None:

@@ -15,18 +15,10 @@ import msgspec
 from harness.planning.spec import RunSpec
 from harness.storage.store import file_sha256
 from nodes.description import LED, Roles
-from splitbrain_loader import modules_beside
+from splitbrain_loader import modules_beside, names
 
-PACKAGES = (
-    "checkers",
-    "fleet",
-    "harness",
-    "nemeses",
-    "nodes",
-    "splitbrain",
-    "splitbrain_loader",
-    "workloads",
-)
+PACKAGES = tuple(sorted((*names.PACKAGES, "splitbrain", "splitbrain_loader")))
+"""the packages whose code can affect a run"""
 
 
 @cache
@@ -50,7 +42,7 @@ def own_files(spec: RunSpec) -> list[str]:
     """
     judging = spec.options.get("checker")
     model = judging.get("model") if isinstance(judging, dict) else None
-    names = (
+    references = (
         spec.system,
         spec.workload,
         *spec.checkers,
@@ -59,7 +51,7 @@ def own_files(spec: RunSpec) -> list[str]:
         *spec.disturbances(),
         *([model] if isinstance(model, str) else []),
     )
-    paths = dict.fromkeys(name.partition(":")[0] for name in names)
+    paths = dict.fromkeys(name.partition(":")[0] for name in references)
     named = [path for path in paths if path.endswith(".py")]
     beside = [str(file) for path in named for file in modules_beside(Path(path), PACKAGES)]
     return list(dict.fromkeys((*named, *beside)))
