@@ -405,7 +405,7 @@ class Raft:
     def _begin_round(self) -> None:
         self.rounds.begin(self.now_ns)
         configured = self.configurations.latest[0] or 1
-        time = self._cluster_ms() if self.edition >= 1 else 0
+        time = max(1, self._cluster_ms())  # 0 would exempt forwarded requests from expiry
         for peer in self.peers:
             match = self.followers[peer].match
             addresses = {} if match >= configured and self.own_vote else self._addresses()

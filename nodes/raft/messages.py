@@ -151,7 +151,7 @@ class Heartbeat(Message, frozen=True, tag="heartbeat", gc=False, omit_defaults=T
     addresses: dict[str, str] = msgspec.field(default_factory=dict)
     """the members' addresses, for a follower whose log may not have them yet"""
     time: int = 0
-    """the cluster's time, as in ``Entry``; 0 from earlier releases"""
+    """the cluster's time, at least 1; 0 from earlier releases"""
 
 
 class HeartbeatReply(Message, frozen=True, tag="heartbeat_ok", gc=False, omit_defaults=True):

@@ -145,3 +145,18 @@ def test_an_earlier_releases_rejection_of_a_forwarded_write_is_not_definite(tell
         c.members["n1"], Receive("n0", Forwarded("a", 1, {"type": "error", "code": 11, "text": "not now"}))
     )
     assert c.answers("a") == [code]
+
+
+def test_a_copy_expires_that_was_sent_before_the_protocol_upgrade():
+    c = Timed(session_ms=3000)
+    c.elect("n0")
+    c.do("request n1 a:1 write key=k value=old")
+    [late] = [sent for sent in c.flight if type(sent[2]) is Forward]
+    c.run(50)
+    c.do("request n0 b:1 write key=k value=new")
+    c.run(3100)
+    c.script("request n0 b:2 write key=other value=1", "settle")
+    assert not c.core("n0").sessions.has_seen("a", 1)
+    c.arrive(*late)
+    c.script("settle", "request n0 r:1 read key=k", "settle")
+    assert c.replies[-1].body["value"] == "new"
