@@ -83,4 +83,4 @@ class Clocks:
         Return 0 while no peer's clock has been sampled, since the local clock alone cannot be trusted, unless this
         member is ``alone`` in its cluster.
         """
-        return now.wall_ns - self.off_ns(now) if alone or self._heard else 0
+        return now.wall_ns - self.off_ns(now) if alone or self._answers else 0

@@ -127,6 +127,16 @@ def test_the_only_known_clock_counts_after_its_removal_until_another_is_known():
     assert one.ask(type="write", key="b", value=1)["timestamp"][0] == 1000 * MS
 
 
+def test_a_node_that_was_alone_still_knows_the_time_when_a_member_returns():
+    one = serving(2)
+    [probe] = sent(one.timer("probe", 5000), Ping)
+    one.receive("n1", Ack(probe.message.seq, wall_ns=5000 * MS))
+    one.ask(type="force_leave", member="n1")
+    assert one.ask(type="write", key="a", value=1)["timestamp"][0] == 5000 * MS
+    one.receive("n1", news("n1", "alive", 2, "n1"))
+    assert one.ask(type="write", key="b", value=1)["timestamp"][0] == 5000 * MS
+
+
 def test_the_clocks_of_members_that_stay_silent_stop_outvoting_the_living():
     clocks, now = Clocks(500), Now(0, 60_000 * MS)
 
