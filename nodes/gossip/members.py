@@ -198,16 +198,24 @@ class Members:
 
         The latter may have replaced all initial members without this member's knowledge. Each group is gone through
         in turn from a random start, as SWIM does with probes (section 4.3), so no neighbour waits longer than a
-        round.
+        round. Each member has an order of its own, or all would try the same neighbour at the same time.
         """
         near = self._places if self._overlay == "mesh" else set(self.near)
         gone = [name for name, claim in self._differing.items() if claim.state in GONE]
-        gone = sorted(name for name in (*gone, *self._outsiders()) if name != self.me and name in near)
+        gone = [name for name in (*gone, *self._outsiders()) if name != self.me and name in near]
+        gone.sort(key=self._turn)
         picked = []
         for state in GONE:
             if group := [name for name in gone if self.of(name)[1] == state]:
                 last = self._contacted.get(state)
-                place = choices.below(len(group)) if last is None else bisect(group, last) % len(group)
+                if last is None:
+                    place = choices.below(len(group))
+                else:
+                    place = bisect(group, self._turn(last), key=self._turn) % len(group)
                 self._contacted[state] = group[place]
                 picked.append(group[place])
         return picked
+
+    def _turn(self, name: str) -> int:
+        """Return a neighbour's position in this member's order of reconnecting."""
+        return mark(f"{self.me} {name}")

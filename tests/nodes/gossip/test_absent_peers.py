@@ -179,3 +179,15 @@ def test_every_absent_neighbour_is_contacted_within_one_round_of_its_group(seed)
     contacted = [{e.to for e in sent(one.timer("reconnect"), PushPull)} for _ in range(4)]
     assert all("n1" in peers and len(peers) == 2 for peers in contacted)
     assert set().union(*contacted) == {"n1", "n2", "n4", "n5", "n6"}
+
+
+def test_nodes_that_saw_the_same_first_death_do_not_reconnect_in_lockstep():
+    contacted = set()
+    for node in names(8):
+        one = One(node, n=20)
+        one.receive("n9", news("n10", "dead", 0, "n9"))
+        one.timer("reconnect")
+        for member in names(20)[11:]:
+            one.receive("n9", news(member, "dead", 0, "n9"))
+        contacted |= {e.to for e in sent(one.timer("reconnect"), PushPull)}
+    assert len(contacted) > 3
