@@ -96,7 +96,7 @@ class Rules:
         self.timed: dict[str, int] = {}
         """timer -> the last round for which it was set"""
         self.expired: set[int] = set()
-        """the rounds in which a timeout ended a step of this member"""
+        """the rounds in which a timeout ended a step of this member while f+1 others were active"""
         self.speakers: set[str] = set()
         """the members that have sent a statement in this height"""
 
@@ -252,7 +252,8 @@ class Rules:
     def _time_out(self, name: str) -> None:
         if self.timed.get(name) != self.round:
             return
-        if name in (self.step, PRECOMMIT):
+        # A timeout says nothing about the links while the others are idle, as when they lack this member's request.
+        if name in (self.step, PRECOMMIT) and len(self.speakers - {self.id}) > self.liars_max:
             self.expired.add(self.round)
         if name == PROPOSE and self.step == PROPOSE:  # OnTimeoutPropose, the paper's lines 57 to 60
             self._vote(PREVOTE, None)

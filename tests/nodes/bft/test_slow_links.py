@@ -77,6 +77,20 @@ def test_timeouts_do_not_build_up_on_a_node_that_nobody_hears():
     assert chain.timers["n0", "propose"] == chain.config.propose_ms * MS
 
 
+def test_timeouts_that_expire_while_the_others_are_idle_are_not_carried_over():
+    chain = Chain(7, lost=lambda src, dst, _: src == "n0" != dst)
+    chain.away.add("n2")
+    chain.ask("unheard", 1, write(0), "n0")
+    for number in (1, 2):
+        chain.pass_time("propose", "n0")
+        chain.ask("c", number, write(number))
+        for timer in ("propose", PRECOMMIT):
+            chain.pass_time(timer, *chain.names[1:])
+    core = chain.members["n0"].core
+    assert [decided.round for decided in core.ledger.decisions] == [0, 1]
+    assert core.carried == 0
+
+
 @pytest.mark.parametrize(("size", "proposals", "forwards"), [(1, 20, 5), (256 << 10, 4, 3)])
 def test_large_messages_are_repeated_less_often(size, proposals, forwards):
     chain = Chain(lost=lambda *_: True)
