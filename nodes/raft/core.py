@@ -1166,7 +1166,11 @@ class Raft:
     def _forward(self, client: str, msg_id: int, body: dict[str, Any]) -> None:
         assert self.leader is not None
         self.forwarded.pop((client, msg_id), None)
-        since = max(1, self.sessions.now) if self.leader_ms is None else self.leader_ms
+        if self.leader_ms is None:
+            # Without the leader's time the request could not expire. ``_ask_again`` sends it at the first heartbeat.
+            self.forwarded[client, msg_id] = Forwarding(body, self.now_ns, LONG_AGO, 0)
+            return
+        since = self.leader_ms
         self.forwarded[client, msg_id] = Forwarding(body, self.now_ns, self.now_ns, since)
         self._out.append(Send(self.leader, Forward(client, msg_id, body, since, self.term)))
 

@@ -116,7 +116,7 @@ def test_a_late_copy_expires_whatever_its_sender_knew_of_the_time(idle_ms, befor
     c = Lossy(session_ms=3000)
     c.run(idle_ms)
     c.script(*before)
-    c.do("request n1 a:1 write key=k value=old")
+    c.script("request n1 a:1 write key=k value=old", "timer n0 heartbeat", "deliver n0>n1")
     [late] = [sent for sent in c.flight if type(sent[2]) is Forward]
     c.flight.remove(late)
     if after:
@@ -160,3 +160,11 @@ def test_a_copy_expires_that_was_sent_before_the_protocol_upgrade():
     c.arrive(*late)
     c.script("settle", "request n0 r:1 read key=k", "settle")
     assert c.replies[-1].body["value"] == "new"
+
+
+def test_a_request_before_the_first_heartbeat_is_not_rejected_as_too_old():
+    c = Lossy(session_ms=3000)
+    c.run(1000)
+    c.script("kill n1", "restart n1", "request n0 x:1 write key=x value=1", "settle")
+    c.ask("n1 a:1 write key=k value=1", 100)
+    assert c.answers("a") == ["write_ok"]
