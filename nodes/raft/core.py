@@ -1193,12 +1193,13 @@ class Raft:
         """Return whether this leader is serving a request or has executed it, so that a copy starts nothing new."""
         return (client, msg_id) in self.pending or self._is_duplicate(client, msg_id)
 
-    def _on_forwarded(self, src: str, m: Forwarded) -> None:  # noqa: ARG002  every receiver has this signature
+    def _on_forwarded(self, src: str, m: Forwarded) -> None:
         if request := self.forwarded.pop((m.client, m.client_msg_id), None):
             reply = m.reply
             # A leader of an earlier release may reject a copy of a write while the first one can still commit.
             rejected = reply.get("code") == kernel.TEMPORARILY_UNAVAILABLE
-            if rejected and not self.leader_ms and not self._is_read(request.body):
+            maybe_earlier = src != self.leader or not self.leader_ms
+            if rejected and maybe_earlier and not self._is_read(request.body):
                 reply = {**reply, "code": kernel.TIMEOUT}
             self._out.append(Reply(m.client, m.client_msg_id, reply))
 

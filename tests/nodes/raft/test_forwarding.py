@@ -133,17 +133,17 @@ def test_a_late_copy_expires_whatever_its_sender_knew_of_the_time(idle_ms, befor
     assert c.last("r")["value"] == "new"
 
 
-@pytest.mark.parametrize(("tells_the_time", "code"), [(True, 11), (False, 0)])
-def test_an_earlier_releases_rejection_of_a_forwarded_write_is_not_definite(tells_the_time, code):
+@pytest.mark.parametrize(
+    ("tells_the_time", "src", "code"), [(True, "n0", 11), (False, "n0", 0), (True, "n2", 0)]
+)
+def test_an_earlier_releases_rejection_of_a_forwarded_write_is_not_definite(tells_the_time, src, code):
     c = Lossy()
     c.run(100)
     c.cut = True
     c.ask("n1 a:1 write key=k value=1", 1)
     if not tells_the_time:
         c.core("n1").leader_ms = 0
-    c.feed(
-        c.members["n1"], Receive("n0", Forwarded("a", 1, {"type": "error", "code": 11, "text": "not now"}))
-    )
+    c.feed(c.members["n1"], Receive(src, Forwarded("a", 1, {"type": "error", "code": 11, "text": "not now"})))
     assert c.answers("a") == [code]
 
 
