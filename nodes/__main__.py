@@ -103,8 +103,10 @@ def parse(arguments: list[str] | None) -> Options:
 def from_file(name: str) -> System:
     """Load a protocol that is not installed. Raises ValueError."""
     from nodes.system_file import system_in  # noqa: PLC0415 (installed protocols start without it)
+    from splitbrain_loader.names import users_first  # noqa: PLC0415
 
-    system = system_in(name)
+    with users_first():
+        system = system_in(name)
     if system is None:
         known = ", ".join(sorted(SYSTEMS))
         raise ValueError(

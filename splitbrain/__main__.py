@@ -1,4 +1,4 @@
-"""The command ``splitbrain``. It starts even if modules of the user hide Splitbrain's packages."""
+"""The commands ``splitbrain`` and ``splitbrain-mcp``. They start even if a user's modules hide our packages."""
 
 import sys
 
@@ -10,6 +10,13 @@ def main() -> int:
         from harness import cli  # noqa: PLC0415
 
         return cli.main()
+
+
+def mcp() -> None:
+    with own_packages():
+        from fleet.mcp import main  # noqa: PLC0415
+
+        main()
 
 
 if __name__ == "__main__":

@@ -86,6 +86,19 @@ def own_packages() -> AbstractContextManager[None]:
     return importing_from({name: ROOT for name in PACKAGES if _is_taken(name)})
 
 
+@contextmanager
+def users_first() -> Iterator[None]:
+    """Search Splitbrain's directory last, in a process that needed it first on ``sys.path`` to start."""
+    first = sys.path.pop(0) if Path(sys.path[0]).resolve() == ROOT else None
+    sys.path += [first] if first is not None else []
+    try:
+        yield
+    finally:
+        if first is not None:
+            sys.path.remove(first)
+            sys.path.insert(0, first)
+
+
 def start_worker() -> None:
     """Prepare a worker of ``multiprocessing``: the names are Splitbrain's for good, and its parent handles Ctrl-C."""
     import signal  # noqa: PLC0415 (only workers need it)

@@ -1,6 +1,9 @@
 """The API and the plugin, as a user's project meets them."""
 
+import os
 import re
+import subprocess
+import sys
 from functools import partial
 from importlib import import_module
 
@@ -11,6 +14,7 @@ import splitbrain
 from harness.cli.init_templates import PROTOCOL
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.space import search_space
+from harness.live.processes.process import PACKAGES
 from harness.planning.plan import checked, make_plan
 from harness.planning.spec import RunSpec
 from splitbrain import strategies
@@ -171,3 +175,22 @@ def test_the_gate_finds_the_bug_in_a_project_that_has_our_names(call, tmp_path):
     collected = pytest_of("--collect-only")
     assert "test_hunt" in collected
     assert "test_shrunk" not in collected
+
+
+def test_nodes_and_the_mcp_server_start_with_our_names_on_the_users_path(tmp_path):
+    for name in ("nodes.py", "fleet.py"):
+        (tmp_path / name).write_text("MINE = 1\n")
+    (tmp_path / "elsewhere").mkdir()
+    (tmp_path / "elsewhere/protocol.py").write_text(f"from nodes import MINE\n{PROTOCOL}")
+
+    def answer(line, path, *arguments):
+        environment = {**os.environ, "PYTHONPATH": os.pathsep.join(map(str, path))}
+        command = [sys.executable, "-P", *arguments]
+        return subprocess.check_output(command, input=f"{line}\n", env=environment, cwd=tmp_path, text=True)
+
+    init = '{"src":"c","dest":"n0","body":{"type":"init","msg_id":1,"node_id":"n0","node_ids":["n0"]}}'
+    assert "init_ok" in answer(
+        init, (PACKAGES, tmp_path), "-m", "nodes", "elsewhere/protocol.py", "--data=data"
+    )
+    ping = '{"jsonrpc":"2.0","id":1,"method":"ping"}'
+    assert '"result"' in answer(ping, (tmp_path,), "-c", "from splitbrain.__main__ import mcp; mcp()")

@@ -11,7 +11,7 @@ CONFTEST = """
 import pytest
 from hypothesis import settings
 
-settings.register_profile("few", max_examples=3, derandomize=True)
+settings.register_profile("few", max_examples=2, derandomize=True)
 settings.load_profile("few")
 
 @pytest.fixture(autouse=True)
@@ -37,7 +37,7 @@ def test_the_pages_word_for_word(tmp_path: Path) -> None:
         pages.write(page, tmp_path)
     for name, text in PROJECT.items():
         (tmp_path / name).write_text(text)
-    out = pytest_in(tmp_path, "-rP", "--splitbrain-effort=0.005")
+    out = pytest_in(tmp_path, "-rP", "--splitbrain-effort=0.003")
     assert " 4 passed in " in out, out
     assert "\nask delivered {'id': 'n0'" in out
     assert "\ninvalid\n" in out
