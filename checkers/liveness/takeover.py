@@ -57,7 +57,8 @@ class Takeover(Stepwise):
     """Checks that another member takes over after a fault has hit the leader.
 
     Options: ``leader`` ("leader"): the trace's word for the leader's role. ``patience_s`` (5, at least 2): how
-    long a system may take to serve again; three times that while elections keep failing. ``epoch`` ("term").
+    long a system may take to serve again; three times that while elections keep failing. ``failover_s``: the
+    default of ``patience_s``, for a system whose failover may take longer. ``epoch`` ("term").
     """
 
     name = "takeover"
@@ -79,7 +80,8 @@ class Takeover(Stepwise):
         it has served from the beginning
         """
         self._nemesis = Disturbances()
-        self._patience = int(max(PATIENCE_S, number(self.options, "patience_s", 0) or UNKNOWN_S) * SECOND)
+        patience_s = number(self.options, "patience_s", 0) or number(self.options, "failover_s", UNKNOWN_S)
+        self._patience = int(max(PATIENCE_S, patience_s) * SECOND)
         self._events = 0
         self._ops = 0
         self._members: set[str] = set()
@@ -206,15 +208,22 @@ class Takeover(Stepwise):
         for silence in self._silences:
             first, last = max(start, silence.start), min(stop, silence.end)
             contested = len({term for time, term in self._terms if first < time < last}) > 1
-            if last - first > self._patience * (CONTESTED if contested else 1):
+            allowed = self._patience * (CONTESTED if contested else 1)
+            if last - first > allowed:
                 assert fault.start is not None
+                old = self._disabled_leader(fault)
+                new = next((node for time, node in self._led if start < time <= last and node != old), None)
                 self._report(
                     "standstill",
                     [fault.start.index],
                     [],
                     f"from {seconds(first)} to {seconds(last)} no client was answered, though a majority of members "
-                    f"was up and together; {fault.describe()} had hit the leader, {self._disabled_leader(fault)}",
+                    f"was up and together; {fault.describe()} had hit the leader, {old}; allowed: {seconds(allowed)}",
                     fault=fault.number,
+                    since_ns=first,
+                    until_ns=last,
+                    allowance_ns=allowed,
+                    **({"successor": new} if new else {}),
                 )
                 return
 

@@ -85,4 +85,4 @@ def result_lines(
             for frame in anomaly.data.get("traceback", ()) if result.checker == "startup" else ():
                 yield f"      {frame}", ""
         if len(result.anomalies) > EXPLANATIONS_MAX:
-            yield f"    and {len(result.anomalies) - EXPLANATIONS_MAX} more", ""
+            yield f"    and {len(result.anomalies) - EXPLANATIONS_MAX} more examples", ""

@@ -17,6 +17,7 @@
 | `protocol_violations` | diagnoses a failure from the first protocol violation in the trace |
 | `log_replicas` | which nodes held a log entry, and had synced it |
 | `wrong_responses` | diagnoses a failure from a wrong response to a client |
+| `lost_writes` | blames the node that lost a write, where a later read missed it |
 | `conflicting_leaders` | diagnoses conflicting responses by stale or simultaneous leaders |
 | `suspected_node` | the fallback: blames the node that responded wrongly or stopped responding |
 | `leader_changes` | adds leadership changes to anomalies about lost or stale writes |

@@ -42,12 +42,16 @@ class Case(msgspec.Struct, kw_only=True):
     """True if this run is the result of shrinking, even if the search did not finish."""
     is_smallest: bool = False
     """True if shrinking verified that the failure disappears when any one of the faults is removed."""
+    without: list[str] = []
+    """for each fault of a smallest run, the verdict without it; empty if that was not recorded"""
     smallest: Case | None = None
     """the result of shrinking this run"""
     defect: str = ""
     """the bug that was planted in the system, in words"""
     is_led: bool = False
     """whether members pass requests on to the leader, which decides on the answer"""
+    is_uncalibrated: bool = False
+    """whether a third-party system was checked without knowing how long it takes to recover"""
     is_run: bool = True
     """True for a run made by the harness, False for an imported history."""
     is_timed: bool = True
@@ -104,6 +108,10 @@ def of_run(run: Run) -> Case:
         means={str(family): str(how) for family, how in means.items()},
         is_shrunk=shrunk is not None,
         is_smallest=shrunk is not None and shrunk.complete and shrunk.repeats == 1,
+        without=[] if shrunk is None else shrunk.without,
+        is_uncalibrated=system is None
+        and run.spec.get("env", "sim") != "sim"
+        and not run.spec.get("recovery_s"),
         smallest=None if read_shrunk(smallest) is None else of_run(run_reader.read(smallest)),
         defect="" if bug is None else f"{bug.defect} ({bug.name})",
         is_led=(system is not None or "roles" in run.made_by) and roles.leader is not None,

@@ -51,7 +51,7 @@ _PROMISES = {
     "stats": "Enough operations succeed for the run to say something.",
     "invariants": "The invariants that the protocol states about its nodes hold after every step.",
     "storm": "Nodes come to rest between requests.",
-    "takeover": "Another member takes the lead once the leader is gone.",
+    "takeover": "Once the leader is gone, another member takes the lead and serves clients in time.",
     "tasks": "A task is done once, by who holds it, after those that it depends on; nobody's death keeps it.",
     "tombstones": "Members eventually drop the tombstones of removed elements.",
     "total-queue": "A queue delivers everything that was enqueued, nothing else, and no more often than allowed.",

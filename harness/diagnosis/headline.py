@@ -1,7 +1,7 @@
 """The summary at the top of a failed run's report: the guarantee, the violation, and the fault behind it.
 
-A fault is called the cause only if shrinking showed that the run passes without it. Otherwise the summary lists the
-faults that were active at the time. If the run was shrunk, the whole summary describes the shrunk run.
+A fault is called the cause only if shrinking showed that the failure goes away without it. Otherwise the summary
+lists the faults that were active at the time. If the run was shrunk, the whole summary describes the shrunk run.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from harness.diagnosis.faults import Fault
 from harness.diagnosis.findings import Findings, is_first
 from harness.diagnosis.guarantees import promise
 from harness.diagnosis.incidents import UNDATED, Incident, count_of_type
-from harness.diagnosis.outages import SILENCES
+from harness.diagnosis.outages import SILENCES, served_again
 from harness.diagnosis.severity import signs, worst_first
 from harness.diagnosis.suspected_faults import describe_fault
 from harness.diagnosis.suspicion import Suspicion
@@ -109,7 +109,7 @@ def _describe_anomalies(case: Case, incidents: Sequence[Incident]) -> list[str]:
         result = next(r for r, a in found if f"{r.checker}:{a.type}" == sign)
         incident = next((v for v in incidents if f"{v.checker}:{v.type}" == sign), None)
         if incident is not None:
-            descriptions.append(_describe_extent(result, incident))
+            descriptions.append(_describe_extent(case, result, incident))
     descriptions = list(dict.fromkeys(descriptions))
     if case.is_run and traced:
         descriptions[0] += "; clients saw no wrong answer"
@@ -119,10 +119,10 @@ def _describe_anomalies(case: Case, incidents: Sequence[Incident]) -> list[str]:
     )
 
 
-def _describe_extent(result: Result, incident: Incident) -> str:
+def _describe_extent(case: Case, result: Result, incident: Incident) -> str:
     """Describe an anomaly type and its extent, as in ``4 of 734 acknowledged elements are lost``."""
     size = _EXTENT_FORMATTERS.get((result.checker, incident.type))
-    if size is not None and (text := size(result, incident)):
+    if size is not None and (text := size(case, result, incident)):
         return text
     lead = incident.meaning or words.quote(incident.anomaly) or incident.type
     n = count_of_type(result, incident.type)
@@ -146,7 +146,7 @@ def _describe_extent(result: Result, incident: Incident) -> str:
     return lead if n < 2 else f"{lead}, in {n:,} cases"
 
 
-def _describe_loss(result: Result, incident: Incident) -> str:
+def _describe_loss(_: Case, result: Result, incident: Incident) -> str:
     """Describe how many of a set's elements were lost, or return an empty string if the checker gave no counts."""
     lost, stable = result.coverage.get("lost"), result.coverage.get("stable")
     if not isinstance(lost, int) or not isinstance(stable, int):
@@ -162,34 +162,52 @@ def _describe_loss(result: Result, incident: Incident) -> str:
     return f"{lost:,} of {words.count(all_, 'acknowledged element')} {fate}"
 
 
-def _describe_outage(result: Result, _: Incident) -> str:
+def _describe_outage(_case: Case, result: Result, _: Incident) -> str:
     asked = result.coverage.get("invoked_since_heal")
     if not isinstance(asked, int) or asked < 2 or result.coverage.get("answered_since_heal"):
         return ""
     return f"none of the last {words.count(asked, 'operation')} succeeded, though every fault was healed"
 
 
-def _describe_unavailability(result: Result, incident: Incident) -> str:
+def _describe_unavailability(case: Case, result: Result, incident: Incident) -> str:
     """Describe the first outage of a healthy quorum: who served no requests of which kind, and for how long."""
-    found = [a.data for a in result.anomalies if a.type == incident.type and "since_ns" in a.data]
+    found = [a for a in result.anomalies if a.type == incident.type and "since_ns" in a.data]
     if not found:
         return ""
-    first = found[0]
-    during = [data for data in found if data["since_ns"] <= first["until_ns"]]
-    nodes = sorted({data["node"] for data in during if "node" in data})
-    kinds = " or ".join(sorted({data["requests"] for data in during}))
+    first = found[0].data
+    during = [a for a in found if a.data["since_ns"] <= first["until_ns"]]
+    nodes = sorted({a.data["node"] for a in during if "node" in a.data})
+    kinds = " or ".join(sorted({a.data["requests"] for a in during}))
+    again = min((time for a in during if (time := served_again(case.history, a)) is not None), default=None)
+    lasted = words.duration((case.end if again is None else again) - incident.damaged)
+    healthy = first.get("healthy_since_ns", 0)
     return (
-        f"{words.listing(nodes) or 'the cluster'} served no {kinds} for "
-        f"{words.duration(first['until_ns'] - first['since_ns'])}, though {words.listing(first['quorum'])} "
+        f"{words.listing(nodes) or 'the cluster'} served no {kinds} for {lasted}"
+        f"{', up to the end of the run' if again is None else ''}, though {words.listing(first['quorum'])} "
         f"{'was up' if len(first['quorum']) == 1 else 'were up, connected'} and free of faults"
+        f"{f' from {words.seconds(healthy)} s on' if healthy > incident.damaged else ''}"
     )
 
 
-_EXTENT_FORMATTERS: dict[tuple[str, str], Callable[[Result, Incident], str]] = {
+def _describe_standstill(_case: Case, _: Result, incident: Incident) -> str:
+    """Describe a failover that took too long, or never came."""
+    data = incident.anomaly.data
+    if "allowance_ns" not in data:
+        return ""
+    successor = data.get("successor")
+    return (
+        f"no client was served for {words.duration(data['until_ns'] - data['since_ns'])} after the leader was gone "
+        f"(allowed: {words.duration(data['allowance_ns'])}), "
+        f"{f'though {successor} took over' if successor else 'and nobody took the lead'}"
+    )
+
+
+_EXTENT_FORMATTERS: dict[tuple[str, str], Callable[[Case, Result, Incident], str]] = {
     ("set-full", "lost"): _describe_loss,
     ("progress", "no-progress-after-heal"): _describe_outage,
     ("progress", "quorum-unavailable"): _describe_unavailability,
     ("progress", "node-unavailable"): _describe_unavailability,
+    ("takeover", "standstill"): _describe_standstill,
 }
 """(checker, anomaly) -> a function that describes the damage with the checker's counts"""
 
@@ -208,7 +226,7 @@ def _cause(case: Case, found: Findings) -> str:
         return "No fault led to it: the run fails without any."
     descriptions = [describe_fault(fault, found.roles) for fault in incident.suspects]
     if case.is_smallest:
-        return _proven_cause(descriptions)
+        return _proven_cause(descriptions, case.without)
     if found.blamed != incident.suspects:
         return f"Left after shrinking: {'; '.join(describe_fault(fault, found.roles) for fault in found.blamed)}."
     earlier = [fault for fault in faults if fault.active(0, incident.seen)]
@@ -229,7 +247,11 @@ def _cause(case: Case, found: Findings) -> str:
     moment, last = incident.damaged, incident.suspects[0]
     if incident.type in SILENCES:
         order = "after" if last.stop is not None and last.stop < moment else "when"
-        return f"Since {words.seconds(moment)} s, {order} {descriptions[0]}."
+        healed = (
+            incident.type.endswith("-unavailable") and last.stop is not None and last.stop < incident.seen
+        )
+        outlasted = "; the outage went on after that had healed" if healed else ""
+        return f"Since {words.seconds(moment)} s, {order} {descriptions[0]}{outlasted}."
     if not last.gap(moment):
         text = f"while {words.listing(descriptions)}"
     else:
@@ -245,14 +267,27 @@ def _caveat(case: Case, found: Findings) -> str:
     it = "it" if len(found.blamed) == 1 else "them"
     if case.is_shrunk:
         return f"Shrinking did not settle whether the failure needs {it}."
-    return f"Whether the failure needs {it} was not tested."
+    slow = case.is_uncalibrated and found.incidents[0].type in SILENCES
+    advice = " If the system normally needs this long to recover, say so with --recovery-s." if slow else ""
+    return f"Whether the failure needs {it} was not tested.{advice}"
 
 
-def _proven_cause(descriptions: Sequence[str]) -> str:
-    """Return the "Because ..." sentence, given descriptions of the faults that shrinking proved necessary."""
-    if len(descriptions) == 1:
-        return f"Because {descriptions[0]}. Without it, the run does not fail."
+def _proven_cause(descriptions: Sequence[str], without: Sequence[str]) -> str:
+    """Return the "Because ..." sentence, given descriptions of the faults that shrinking proved necessary.
+
+    ``without`` has the verdicts of the runs that lack one of them.
+    """
+    one = len(descriptions) == 1
+    if without and set(without) == {"valid"}:
+        rest = "the run does not fail"
+    elif "invalid" in without:
+        rest = f"this failure goes away, but the run {'fails' if one else 'may fail'} in another way"
+    else:
+        rest = "this failure is not seen"
+        rest += f", but the verdict {'is' if one else 'may be'} unknown" if without else ""
+    if one:
+        return f"Because {descriptions[0]}. Without it, {rest}."
     shown = "; ".join(descriptions[:CAUSES_MAX])
     more = f"; and {len(descriptions) - CAUSES_MAX} more" if len(descriptions) > CAUSES_MAX else ""
     together = f"{len(descriptions)} faults together"
-    return f"Because of {together}: {shown}{more}. Leave out any of them, and the run does not fail."
+    return f"Because of {together}: {shown}{more}. Leave out any of them, and {rest}."

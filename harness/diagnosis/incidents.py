@@ -159,6 +159,14 @@ def _locate(
     began = damaged if anomaly.type == "dead-key" else start
     candidates = _could_lose(faults, answered, damaged, seen) if lacking and not case.is_smallest else faults
     accountable = suspects(candidates, began, damaged, seen, are_needed=case.is_smallest and number == 1)
+    if anomaly.type in SILENCES and not case.is_smallest:
+        # A fault that had healed does not explain an outage as well as one that was still in force.
+        lasting = [fault for fault in faults if fault.active(seen, seen) and fault.active(0, start)]
+        accountable = (
+            cited_faults
+            if anomaly.type == "standstill"
+            else suspects(lasting, began, damaged, seen, are_needed=False) or accountable
+        )[:1]
     return Incident(
         number=number,
         anomaly=anomaly,

@@ -129,6 +129,11 @@ def contacted_node(operation: Operation) -> str:
     return operation.invoke.node or (operation.complete and operation.complete.node) or ""
 
 
+def responding_node(operation: Operation) -> str:
+    """Return the node that responded, or else the one that was asked; "" if the history does not say."""
+    return answered_by(operation) or contacted_node(operation)
+
+
 def error_of(operation: Operation) -> str:
     """Return the error with which the operation completed, in words, or ""."""
     return "" if operation.complete is None else words.shorten(words.error(operation.complete.error), 120)

@@ -21,6 +21,7 @@ SILENCES = {
     "dead-key": "key",
     "quorum-unavailable": "",
     "node-unavailable": "node",
+    "standstill": "",
 }
 """Maps each anomaly type that reports an outage to the data field naming the affected node or key ("" if all are
 affected).
@@ -36,9 +37,14 @@ def silent_since(history: History, anomaly: Anomaly, faults: Sequence[Fault]) ->
     field = SILENCES.get(anomaly.type)
     if field is None:
         return None
-    if type(since := anomaly.data.get("since_ns")) is int:
+    since = anomaly.data.get("since_ns")
+    if anomaly.type == "standstill" and since is None:  # earlier versions recorded only the fault
+        since = next((f.start for f in faults if f.number == anomaly.data.get("fault")), None)
+    if type(since) is int and anomaly.type != "quorum-unavailable":
         return since
     done = (history.process != NEMESIS) & (history.type != INVOKE)
+    if type(since) is int:  # the checker counts from when a quorum was healthy; the outage may be older
+        done &= _of_kind(history, anomaly) & (history.time <= since)
     first = 0
     if field:
         matching = _matching_lines(history, field, anomaly.data.get(field))
@@ -48,8 +54,24 @@ def silent_since(history: History, anomaly: Anomaly, faults: Sequence[Fault]) ->
     good = history.time[done & (history.type == OK)]
     last = int(good.max()) if len(good) else first
     bad = history.time[done & (history.time > last)]
-    noticed = int(bad.min()) if len(bad) else last
+    noticed = int(bad.min()) if len(bad) else since if type(since) is int else last
     return min((f.start for f in faults if f.start is not None and last < f.start <= noticed), default=last)
+
+
+def served_again(history: History, anomaly: Anomaly) -> int | None:
+    """Return when the first request succeeded after an outage of a healthy quorum, or None if none did."""
+    good = (history.process != NEMESIS) & (history.type == OK) & _of_kind(history, anomaly)
+    if "node" in anomaly.data:
+        good &= _matching_lines(history, "node", anomaly.data["node"])
+    later = history.time[good & (history.time >= anomaly.data["until_ns"])]
+    return int(later.min()) if len(later) else None
+
+
+def _of_kind(history: History, anomaly: Anomaly) -> np.ndarray[tuple[int], np.dtype[np.bool_]]:
+    """Return for each line of the history whether it is one of the ``requests`` of an outage: reads or writes."""
+    if anomaly.data.get("requests") == "reads":
+        return np.isin(history.f, history.f[np.isin(history.index, anomaly.op_indexes)])
+    return np.not_equal(history.f, history.strings.index("read") if "read" in history.strings else -2)
 
 
 def around(operations: Operations, moment: int) -> list[Operation]:

@@ -6,17 +6,24 @@ Every system's roles are mapped to three display styles: "leader", "follower" fo
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from pathlib import Path
 
 import msgspec
 
+from checkers.faults import LIFE
 from checkers.record import TraceEvent
+from harness.diagnosis.faults import Fault
+from harness.storage import run_reader
 from nodes.description import LED
 from nodes.description import Roles as RoleNames
 
 KINDS = frozenset(
     {"started", "role", "killed", "power_lost", "panic", "paused", "resumed", "clock", "silent"}
 )
+ENDS = ("killed", "power_lost", "panic")
+SIGNS_OF_LIFE = frozenset({"role", "usage", "synced"})
+"""kinds of events that only a running node writes"""
 LOOKS = ("leader", "candidate", "follower", "down", "paused", "unknown")
 
 # Limits the size of the page. Beyond this many role periods, the shortest are dropped.
@@ -74,7 +81,7 @@ class _Lane:
             self.change_role(time, "follower", term)
         elif event.kind == "role":
             self.change_role(time, _style(str(data.get("role")), self.role_names), term)
-        elif event.kind in ("killed", "power_lost", "panic"):
+        elif event.kind in ENDS:
             self.close(time)
             self.paused = False
             self.change_role(time, "down", self.term)
@@ -121,6 +128,31 @@ def labels(role_names: RoleNames, seen: Roles) -> list[str]:
         return ["", "", "running", *LOOKS[3:]]
     between = [name for name in role_names.names if _style(name, role_names) == "candidate"]
     return [role_names.leader or "", " or ".join(between), role_names.first, *LOOKS[3:]]
+
+
+def with_restarts(events: list[TraceEvent], faults: Sequence[Fault], trace: Path | None) -> list[TraceEvent]:
+    """Add ``started`` events if the nodes report none, so that they are not taken for down after a restart.
+
+    A node is back at its next sign of life, or else at the end of the fault that took it down.
+    """
+    ends = [event for event in events if event.kind in ENDS]
+    if trace is None or not ends or any(event.kind == "started" for event in events):
+        return events
+    lives: dict[str, list[TraceEvent]] = {}
+    for event in run_reader.trace(trace, SIGNS_OF_LIFE, frozenset(), []):
+        lives.setdefault(event.node, []).append(event)
+    starts = []
+    for end in ends:
+        sign = next((e.time for e in lives.get(end.node, ()) if e.index > end.index), None)
+        down = [
+            f for f in faults if LIFE in f.takes and end.node in f.targets and f.active(end.time, end.time)
+        ]
+        if sign is None and down and end.node not in lives and all(f.stop is not None for f in down):
+            sign = max(f.stop or 0 for f in down)
+        if sign is not None:
+            starts.append((sign, end.index + 0.5, TraceEvent(-1, sign, end.node, "started", {})))
+    merged = [*((event.time, float(event.index), event) for event in events), *starts]
+    return [event for *_, event in sorted(merged, key=lambda item: item[:2])]
 
 
 def roles(events: Iterable[TraceEvent], nodes: list[str], end: int, role_names: RoleNames = LED) -> Roles:

@@ -33,7 +33,11 @@ def why(results: Sequence[Result], verdict: Verdict) -> str:
 
 def warned(results: Sequence[Result]) -> list[Result]:
     """Return the results that warn that the run did not test a change of leaders."""
-    return [result for result in results if result.checker == "takeover" and result.why]
+    return [
+        result
+        for result in results
+        if result.checker == "takeover" and result.why and result.verdict != "invalid"
+    ]
 
 
 def convergence(results: Sequence[Result]) -> dict[str, Any]:

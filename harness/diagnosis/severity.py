@@ -9,7 +9,19 @@ from collections.abc import Sequence
 
 from checkers.result import Anomaly, Result
 
-_LATE = frozenset({"progress", "elections", "startup", "spreading", "catch-up", "rest", "growth"})
+_LATE = frozenset(
+    {
+        "progress",
+        "takeover",
+        "elections",
+        "bft-progress",
+        "startup",
+        "spreading",
+        "catch-up",
+        "rest",
+        "growth",
+    }
+)
 """checkers whose anomalies say that something happened too late, or not at all"""
 
 _EXPLAINING = frozenset({"crdt", "membership"})

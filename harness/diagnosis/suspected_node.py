@@ -9,13 +9,14 @@ import msgspec
 from harness.diagnosis import words
 from harness.diagnosis.conflicting_leaders import from_leadership
 from harness.diagnosis.incidents import Incident
+from harness.diagnosis.lost_writes import UNCOMMITTED, UNREPLICATED, from_power_loss
 from harness.diagnosis.operations import contacted_node, error_of
 from harness.diagnosis.outages import SILENCES
 from harness.diagnosis.roles import LOOKS
 from harness.diagnosis.suspicion import Evidence, Suspicion
 from harness.diagnosis.wrong_responses import REPEATED
 
-LATER_NS = 30_000_000_000
+LATER_NS = 120_000_000_000
 """An election may explain why a write was lost. One that came later than this after the write is not considered."""
 STARTUP_NS = 100_000_000
 """A first crash within this time after a restart counts as a failure to start."""
@@ -53,10 +54,14 @@ def fallback_suspicion(incident: Incident, run: Evidence, *, is_first: bool = Fa
     nodes = frozenset(incident.answered)
     if incident.type in _MISREAD_DIAGNOSES and incident.written:
         led, taker = run.roles.leader(incident.start), words.listing(incident.written)
-        leader = led[0] if led is not None and led[0] not in incident.written else ""
+        # Only a follower that forwards requests hands the blame to the leader. A deposed leader acts on its own.
+        forwarded = run.case.is_led and not any(
+            run.leading(node, incident.start) for node in incident.written
+        )
+        leader = led[0] if led is not None and forwarded else ""
         taken = f"{taker} while {leader} was {run.leader}" if leader else taker
         how, defect = _MISREAD_DIAGNOSES[incident.type]
-        suspects = [leader] if leader else incident.written
+        suspects = [leader] if leader else incident.answered if incident.type == "G1b" else incident.written
         return Suspicion(
             how=how.format(taken, who),
             who=run.suspects(suspects, incident.start),
@@ -92,14 +97,19 @@ def _diagnose_loss(incident: Incident, run: Evidence, who: str, rival: str, *, i
     had = "had" if missing == "no member" else "did not have"
     known = "was read at" if incident.was_read else "was acknowledged by"
     next_leader = _next_leader_clause(incident, run)
-    if any(run.was_down(node, incident.damaged, incident.seen) for node in incident.answered):
+    how = f"{what} {known} {who}{rival}{next_leader}; in the end {missing} {had} it."
+    if incident.was_read and next_leader:
+        defect = UNCOMMITTED
+    elif any(run.was_down(node, incident.damaged, incident.seen) for node in incident.answered):
         defect = "A write is acknowledged before it is safe on disk, or on the disks of enough members."
-    elif next_leader:
-        defect = "A write is acknowledged before a majority of the members has it."
+    elif unsynced := from_power_loss(incident.damaged, incident.seen, how, run):
+        return unsynced
+    elif next_leader or rival:
+        defect = UNREPLICATED
     else:
         defect = "What one member acknowledges does not reach the others."
     return Suspicion(
-        how=f"{what} {known} {who}{rival}{next_leader}; in the end {missing} {had} it.",
+        how=how,
         who=who,
         defect=defect,
         nodes=frozenset(incident.answered),
@@ -122,10 +132,7 @@ def _diagnose_outage(incident: Incident, run: Evidence) -> Suspicion:
             defect="A member stops working, and does not end.",
             nodes=frozenset({node}),
         )
-    leaderless = ""
-    if incident.type == "no-progress-after-heal" and roles.leaders and roles.leader(roles.end - 1) is None:
-        led = [span.stop for spans in roles.lanes.values() for span in spans if LOOKS[span.role] == "leader"]
-        leaderless = f"No member was {run.leader} from {words.seconds(max(led))} s on. " if led else ""
+    leaderless = _leaderless(incident, run)
     requests = incident.operations
     outcomes = {None if o.complete is None else o.complete.type for o in requests[1:]}
     if incident.type == "dead-key" and outcomes == {"fail"} and requests[0].stop is None:
@@ -145,6 +152,26 @@ def _diagnose_outage(incident: Incident, run: Evidence) -> Suspicion:
         else leaderless.rstrip()
     )
     return Suspicion(how=how, defect="The members elect no leader." if leaderless else "")
+
+
+def _leaderless(incident: Incident, run: Evidence) -> str:
+    """Say since when there was no leader, and where the others stayed, if an outage and that lasted to the end."""
+    roles = run.roles
+    led = [span.stop for spans in roles.lanes.values() for span in spans if LOOKS[span.role] == "leader"]
+    lasts = incident.type == "no-progress-after-heal" or (
+        incident.type == "quorum-unavailable" and bool(led) and max(led) < incident.stop
+    )
+    if not lasts or not led or roles.leader(roles.end - 1) is not None:
+        return ""
+    stuck: dict[int, list[str]] = {}
+    for node, spans in roles.lanes.items():
+        if LOOKS[spans[-1].role] == "candidate" and spans[-1].start < incident.stop:
+            stuck.setdefault(spans[-1].term, []).append(node)
+    stayed = "".join(
+        f"; {words.listing(nodes)} stayed {run.labels[1]}{f' in {run.term(term)}' if term else ''}"
+        for term, nodes in stuck.items()
+    )
+    return f"No member was {run.leader} from {words.seconds(max(led))} s on{stayed}. "
 
 
 def _diagnose_crashes(incident: Incident, run: Evidence) -> Suspicion | None:

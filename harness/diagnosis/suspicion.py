@@ -9,6 +9,7 @@ import msgspec
 from checkers.record import TraceEvent
 from harness.diagnosis import words
 from harness.diagnosis.case import Case
+from harness.diagnosis.faults import Fault
 from harness.diagnosis.operations import Operation
 from harness.diagnosis.roles import LOOKS, Roles, Span
 
@@ -31,6 +32,10 @@ class Suspicion(msgspec.Struct, kw_only=True):
     """The trace event that shows the protocol violation, if there is one. The diagram marks it."""
     earlier: Sequence[TraceEvent] = ()
     """The trace events with which the violation conflicts. The diagram marks them too."""
+    damaged: int | None = None
+    """When the damage was done, if the diagnosis shows that it was before a client saw it."""
+    faults: Sequence[Fault] = ()
+    """The faults that did it, if the diagnosis shows them."""
 
 
 class Evidence(msgspec.Struct):
@@ -43,6 +48,7 @@ class Evidence(msgspec.Struct):
     """votes, changes of roles, and the events that prove anomalies"""
     operations: Mapping[int, Operation]
     """The operations cited by anomalies, keyed by the history indexes of their invocations and completions."""
+    faults: Sequence[Fault] = ()
 
     @property
     def leader(self) -> str:
@@ -67,6 +73,10 @@ class Evidence(msgspec.Struct):
         moment = min(time, self.roles.end - 1)
         led = [node for node in nodes if self._span(node, moment, LOOKS.index("leader"))]
         return words.listing([self.with_role(node, moment) if node in led else node for node in nodes])
+
+    def leading(self, node: str, time: int) -> Span | None:
+        """Return the period in which the node acted as leader at ``time``, or None if it did not."""
+        return self._span(node, min(time, self.roles.end - 1), LOOKS.index("leader"))
 
     def term_at(self, node: str, time: int) -> int:
         """Return the node's term at ``time``, or 0 if it is unknown."""

@@ -53,6 +53,8 @@ def judged(case: Case, faults: Sequence[Fault]) -> str:
     ok = case.operations.outcomes()["ok"]
     # List the correctness checkers that ran. Fall back to those that assess test quality, such as ``stats``.
     names = [result.checker for result in case.results if result.reason != NOT_CHECKED]
+    idle = any(r.checker == "takeover" and r.coverage.get("leaders_hit") == 0 for r in case.results)
+    names = [name for name in names if not (idle and name == "takeover")]
     checkers = words.listing([name for name in names if name not in _RUN_QUALITY_CHECKERS] or names)
     operations_ = words.count(len(case.operations), "operation")
     head = f"{operations_} ({ok:,} ok) were judged by {checkers}, and nothing was broken"

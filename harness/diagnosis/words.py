@@ -139,7 +139,7 @@ _MEANINGS: dict[str, str] = {
     "valueneverwritten": "a read returned a value that nobody wrote",
     "valuereadbeforeitwaswritten": "a read returned a value before anybody had asked to write it",
     "twocompareandsetsofonevalue": "two compare-and-sets both found a value that only one of them can have replaced",
-    "standstill": "nobody took the lead after the leader was gone",
+    "standstill": "clients were not served for too long after the leader was gone",
     "leftbehind": "a member did not catch up with the others",
     "olderincarnation": "a member was held for gone again, by news older than its return",
     "impossiblevalue": "a counter shows a value that no order of the updates gives",

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from itertools import pairwise, product
 from typing import Any
 
+import msgspec
 import numpy as np
 
 from checkers.columns import INVOKE
@@ -16,6 +17,7 @@ from checkers.requests import deed
 from harness.diagnosis import words
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.incidents import MISREADS, UNDATED, Incident
+from harness.diagnosis.lost_writes import from_failover, from_power_loss, from_uncommitted
 from harness.diagnosis.operations import Operation, answered_by, end_time, steps_on
 from harness.diagnosis.protocol_violations import STALE_LEADER
 from harness.diagnosis.roles import LOOKS
@@ -40,6 +42,8 @@ def from_answer(incident: Incident, run: Evidence) -> Suspicion | None:
     source = next((o for o in others if value is not None and _value_written(o) == value), None)
     if source is not None and source.complete is not None and source.complete.type == "fail":
         return _diagnose_dirty_read(incident, wrong, source, run)
+    if dirty := _diagnose_uncommitted(incident, wrong, others, run):
+        return dirty
     missed = max((o for o in others if _replaces(o, value, wrong)), key=end_time, default=None)
     if missed is None or missed.complete is None:
         return None
@@ -172,6 +176,20 @@ def _diagnose_dirty_read(incident: Incident, wrong: Operation, source: Operation
     )
 
 
+def _diagnose_uncommitted(
+    incident: Incident, wrong: Operation, others: Sequence[Operation], run: Evidence
+) -> Suspicion | None:
+    """Diagnose a read that is wrong only because an earlier one saw a write that was never acknowledged."""
+    for write in others:
+        value = _value_written(write)
+        if value is None or write.stop is not None or value == _value_read(wrong):
+            continue
+        reads = [o for o in others if _value_read(o) == value and end_time(o) <= wrong.invoke.time]
+        if found := from_uncommitted(write, reads, incident.answered[0], end_time(wrong), run):
+            return msgspec.structs.replace(found, decisive=found.decisive | {wrong.invoke.index})
+    return None
+
+
 def _diagnose_stale_read(
     incident: Incident, wrong: Operation, missed: Operation, run: Evidence, decisive: frozenset[int]
 ) -> Suspicion:
@@ -182,6 +200,7 @@ def _diagnose_stale_read(
     leader = run.roles.leader(seen)
     own = next((s for s in run.roles.lanes.get(node, ()) if s.start <= seen < s.stop), None)
     suspect = node
+    missing = f"{writer} had acknowledged {what}, and later {node} {answer}."
     if (
         leader is not None
         and own is not None
@@ -198,6 +217,10 @@ def _diagnose_stale_read(
     elif run.was_down(writer, end_time(missed), seen) and (writer == node or incident.kind == "lost write"):
         how = f"{writer} had acknowledged {what}, and was restarted; after that {node} {answer}."
         defect, suspect = "A write is acknowledged before it is safe on disk.", writer
+    elif lost := from_power_loss(end_time(missed), seen, missing, run) or from_failover(
+        missed, node, seen, missing, run
+    ):
+        return msgspec.structs.replace(lost, decisive=decisive)
     elif writer != node:
         late = words.duration(wrong.invoke.time - end_time(missed))
         how = f"{writer} had acknowledged {what}, and {late} later {node} {answer}."

@@ -30,6 +30,8 @@ SILENT_S = 1e6
 """An effectively infinite ``startup`` deadline for third-party systems, which write no trace of their startup.
 The ``progress`` checker covers them instead.
 """
+FAILOVER_S = 90.0
+"""A third-party system's failover is taken for normal up to this length, unless its recovery time is known."""
 SUPERVISED = 1_000_000
 CATCH_UP_S = 10.0
 """Seconds that a node of a third-party system may make no progress before it is reported as lagging."""
@@ -71,9 +73,17 @@ def options_of(planned: Plan) -> dict[str, Any]:
         **({"cache_bytes": system.cache_bytes(spec.nodes)} if system and system.cache_bytes else {}),
         **({"monotonic_replicas": True} if system is not None and system.monotonic_replicas else {}),
         **_rounds_option(planned),
+        **_failover_option(planned),
         **planned.workload.judging,
         **spec.options.get("checker", {}),
     }
+
+
+def _failover_option(planned: Plan) -> dict[str, Any]:
+    """Say how long a third-party system's failover may take if the run states no recovery time."""
+    if planned.adapter is None:
+        return {}
+    return {"failover_s": allowance_s(planned) if planned.adapter.recovery_s else FAILOVER_S}
 
 
 def _rounds_option(planned: Plan) -> dict[str, Any]:

@@ -214,11 +214,25 @@ def shrink(
         smallest.mkdir(exist_ok=True)
         (smallest / MESSAGES_FILE).unlink(missing_ok=True)
         execute(best, smallest, report=False)
+        outcome.without = [] if over else [_verdict_without(best, fault) for fault in range(len(best.faults))]
     write_atomic(smallest / SHRUNK_FILE, msgspec.json.encode(outcome))
     write_atomic(smallest / FILE, regression(best, sign, repeats))
     if report:
         report_with_messages(smallest)
     return smallest, outcome
+
+
+def _verdict_without(spec: RunSpec, fault: int) -> str:
+    """Return the verdict of a simulated run without one of its faults."""
+    from harness.running.run import execute  # noqa: PLC0415 (imports every environment)
+
+    rest = msgspec.structs.replace(spec, faults=[*spec.faults[:fault], *spec.faults[fault + 1 :]])
+    with (
+        suppress(UsageError, HarnessError),
+        tempfile.TemporaryDirectory(prefix="splitbrain-shrink-") as scratch,
+    ):
+        return execute(rest, Path(scratch), report=False).verdict
+    return "unknown"
 
 
 def report_with_messages(folder: Path, ends: Callable[[], bool] | None = None) -> Path:

@@ -24,6 +24,8 @@ class Shrunk(msgspec.Struct, kw_only=True):
     repeats: int = 1
     """how often each run was made: more than once on real clusters"""
     complete: bool = True
+    without: list[str] = []
+    """for each fault that is left, the verdict of the run without it; empty if these runs were not made"""
 
 
 def read_shrunk(folder: Path) -> Shrunk | None:

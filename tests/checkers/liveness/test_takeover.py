@@ -45,6 +45,14 @@ def test_a_system_may_need_longer() -> None:
     assert types(judge(Takeover(), LED, ops=ops(13_000), patience_s=11)) == []
 
 
+def test_a_failover_of_unknown_length_is_no_standstill() -> None:
+    late = ("n1", "role", {"role": "leader", "term": 2}, 11_000)
+    assert judge(Takeover(), LED, late, ops=ops(12_000), failover_s=90).verdict == "valid"
+    assert judge(Takeover(), LED, ops=ops(13_000), failover_s=90).verdict == "unknown"
+    [slow] = judge(Takeover(), LED, late, ops=ops(12_000), failover_s=90, patience_s=4).anomalies
+    assert (slow.data["successor"], slow.data["allowance_ns"]) == ("n1", 4 * 10**9)
+
+
 def test_without_a_majority_nobody_has_to_serve() -> None:
     apart = {"shape": "split", "groups": [["n0"], ["n1"], ["n2"]]}
     assert types(judge(Takeover(), LED, ops=ops(13_000, detail=apart))) == []

@@ -1,0 +1,98 @@
+"""Diagnose a read that missed a write by what happened to the write, if the record shows that it was never safe.
+
+The node that served such a read is innocent: the write was gone before the read began.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from checkers.faults import MESSAGES
+from checkers.requests import deed
+from harness.diagnosis import words
+from harness.diagnosis.operations import Operation, end_time, responding_node
+from harness.diagnosis.suspicion import Evidence, Suspicion
+from harness.storage import run_reader
+
+UNREPLICATED = "A write is acknowledged before a majority of the members has it."
+UNCOMMITTED = "A write can be read before it is committed, and is undone later (dirty read)."
+
+
+def from_power_loss(known: int, seen: int, what: str, run: Evidence) -> Suspicion | None:
+    """Blame the nodes that synced nothing between ``known``, when a write counted as done, and a power loss that
+    dropped some of their writes, and that were back by ``seen``. ``what`` says what became of the write.
+    """
+    losses = [
+        (fault, node)
+        for fault in run.faults
+        if fault.start is not None and fault.stop is not None and known <= fault.start < fault.stop <= seen
+        for node in fault.lost_writes
+    ]
+    if not losses or run.case.trace is None:
+        return None
+    syncs: dict[str, list[int]] = {}
+    for event in run_reader.trace(run.case.trace, frozenset({"synced"}), frozenset(), []):
+        syncs.setdefault(event.node, []).append(event.time)
+    unsynced = [
+        (fault, node)
+        for fault, node in losses
+        if node in syncs and not any(known <= time <= (fault.start or 0) for time in syncs[node])
+    ]
+    if not unsynced:
+        return None
+    fault = min((fault for fault, _ in unsynced), key=lambda fault: fault.start or 0)
+    nodes = sorted(node for other, node in unsynced if other is fault)
+    return Suspicion(
+        how=f"{what} {words.listing(nodes)} synced nothing from {words.seconds(known)} s until the power loss at "
+        f"{words.seconds(fault.start or 0)} s, which dropped unsynced writes.",
+        who=run.suspects(nodes, known),
+        defect="A node confirms a write, to a client or a peer, before it is safe on disk.",
+        nodes=frozenset(nodes),
+        faults=[fault],
+        damaged=known,
+    )
+
+
+def from_failover(write: Operation, reader: str, seen: int, what: str, run: Evidence) -> Suspicion | None:
+    """Blame the leader that acknowledged ``write`` if its successor ``reader`` never got it. ``what`` says so."""
+    writer, known = responding_node(write), end_time(write)
+    if not is_replaced(writer, known, reader, seen, run):
+        return None
+    cuts = [f for f in run.faults if MESSAGES in f.takes and writer in f.targets and not f.gap(known)]
+    if run.case.is_led and not cuts:
+        return None  # the successor may have the write, and read too early
+    return Suspicion(
+        how=f"{what} {reader} had replaced {writer} as {run.leader}, without that write.",
+        who=run.suspects([writer], known),
+        defect=UNREPLICATED,
+        nodes=frozenset({writer}),
+        faults=cuts[:1],
+        damaged=known,
+    )
+
+
+def from_uncommitted(
+    write: Operation, reads: Sequence[Operation], reader: str, seen: int, run: Evidence
+) -> Suspicion | None:
+    """Blame the leader at which one of ``reads`` saw an unacknowledged ``write`` that its successor lacks."""
+    for read in reads:
+        node, known = responding_node(read), end_time(read)
+        if is_replaced(node, known, reader, seen, run):
+            return Suspicion(
+                how=f"{node} showed {deed(write.invoke)}, which was never acknowledged, at "
+                f"{words.seconds(known)} s. {reader} replaced it as {run.leader}, without that write.",
+                who=run.suspects([node], known),
+                defect=UNCOMMITTED,
+                nodes=frozenset({node}),
+                decisive=frozenset({write.invoke.index, read.invoke.index}),
+                damaged=known,
+            )
+    return None
+
+
+def is_replaced(old: str, then: int, new: str, now: int, run: Evidence) -> bool:
+    """Return whether ``old`` acted as leader at ``then``, and ``new``, which was elected after it, at ``now``."""
+    before, after = run.leading(old, then), run.leading(new, now)
+    if old == new or before is None or after is None:
+        return False
+    return (before.term, before.start) < (after.term, after.start)

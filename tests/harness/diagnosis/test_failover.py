@@ -1,0 +1,145 @@
+"""What a report says of failovers, outages and lost writes, in small failures made up by hand."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+
+from checkers.result import Anomaly
+from harness.diagnosis.case import of_run
+from harness.diagnosis.console import run_headline
+from harness.diagnosis.findings import findings
+from harness.diagnosis.roles import LOOKS
+from harness.storage import run_reader
+from tests.harness.diagnosis.test_headline import CUT, MS, NODES, Run, S, invalid
+
+
+def failed_over() -> tuple[Run, int]:
+    """Return a run in which the leader n0 is cut off at 1 s and n1 is elected at 40 s, and the fault's index."""
+    run = Run()
+    run.event(MS, "n0", "role", role="leader", term=1)
+    run.event(40 * S, "n1", "role", role="leader", term=2)
+    return run, run.fault(0, 1 * S, "start", **CUT, takes=["messages"])
+
+
+def as_third_party(folder: Path) -> list[str]:
+    (folder / "run.yaml").write_text("{nodes: 3, seed: 1, system: db, env: process}")
+    return run_headline(folder)
+
+
+@pytest.mark.parametrize(
+    ("successor", "words"), [({"successor": "n1"}, "though n1 took over"), ({}, "and nobody took the lead")]
+)
+def test_lost_data_come_before_a_slow_failover(tmp_path, successor, words):
+    run, fault = failed_over()
+    lost = [*run.does(2 * S, 2 * S + MS, "n0", "add", 7), *run.does(50 * S, 50 * S, "n1", "read", None, [1])]
+    data = {"fault": 0, "since_ns": 20 * S, "until_ns": 41 * S, "allowance_ns": 5 * S, **successor}
+    lines = run.write(
+        tmp_path,
+        invalid("takeover", Anomaly("standstill", [fault], data=data)),
+        invalid("set-full", Anomaly("lost", lost, data={"element": 7}), lost=1, stable=1),
+    )
+    assert lines[1] == "1 of 2 acknowledged elements is lost."
+    assert "before a majority" in lines[-2]
+    assert (
+        lines[-1] == f"Also: no client was served for 21 s after the leader was gone (allowed: 5 s), {words}."
+    )
+
+
+@pytest.mark.parametrize(
+    ("outcome", "defect"), [("ok", "acknowledged before a majority"), ("info", "dirty read")]
+)
+def test_a_new_leader_is_not_blamed_for_a_write_that_never_left_the_old_one(tmp_path, outcome, defect):
+    run, _ = failed_over()
+    cited = run.does(2 * S, 3 * S, "n0", "write", 2, type_=outcome)
+    cited += run.does(4 * S, 4 * S + MS, "n0", "read", None, 2)
+    wrong = run.does(41 * S, 42 * S, "n1", "read", None, 1)
+    run.write(
+        tmp_path, invalid("linearizability", Anomaly("nonlinearizable", cited + wrong, data={"op": wrong[0]}))
+    )
+    lines = as_third_party(tmp_path)
+    assert lines[-2] == "Suspect: n0 (leader of term 1)"
+    assert defect in lines[-1]
+
+
+@pytest.mark.parametrize(("node", "suspect"), [("n0", "n0"), ("n2", "n1")])
+def test_a_dirty_read_is_the_leaders_only_if_it_was_forwarded(tmp_path, node, suspect):
+    run, _ = failed_over()
+    write = run.does(41 * S, 42 * S, node, "txn", [["append", 1, 2]], type_="fail")
+    read = run.does(43 * S, 44 * S, node, "txn", [["r", 1, [2]]])
+    found = Anomaly("G1a", write + read, data={"txns": [write, read]})
+    assert run.write(tmp_path, invalid("list-append", found))[-2].startswith(f"Suspect: {suspect}")
+    assert as_third_party(tmp_path)[-2].startswith(f"Suspect: {node}")
+
+
+@pytest.mark.parametrize(("synced_ms", "suspect"), [(900, "n2"), (1500, "n1")])
+def test_the_node_that_lost_the_write_unsynced_is_the_suspect(tmp_path, synced_ms, suspect):
+    run = Run()
+    run.event(synced_ms * MS, "n2", "synced", events=1)
+    write = run.does(1 * S, 1 * S + MS, "n0", "write", 2)
+    run.fault(0, 2 * S, "start", "power-loss", targets=["n2"])
+    run.fault(0, 3 * S, "stop", "power-loss", evidence={"nodes": {"n2": {"lost_bytes": 9}}})
+    wrong = run.does(4 * S, 5 * S, "n1", "read", None, 1)
+    found = Anomaly("nonlinearizable", write + wrong, data={"op": wrong[0]})
+    assert run.write(tmp_path, invalid("linearizability", found))[-2] == f"Suspect: {suspect}"
+
+
+@pytest.mark.parametrize(("recovers", "extent"), [(False, "19 s, up to the end of the run"), (True, "18 s")])
+def test_an_outage_is_told_whole_and_blamed_on_the_fault_that_lasted(tmp_path, recovers, extent):
+    run = Run()
+    run.event(MS, "n2", "role", role="leader", term=1)
+    run.does(100 * MS, 101 * MS, "n2", "write", 1)
+    run.fault(0, 1 * S, "start")
+    run.fault(1, 2 * S, "start", "kill", targets=["n2"], permanent=True)
+    run.event(2 * S, "n2", "killed")
+    run.event(3 * S, "n1", "role", role="candidate", term=2)
+    run.does(1 * S, 1 * S + MS, "n2", "write", 2)
+    run.fault(0, 5 * S, "stop")
+    vain = run.does(8 * S, 9 * S, "n1", "write", 3, type_="info")
+    run.does(19 * S, 20 * S, "n1", "write", 4, type_="ok" if recovers else "info")
+    run.does(21 * S, 21 * S, "n1", "write", 5, type_="info")
+    data = {
+        "requests": "writes",
+        "quorum": NODES[:2],
+        "healthy_since_ns": 5 * S,
+        "since_ns": 5 * S,
+        "until_ns": 9 * S,
+    }
+    lines = run.write(tmp_path, invalid("progress", Anomaly("quorum-unavailable", vain, data=data)))
+    assert lines[1].startswith(f"The cluster served no writes for {extent}, though n0 and n1")
+    assert lines[2].startswith("Since 2.000 s, when n2 (leader) was killed")
+    assert lines[3].startswith("No member was leader from 2.000 s on; n1 stayed")
+
+
+@pytest.mark.parametrize("sign", ["usage", None])
+def test_a_node_that_reports_no_start_is_up_after_its_restart(tmp_path, sign):
+    run = Run()
+    run.trace.clear()
+    run.fault(0, 1 * S, "start", "kill", targets=["n0"], takes=["life"])
+    run.event(1 * S, "n0", "killed")
+    run.fault(0, 2 * S, "stop", "kill", targets=["n0"])
+    if sign:
+        run.event(2 * S, "n0", sign)
+    run.write(tmp_path, invalid("mine", Anomaly("odd", run.does(3 * S, 4 * S, "n0", "read", None, 1))))
+    lane = findings(of_run(run_reader.read(tmp_path)), []).roles.lanes["n0"]
+    assert [(span.start, span.stop) for span in lane if LOOKS[span.role] == "down"] == [(1 * S, 2 * S)]
+
+
+@pytest.mark.parametrize(
+    ("without", "words"),
+    [
+        (["valid"], "the run does not fail."),
+        (["unknown"], "this failure is not seen, but the verdict is unknown."),
+        (["invalid"], "this failure goes away, but the run fails in another way."),
+        ([], "this failure is not seen."),
+    ],
+)
+def test_the_run_without_the_fault_is_said_to_pass_only_if_it_was_valid(tmp_path, without, words):
+    (tmp_path / "shrunk.json").write_text(json.dumps({"sign": "", "tried": 9, "without": without}))
+    run, _ = failed_over()
+    lines = run.write(
+        tmp_path, invalid("mine", Anomaly("odd", run.does(2 * S, 3 * S, "n2", "read", None, 1)))
+    )
+    assert any(line.endswith(f"Without it, {words}") for line in lines)
