@@ -42,6 +42,7 @@ with own_packages():
     from harness.diagnosis.console import history_headline, run_headline
     from harness.diagnosis.severity import signs, worst_first
     from harness.errors import FAILED, USAGE, HarnessError, UsageError, nearest, one_line
+    from harness.live.cut_off import cut_off_when
     from harness.planning.spec import RunSpec
     from harness.report import run_report
     from harness.running.replay import load_spec
@@ -176,16 +177,19 @@ def hunt(
     jobs: int = 1,
     shrink: bool = True,
     store: StrPath | None = None,
+    clusters: int | None = 1,
     **fields: Any,
 ) -> Outcome:
     """Search with random workloads, faults and settings until a run fails, and shrink that run. Raises UsageError.
 
-    The search ends after ``runs`` runs or ``minutes``, whichever comes first. Shrinking also ends with ``minutes``.
+    The search ends after ``runs`` runs or ``minutes``, whichever comes first. ``minutes`` includes preparation and
+    shrinking. ``clusters`` is the number of real clusters at once; None: as many as the machine has room for.
     """
     expect("hunt: --runs", runs, POSITIVE_INTEGER, optional=True)
     expect("hunt: --minutes", minutes, POSITIVE_NUMBER, optional=True)
     expect("hunt: --jobs", jobs, POSITIVE_INTEGER)
     expect("hunt: shrink", shrink, BOOLEAN)
+    expect("hunt: --clusters", clusters, POSITIVE_INTEGER, optional=True)
     called = time.monotonic()
     effort = getattr(_test(), "effort", 1)
     total = None if minutes and not runs else max(1, round((runs or RUNS) * effort))
@@ -194,6 +198,7 @@ def hunt(
 
         from harness.hunting.display import HuntProgress, lines  # noqa: PLC0415
         from harness.hunting.hunter import Bounds, Hunter  # noqa: PLC0415
+        from harness.hunting.preparation import prepare  # noqa: PLC0415
 
         for name in fields.keys() - HUNT_FIELDS:
             raise UsageError(f"hunt: unknown argument {name!r}{nearest(name, HUNT_FIELDS)}")
@@ -204,14 +209,16 @@ def hunt(
             )
         if "env" not in fields:
             base = msgspec.structs.replace(base, env=test_command.default_env(base.system, base.bin))
-        space = hunt_command.prepared(msgspec.structs.replace(base, seed=1), lambda _: None)
-        long = total and (max(1, total // RUNS_PER_LONG) if base.simulated else total)
         seconds = minutes * 60 * effort if minutes else 1e9
-        bounds = Bounds(seconds=seconds, runs=long, first=True, short_runs=total and long and total - long)
-        progress = HuntProgress(space, Console(file=io.StringIO(), force_terminal=False), seconds)
-        hunter = Hunter(
-            space, base.seed, {"system", "env", "options", *fields}, bounds, _store(store), progress
+        prepared = prepare(msgspec.structs.replace(base, seed=1), called + seconds)
+        space, left_s = prepared.space, called + seconds - time.monotonic()
+        long = total and (max(1, total // RUNS_PER_LONG) if base.simulated else total)
+        bounds = Bounds(
+            left_s, long, first=True, short_runs=total and long and total - long, clusters=clusters
         )
+        progress = HuntProgress(space, Console(file=io.StringIO(), force_terminal=False), left_s)
+        stated = {"system", "env", "options", *fields}
+        hunter = Hunter(space, base.seed, stated, bounds, _store(store), progress, prepared=prepared)
         hunter.open(resume=False)
         _note(hunter.folder, store)
         began = time.monotonic()
@@ -350,7 +357,8 @@ def _of_failure(folder: Path, until: float) -> Outcome:
 
     smallest = None
     if not ends():
-        with suppress(UsageError, HarnessError):  # a run that cannot be shrunk has failed all the same
+        # A run that cannot be shrunk has failed all the same.
+        with suppress(UsageError, HarnessError), cut_off_when(ends):
             smallest = shrink_run(folder, 1, lambda *_: None, ends=ends, report=False)[0]
     folder = smallest or folder
     spec = load_spec(folder)[0]

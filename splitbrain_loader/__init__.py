@@ -37,7 +37,7 @@ BARE_NAMES = frozenset(
 )
 """The settings that a file may define as top-level names. Never add one: existing files may use it for themselves."""
 
-SETTINGS = BARE_NAMES
+SETTINGS = BARE_NAMES | {"max_clusters"}
 """All settings. Add new ones here."""
 
 

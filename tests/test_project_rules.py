@@ -42,7 +42,11 @@ BANS: dict[str, tuple[str, ...]] = {
     "time.monotonic": (
         "harness/live",
         "harness/hunting",
+        "harness/campaigns/jobs.py",
         "harness/campaigns/limits.py",
+        "harness/campaigns/resource_use.py",
+        "harness/campaigns/side_by_side.py",
+        "harness/cli/hunt.py",
         "splitbrain/_api.py",
         "checkers",
         "nodes/daemon.py",

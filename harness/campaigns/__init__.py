@@ -6,6 +6,8 @@
 | `runner` | executes the plan and resumes it after an interruption |
 | `jobs` | executes runs in parallel |
 | `worker_pool`, `dask_cluster` | worker pools: local, or on a Dask cluster |
+| `side_by_side` | how many runs on real clusters execute at once |
+| `resource_use` | measures the CPU time and memory of such a run |
 | `limits` | time and memory limits for simulated runs |
 | `journal_entry` | one line of the journal `runs.jsonl` |
 | `known_failures`, `recurrence` | earlier failures, and whether they still reproduce |

@@ -17,6 +17,7 @@ from checkers import registry as checkers
 from harness.campaigns.gate import LIMITS, Gate
 from harness.campaigns.limits import Limits
 from harness.campaigns.matrix_labels import settings
+from harness.campaigns.side_by_side import CLUSTERS_MAX
 from harness.errors import UsageError, nearest
 from harness.planning.random_settings import varied
 from harness.planning.spec import INTERVAL_S, EnvName, RunSpec, known
@@ -78,6 +79,8 @@ class Campaign(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     baseline: bool = True
     gate: Gate = Gate()
     limits: Limits = Limits()
+    clusters: Annotated[int, msgspec.Meta(ge=1, le=CLUSTERS_MAX)] = 1
+    """how many runs on real clusters execute at once"""
     runs: list[Group] | None = None
 
 

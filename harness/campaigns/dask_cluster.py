@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import shutil
 from collections.abc import Iterator
 from concurrent.futures import CancelledError, Future
 from contextlib import chdir, contextmanager
@@ -17,15 +18,20 @@ from pathlib import Path, PurePath
 from tempfile import TemporaryDirectory
 from types import TracebackType
 from typing import Any, Self
+from urllib.parse import urlsplit
 
 import msgspec
 
 from harness.campaigns.jobs import Batch, DiedError, Failure, Job, guarded, make, write_report
 from harness.campaigns.journal_entry import Entry
-from harness.campaigns.worker_pool import Processes
+from harness.campaigns.known_failures import families
+from harness.campaigns.worker_pool import Processes, cleaning_up
 from harness.errors import UsageError, one_line
-from harness.storage.provenance import made_by, own_files
-from harness.storage.store import DROPPED, RESULTS_FILE, RUN_FILE
+from harness.live.leftovers import run_scratch
+from harness.planning.plan import make_plan
+from harness.planning.spec import RunSpec
+from harness.storage.provenance import made_by, own_files, program_files
+from harness.storage.store import DROPPED, NODE_DATA, RESULTS_FILE, RUN_FILE
 
 CONNECT_S = 10
 """how long the scheduler may take to answer, and then the first worker to come"""
@@ -77,12 +83,26 @@ async def installed() -> str:
     return own if own == new else f"{own}, and {new} on its disk"
 
 
+async def obstacle(request: RunRequest) -> str:
+    """Return why this worker cannot make a run on a real cluster, or "" if it can."""
+    return await asyncio.to_thread(_processes.call, _obstacle, request)
+
+
+def _obstacle(request: RunRequest) -> str:
+    try:
+        with chdir(_user_folder(request.own).name):
+            make_plan(request.job.spec)
+    except UsageError as e:
+        return str(e)
+    return ""
+
+
 def _build(_: None) -> str:
     return build()
 
 
 def _made(request: RunRequest) -> RunResponse:
-    with TemporaryDirectory(prefix="splitbrain-run-") as scratch, chdir(_user_folder(request.own).name):
+    with run_scratch() as scratch, chdir(_user_folder(request.own).name), cleaning_up(request.job):
         folder, job = Path(scratch), request.job
         if isinstance(job, Batch):
             return RunResponse(job.work(), (), build())
@@ -94,6 +114,8 @@ def _made(request: RunRequest) -> RunResponse:
         # A run without results was aborted. Its history and trace may be huge, so do not send them back.
         judged = (folder / RESULTS_FILE).is_file()
         left_out = () if judged else DROPPED
+        for data in folder.glob(NODE_DATA):  # it may be far too large to send
+            shutil.rmtree(data, ignore_errors=True)
         paths = sorted(path for path in folder.rglob("*") if path.is_file() and path.name not in left_out)
         files = tuple((path.relative_to(folder).as_posix(), path.read_bytes()) for path in paths)
     return RunResponse(outcome, files, build())
@@ -104,8 +126,10 @@ def _user_folder(own: Files) -> TemporaryDirectory[str]:
     """Write the user's files into a temporary folder, once in each process. The folder is removed when the process
     ends.
     """
-    folder = TemporaryDirectory(prefix="splitbrain-own-")
+    folder = run_scratch()
     _write(Path(folder.name), own)
+    for name, _ in own:
+        Path(folder.name, name).chmod(0o755)  # it may be a node's program
     return folder
 
 
@@ -137,6 +161,8 @@ class DaskCluster:
         logging.getLogger("distributed.client").setLevel(logging.CRITICAL)
         self._address = address
         self._runs = runs
+        self._able: dict[tuple[object, ...], list[str]] = {}
+        """what a run on a real cluster needs -> the workers that have it"""
         try:
             self._client: Any = Client(address, timeout=CONNECT_S, set_as_default=False)
         except (OSError, ValueError) as e:
@@ -198,9 +224,28 @@ class DaskCluster:
             threads: int = sum(self._client.nthreads().values())
         return min(threads + threads // AHEAD + 1, self._runs or threads + AHEAD)
 
+    def machines_for(self, spec: RunSpec) -> int:
+        return len({urlsplit(worker).hostname for worker in self._workers_for(spec)})
+
+    def _workers_for(self, spec: RunSpec) -> list[str]:
+        """Return the workers that have the programs and privileges for this run on a real cluster."""
+        needs = (spec.system, spec.bin, spec.env, *sorted(families(spec)))
+        if needs not in self._able:
+            try:
+                request = _request(Batch("", str, spec))
+            except UsageError:  # its files cannot be sent
+                answers = {}
+            else:
+                with self._connected():
+                    answers = self._client.run(obstacle, request, on_error="return")
+            self._able[needs] = [worker for worker, answer in answers.items() if answer == ""]
+        return self._able[needs]
+
     def begin(self, job: Job | Batch) -> Future[RunResponse]:
-        own = tuple(_read(name) for name in own_files(job.spec))
-        future: Future[RunResponse] = self._executor.submit(run, RunRequest(job, own, str(Path.cwd())))
+        executor = self._executor
+        if not job.spec.simulated:
+            executor = self._client.get_executor(pure=False, workers=self._workers_for(job.spec))
+        future: Future[RunResponse] = executor.submit(run, _request(job))
         return future
 
     def ended(self, job: Job | Batch, future: Future[RunResponse]) -> Any:
@@ -231,6 +276,11 @@ class DaskCluster:
             return outcome
 
         return guarded(job, with_report)
+
+
+def _request(job: Job | Batch) -> RunRequest:
+    names = dict.fromkeys((*own_files(job.spec), *(() if job.spec.simulated else program_files(job.spec))))
+    return RunRequest(job, tuple(map(_read, names)), str(Path.cwd()))
 
 
 def _read(name: str) -> tuple[str, bytes]:

@@ -68,8 +68,13 @@ class PlainProgress:
     def waiting(self) -> None:
         print(f"       under way: {', '.join(self._under_way)}", file=self._out, flush=True)
 
+    def note(self, text: str, ended: str = "") -> None:
+        self._under_way = [folder for folder in self._under_way if folder != ended]
+        if text:
+            print(f"       {printable(text)}", file=self._out, flush=True)
+
     def finished(self, entry: Entry, remaining: int) -> None:
-        self._under_way.remove(entry.folder)
+        self.note("", entry.folder)
         self._done += 1
         total = self._done + remaining
         every = max(1, self._total // LINES_MAX)
@@ -115,8 +120,13 @@ class LiveProgress:
             entry
         )
 
+    def note(self, text: str, ended: str = "") -> None:
+        self._under_way = [folder for folder in self._under_way if folder != ended]
+        if text:
+            self._console.print(Text(printable(text)))
+
     def finished(self, entry: Entry, remaining: int) -> None:
-        self._under_way.remove(entry.folder)
+        self.note("", entry.folder)
         self._add(entry)
         self._total = self._done + remaining
         if self._live is not None:

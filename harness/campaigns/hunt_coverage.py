@@ -110,6 +110,7 @@ class Tried(msgspec.Struct, kw_only=True):
     ``workloads`` counts the runs with a verdict, per workload.
     ``shapes`` counts the faults that had an observed effect, per variant of fault, such as ``kill:leader``.
     ``unreached`` describes what was never tested: one line for workloads and one per fault family.
+    ``dropped`` has the reason for each fault family under which the system did not start.
     """
 
     workloads: dict[str, int]
@@ -118,6 +119,7 @@ class Tried(msgspec.Struct, kw_only=True):
     unreached: list[str] = []
     short: ShortRuns | None = None
     code: CodeCoverage | None = None
+    dropped: dict[str, str] = {}
 
 
 def ranges(lines: list[int]) -> str:

@@ -4,10 +4,12 @@
 
 from __future__ import annotations
 
+import math
 import shutil
+import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import FIRST_COMPLETED, Future, wait
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager
 from pathlib import Path
 from threading import Event, Thread
 from types import TracebackType
@@ -18,13 +20,17 @@ import msgspec
 from harness.campaigns.campaign import Keep, Planned
 from harness.campaigns.journal_entry import Bite, Entry, convergence_s, recovery_s
 from harness.campaigns.limits import Limits, SpentError, within
+from harness.campaigns.resource_use import Meter
 from harness.diagnosis.run_summary import warned, why
 from harness.diagnosis.severity import signs
 from harness.errors import UsageError
+from harness.live import cut_off
+from harness.live.cut_off import CutOffError, cut_off_when
+from harness.live.errors import StartError
 from harness.planning.spec import RunSpec
 from harness.storage.history_cache import TWIN
 from harness.storage.messages_file import MESSAGES_FILE
-from harness.storage.store import DROPPED, RESULTS_FILE, write_sums
+from harness.storage.store import DROPPED, NODE_DATA, RESULTS_FILE, write_sums
 
 PATIENCE_S = 60.0
 TRIES = 3
@@ -34,6 +40,8 @@ TRIES = 3
 class Job(msgspec.Struct, frozen=True):
     """A run to execute. Its output ``folder`` may be overwritten; ``relative`` is that path relative to the
     campaign folder.
+
+    A run on a real cluster first waits ``delay_s``, and is cut off ``within_s`` after the job began.
     """
 
     planned: Planned
@@ -41,6 +49,12 @@ class Job(msgspec.Struct, frozen=True):
     relative: str
     keep: Keep
     limits: Limits = Limits()
+    delay_s: float = 0.0
+    within_s: float = math.inf
+
+    @property
+    def name(self) -> str:
+        return self.relative
 
     @property
     def spec(self) -> RunSpec:
@@ -60,11 +74,15 @@ class Batch(msgspec.Struct, frozen=True):
 class Failure(msgspec.Struct, frozen=True):
     """An error that prevented a verdict: a UsageError if ``usage`` is set, otherwise an internal error of the
     harness.
+
+    ``at_start`` is set if the cluster did not start, and ``cut_off`` if the run was ended early.
     """
 
     message: str
     traceback: str
     usage: bool = False
+    at_start: bool = False
+    cut_off: bool = False
 
 
 def make(job: Job, folder: Path) -> Entry:
@@ -73,8 +91,14 @@ def make(job: Job, folder: Path) -> Entry:
 
     folder.mkdir(parents=True, exist_ok=True)
     spec = job.planned.spec
-    outcome = execute(spec, folder, report=False)
     entry = blank(job)
+    if spec.simulated:
+        outcome = execute(spec, folder, report=False)
+    else:
+        cut_off.sleep(job.delay_s)
+        with Meter("/".join(folder.absolute().parts[-3:])) as meter:
+            outcome = execute(spec, folder, report=False)
+        entry.use = meter.use
     entry.verdict = outcome.verdict
     entry.why = why(outcome.results, outcome.verdict)
     if entry.verdict == "valid":
@@ -104,7 +128,7 @@ def make(job: Job, folder: Path) -> Entry:
     entry.kept = not spec.simulated or entry.verdict != "valid" or job.keep == "all"
     if not spec.simulated and entry.verdict == "valid" and job.keep != "all":
         (folder / MESSAGES_FILE).unlink(missing_ok=True)
-        for data in folder.glob("nodes/*/data"):  # a database leaves tens of megabytes in each run
+        for data in folder.glob(NODE_DATA):  # a database leaves tens of megabytes in each run
             shutil.rmtree(data, ignore_errors=True)
     if not entry.kept:
         for name in (*DROPPED, TWIN):
@@ -185,16 +209,18 @@ def guarded(job: Job, made: Callable[[], Entry]) -> Entry | Failure:
     """
     import traceback  # noqa: PLC0415 (rarely)
 
-    simulated = job.planned.spec.simulated
+    until = time.monotonic() + job.within_s
     try:
-        with within(job.limits) if simulated else nullcontext():
+        with within(job.limits) if job.spec.simulated else cut_off_when(lambda: time.monotonic() > until):
             return made()
     except SpentError as e:
         entry = blank(job)
         entry.why = str(e)
         return entry
+    except CutOffError as e:
+        return Failure(str(e), "", cut_off=True)
     except UsageError as e:
-        return Failure(str(e), "", usage=True)
+        return Failure(str(e), "", usage=True, at_start=isinstance(e, StartError))
     except Exception as e:  # noqa: BLE001 (any error concerns this run alone)
         text = " ".join(str(e).split()) or "no message"
         return Failure(f"{type(e).__name__}: {text}", traceback.format_exc())
@@ -216,6 +242,9 @@ class Place(Protocol):
     def capacity(self) -> int:
         """Return how many runs the pool can currently have in flight."""
 
+    def machines_for(self, spec: RunSpec) -> int:
+        """Return how many of the pool's machines have what this run on a real cluster needs."""
+
     def begin(self, job: Job | Batch) -> Future[Any]:
         """Submit a job to a worker."""
 
@@ -226,8 +255,29 @@ class Place(Protocol):
         """
 
 
+class Nearest:
+    """Sends each run on a real cluster to ``remote`` if one of its machines can make it, else to ``local``."""
+
+    def __init__(self, remote: Place, local: Place) -> None:
+        self._remote, self._local = remote, local
+
+    def _place(self, job: Job | Batch) -> Place:
+        return self._remote if self._remote.machines_for(job.spec) else self._local
+
+    def capacity(self) -> int:
+        return self._local.capacity()
+
+    def begin(self, job: Job | Batch) -> Future[Any]:
+        return self._place(job).begin(job)
+
+    def ended(self, job: Job | Batch, future: Future[Any]) -> Any:
+        return self._place(job).ended(job, future)
+
+
 def results(
-    place: Place, source: Callable[[], Job | Batch | None], waiting: Callable[[], None] = lambda: None
+    place: Place | Nearest,
+    source: Callable[[], Job | Batch | None],
+    waiting: Callable[[], None] = lambda: None,
 ) -> Iterator[tuple[Job | Batch, Any]]:
     """Submit the jobs from ``source`` to the worker pool in order, and yield results as they complete.
 

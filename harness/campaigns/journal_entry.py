@@ -12,6 +12,7 @@ from typing import Any, Literal
 import msgspec
 
 from checkers.result import Result, Verdict
+from harness.campaigns.resource_use import Use
 from harness.diagnosis.run_summary import MORE, convergence
 from harness.diagnosis.run_summary import why as why  # noqa: PLC0414  programs import it from here
 from nemeses.words import count
@@ -83,6 +84,8 @@ class Entry(msgspec.Struct, kw_only=True):
     compared: bool = False
     """whether the checker ``convergence`` judged how old the members' answers were"""
     elapsed_s: float = 0.0
+    use: Use | None = None
+    """the CPU time and memory of a run on a real cluster"""
     replay: str = ""
     kept: bool = True
     failed: bool = False

@@ -16,6 +16,7 @@ from checkers.result import Result
 from harness.campaigns import failover_trial
 from harness.campaigns.failover_trial import FailoverTrial, Recovery
 from harness.errors import HarnessError, UsageError
+from harness.live.leftovers import run_scratch
 from harness.planning.environment import Cluster, environment_of
 from harness.planning.plan import looked_up, make_plan
 from harness.planning.spec import RunSpec
@@ -51,17 +52,23 @@ class Recoveries:
         already has a value, has no nemesis, or needs neither default. Measuring the time can take minutes, so
         the result is cached per system, environment, cluster size and configuration.
         """
-        if (
-            spec.recovery_s is not None
-            or not spec.nemesis
-            or (spec.interval is not None and not _leases(spec))
-        ):
+        if not _needs_recovery_time(spec):
             return spec
-        config = msgspec.json.encode(spec.options.get("config", {}))
-        key = (spec.system, spec.bin, spec.env, spec.nodes, config)
-        if key not in self._known:
-            self._known[key] = recovery_s(looked_up(spec))
-        return msgspec.structs.replace(spec, recovery_s=self._known[key])
+        if _key(spec) not in self._known:
+            self._known[_key(spec)] = recovery_s(looked_up(spec))
+        return msgspec.structs.replace(spec, recovery_s=self._known[_key(spec)])
+
+    def must_measure(self, spec: RunSpec) -> bool:
+        """Return whether ``with_recovery_time`` may have to run a cluster for ``spec``."""
+        return _needs_recovery_time(spec) and _key(spec) not in self._known
+
+
+def _needs_recovery_time(spec: RunSpec) -> bool:
+    return spec.recovery_s is None and bool(spec.nemesis) and (spec.interval is None or _leases(spec))
+
+
+def _key(spec: RunSpec) -> Key:
+    return spec.system, spec.bin, spec.env, spec.nodes, msgspec.json.encode(spec.options.get("config", {}))
 
 
 def _leases(spec: RunSpec) -> bool:
@@ -114,8 +121,7 @@ def measure(subject: Subject) -> Recovery:
             await trial.run(cluster)
 
         if spec.faults:
-            with tempfile.TemporaryDirectory(prefix="splitbrain-recovery-") as scratch:
-                Path(scratch).chmod(0o711)  # nodes may switch to another user
+            with run_scratch() as scratch:
                 planned.environment.drive(planned, Path(scratch), BytesIO(), [], lambda *_: None, main)
     except (UsageError, HarnessError):
         pass  # if the system does not even start, the campaign's own runs report that

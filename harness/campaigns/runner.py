@@ -6,10 +6,12 @@ from it, so an interrupted campaign can be resumed.
 
 from __future__ import annotations
 
+import math
 import shutil
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Iterable, Sequence
-from contextlib import suppress
+from contextlib import nullcontext, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, Literal, Protocol
 
@@ -19,7 +21,7 @@ from harness.campaigns.campaign import Campaign, Keep, Planned, baselines, diges
 from harness.campaigns.expected_bugs import Hunt, hunts
 from harness.campaigns.gate import Gate, Judgement, judge
 from harness.campaigns.hunt_coverage import Tried
-from harness.campaigns.jobs import Batch, Failure, Job, Place, attempt, blank, heartbeat, results
+from harness.campaigns.jobs import Batch, Failure, Job, Nearest, Place, attempt, blank, heartbeat, results
 from harness.campaigns.journal_entry import Entry, Figures, figures
 from harness.campaigns.junit import junit
 from harness.campaigns.known_failures import FIRST, PLACE, asks, recurrences, tries
@@ -27,6 +29,7 @@ from harness.campaigns.known_failures import Failure as KnownFailure
 from harness.campaigns.markdown_summary import summary
 from harness.campaigns.recovery_calibration import Recoveries
 from harness.campaigns.recurrence import Recurrence
+from harness.campaigns.side_by_side import CLUSTERS_MAX, SideBySide, is_doubtful, most_clusters
 from harness.campaigns.worker_pool import LocalPool
 from harness.planning.spec import RunSpec
 from harness.storage.store import CAMPAIGN_FILE, Store, slug, utc_now, write_atomic
@@ -34,6 +37,8 @@ from harness.storage.store import CAMPAIGN_FILE, Store, slug, utc_now, write_ato
 JOURNAL_FILE = "runs.jsonl"
 TREND_FILE = "trend.jsonl"
 BASELINE = "baseline"
+STARVED = "-starved"
+"""ends the folder's name of a run whose timing anomaly had to be confirmed"""
 
 
 class Progress(Protocol):
@@ -45,6 +50,9 @@ class Progress(Protocol):
 
     def waiting(self) -> None:
         """Note that no run has ended for a while."""
+
+    def note(self, text: str, ended: str = "") -> None:
+        """Show a line. ``ended`` is the folder of a run that has ended without counting."""
 
     def finished(self, entry: Entry, remaining: int) -> None: ...
     def end(self) -> None: ...
@@ -107,8 +115,12 @@ class _Lane:
         self.busy = 0
         self.made: list[Entry] = []
 
+    @property
+    def is_ready(self) -> bool:
+        return bool(self.waiting) and not (self.exclusive and self.busy)
+
     def take(self) -> Planned | None:
-        if not self.waiting or (self.exclusive and self.busy):
+        if not self.is_ready:
             return None
         self.busy += 1
         return self.waiting.popleft()
@@ -175,6 +187,12 @@ class Conductor:
         self._recoveries = Recoveries()
         self._lanes = _lanes(everything)
         self._lane_by_number = {run.number: self._lanes[_lane_of(run)] for run in everything}
+        self.clusters = SideBySide(campaign.clusters)
+        self._restarts: deque[Planned] = deque()
+        """runs whose cluster did not start beside others, and that wait for another try"""
+        self._failed_starts: Counter[int] = Counter()
+        self._doubtful: dict[int, tuple[Job, Entry]] = {}
+        """by their numbers, the runs whose timing anomalies wait for confirmation"""
 
     def open(self, *, resume: bool) -> bool:
         """Create the campaign's folder or, with ``resume``, reopen the newest unfinished one with the same plan.
@@ -206,27 +224,162 @@ class Conductor:
     def run(self, jobs: int | Place) -> Judgement:
         """Execute the remaining runs and evaluate the pass criteria.
 
-        ``jobs`` is the number of local workers, or a worker pool, for simulated runs. Real-time runs execute
-        sequentially.
+        ``jobs`` is the number of local workers, or a worker pool, for simulated runs. Runs on real clusters follow,
+        as many at once as ``clusters`` allows.
         """
         self._write("running")
         self.progress.begin(self.campaign.name, self._remaining() + len(self.entries), self._runs())
         try:
-            place: Place | None = None if isinstance(jobs, int) else jobs
-            if isinstance(jobs, int) and (at_once := min(jobs, self.simulated())) > 1:
-                place = LocalPool(at_once)
-            if place is not None:
-                with place:
-                    for made, result in results(place, lambda: self._next(live=False), self.progress.waiting):
-                        self._finished(made, result)
-            while (job := self._next(live=True)) is not None:
-                with heartbeat(self.progress.waiting):
-                    outcome = attempt(job)
-                self._finished(job, outcome)
+            remote = None if isinstance(jobs, int) else jobs
+            with remote or nullcontext():
+                if isinstance(jobs, int) and (at_once := min(jobs, self.simulated())) > 1:
+                    with LocalPool(at_once) as pool:
+                        self._run_simulated(pool)
+                elif remote is not None and self.simulated():
+                    self._run_simulated(remote)
+                with LocalPool(CLUSTERS_MAX) as pool:
+                    self._run_rest(pool, remote)
         finally:
+            for job, entry in tuple(self._doubtful.values()):
+                self._unconfirmed(job, entry)
             self.progress.end()
             self._write("running")
         return self._write("finished")
+
+    def _run_simulated(self, place: Place) -> None:
+        for job, result in results(place, lambda: self._next(live=False), self.progress.waiting):
+            self._finished(job, result)
+
+    def _run_rest(self, local: Place, remote: Place | None) -> None:
+        """Execute runs side by side in workers for as long as possible, then one alone in this process, and so on."""
+        place = local if remote is None else Nearest(remote, local)
+        while True:
+            source = partial(self._next_beside, remote)
+            for job, result in results(place, source, self.progress.waiting):
+                self._ended(job, result)
+            if (alone := self._next_alone()) is None:
+                return
+            with heartbeat(self.progress.waiting):
+                outcome = attempt(alone)
+            self._ended(alone, outcome)
+
+    def _next_beside(self, remote: Place | None) -> Job | Batch | None:
+        """Return the next job for a real cluster in a worker, or None if there is no room or it must run alone."""
+        lane = next((lane for lane in self._lanes.values() if lane.live and lane.is_ready), None)
+        spec = self._restarts[0].spec if self._restarts else lane.waiting[0].spec if lane else self.drawing()
+        if spec is None or spec.env == "ssh":
+            return None
+        machines = 0 if remote is None else remote.machines_for(spec)
+        self.clusters.machines = max(1, machines)
+        most = most_clusters(spec) * max(1, machines)
+        if not self.clusters.has_room(most) or (min(self.clusters.limit, most) == 1 and not machines):
+            return None
+        if self._restarts and self._failed_starts[self._restarts[0].number] > 1:
+            return None
+        if self.clusters.is_busy and self._recoveries.must_measure(spec):
+            return None  # the measurement is a run in this process, and should be undisturbed
+        run = self._restarts.popleft() if self._restarts else lane.take() if lane else self._another()
+        job = self._job(run) if isinstance(run, Planned) else run
+        if job is None:
+            return None
+        delay_s = self.clusters.begin(job.name)
+        return msgspec.structs.replace(job, delay_s=delay_s) if isinstance(job, Job) else job
+
+    def _next_alone(self) -> Job | Batch | None:
+        """Return the next job for this process. Confirmations come last, as no other run may go on beside them."""
+        job = self._job(self._restarts.popleft()) if self._restarts else self._next(live=True)
+        while job is None and self._doubtful:
+            first, entry = next(iter(self._doubtful.values()))
+            if self._is_established(entry.sign):
+                del self._doubtful[entry.number]
+                self._finished(first, entry)
+            elif self.fits(first.spec):
+                return self._job(first.planned)
+            else:
+                self._unconfirmed(first, entry)
+        return job
+
+    def _ended(self, job: Job | Batch, result: Any) -> None:
+        """Count the result of a job, unless other clusters or the end of the time may have caused it."""
+        shared = self.clusters.end(job.name, result.use if isinstance(result, Entry) else None)
+        if isinstance(job, Batch):
+            self._finished(job, result)
+            return
+        first = self._doubtful.pop(job.planned.number, None)
+        if isinstance(result, Failure) and first is not None:
+            shutil.rmtree(job.folder, ignore_errors=True)
+            self.progress.note("", job.relative)
+            self._unconfirmed(*first)
+        elif isinstance(result, Failure) and result.cut_off:
+            shutil.rmtree(job.folder, ignore_errors=True)
+            self._forget(job, f"{job.relative}: {result.message}")
+        elif isinstance(result, Failure) and result.at_start and (why := self.excuse(job, result, shared)):
+            self._forget(job, why)
+        elif isinstance(result, Failure) and result.at_start and shared:
+            self._restart(job, result)
+        elif isinstance(result, Entry) and shared and is_doubtful(result):
+            self._postpone(job, result)
+        else:
+            if first is not None and result.verdict == "valid":
+                result.reason = "starved"
+                result.why = (
+                    f"{first[1].sign} in {first[1].folder}, which lacked CPU, did not recur in a run alone"
+                )
+            self._finished(job, result)
+
+    def _forget(self, job: Job, why: str) -> None:
+        self._lane_by_number[job.planned.number].busy -= 1
+        self.progress.note(why, job.relative)
+
+    def _restart(self, job: Job, failure: Failure) -> None:
+        """Try a run again whose cluster did not start beside others: first beside fewer, then alone."""
+        self._failed_starts[job.planned.number] += 1
+        self._restarts.append(job.planned)
+        text = ""
+        if self.clusters.halve(job.name):
+            pace = "one at a time" if self.clusters.limit == 1 else f"{self.clusters.limit} at once"
+            text = f"a cluster did not start beside others, so they now run {pace}: {failure.message}"
+        self.progress.note(text, job.relative)
+
+    def _postpone(self, job: Job, entry: Entry) -> None:
+        if self._is_established(entry.sign):
+            self._finished(job, entry)
+            return
+        self.progress.note(
+            f"{job.relative}: {entry.sign} while short of CPU; to be confirmed alone", job.relative
+        )
+        shutil.rmtree(job.folder + STARVED, ignore_errors=True)
+        Path(job.folder).replace(job.folder + STARVED)
+        entry.folder, entry.replay = entry.folder + STARVED, entry.replay + STARVED
+        self._doubtful[entry.number] = job, entry
+
+    def _is_established(self, sign: str) -> bool:
+        return any(entry.sign == sign for entry in self.entries.values())
+
+    def _unconfirmed(self, job: Job, entry: Entry) -> None:
+        self._doubtful.pop(entry.number, None)
+        entry.why = f"{entry.sign} while short of CPU, and no run alone has confirmed it"
+        entry.verdict, entry.undecided, entry.sign = "unknown", "starved", ""
+        entry.anomalies, entry.caught, entry.caught_by = [], False, []
+        self._finished(job, entry)
+
+    def drawing(self) -> RunSpec | None:
+        """Return the base of the runs on real clusters that ``more`` generates, or None."""
+        return None
+
+    def fits(self, spec: RunSpec) -> bool:
+        """Return whether there is time for this run. Overridden by the ``hunt`` command."""
+        del spec
+        return True
+
+    def within_s(self) -> float:
+        """Return the seconds after which runs on real clusters are cut off. Overridden by the ``hunt`` command."""
+        return math.inf
+
+    def excuse(self, job: Job, failure: Failure, shared: bool) -> str:
+        """Return why a failed start does not count, or "" if it does. Overridden by the ``hunt`` command."""
+        del job, failure, shared
+        return ""
 
     def tried(self) -> Tried | None:
         """Return coverage statistics, or None. Overridden by the ``hunt`` command, which generates runs at
@@ -274,7 +427,8 @@ class Conductor:
         shutil.rmtree(folder, ignore_errors=True)  # an interrupted run may have left the folder
         keep: Keep = "all" if FIRST < run.number < 0 else self.campaign.keep
         self.progress.started(relative)
-        return Job(msgspec.structs.replace(run, spec=spec), str(folder), relative, keep, self.campaign.limits)
+        run = msgspec.structs.replace(run, spec=spec)
+        return Job(run, str(folder), relative, keep, self.campaign.limits, within_s=self.within_s())
 
     def _finished(self, job: Job | Batch, result: Any) -> None:
         assert isinstance(job, Job)

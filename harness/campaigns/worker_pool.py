@@ -10,21 +10,26 @@ import os
 import signal
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from multiprocessing import Pipe
 from multiprocessing.connection import Connection
+from threading import Event
 from types import TracebackType
 from typing import Any, Self, TypeVar
 
 from harness.campaigns.jobs import Batch, DiedError, Job, attempt
+from harness.live.cut_off import cut_off_when
+from harness.planning.spec import RunSpec
 
 T = TypeVar("T")
 A = TypeVar("A")
 
 IDLE_S = 60.0
 """a process that gets nothing to do for this long ends"""
+EXIT_S = 2.0
+"""how long an idle process may take to exit; a user's driver may wait for a dead server when Python exits"""
 
 
 class IdleExitError(DiedError):
@@ -63,7 +68,11 @@ class RunProcess:
     def end(self) -> None:
         """Shut down the process, which must be idle."""
         self._pipe.close()
-        self._process.wait()
+        try:
+            self._process.wait(EXIT_S)
+        except subprocess.TimeoutExpired:
+            self._process.kill()
+            self._process.wait()
 
     def interrupt(self) -> None:
         """Terminate the process; a ``call`` pending in another thread fails."""
@@ -140,19 +149,46 @@ class LocalPool:
     def capacity(self) -> int:
         return self._runs
 
+    def machines_for(self, spec: RunSpec) -> int:
+        del spec
+        return 1
+
     def begin(self, job: Job | Batch) -> Future[Any]:
-        return self._threads.submit(self._processes.call, attempt, job)
+        return self._threads.submit(self._processes.call, _attempt, job)
 
     def ended(self, job: Job | Batch, future: Future[Any]) -> Any:
         del job
         return future.result()
 
 
+def _attempt(job: Job | Batch) -> Any:
+    with cleaning_up(job):
+        return attempt(job)
+
+
+@contextmanager
+def cleaning_up(job: Job | Batch) -> Iterator[None]:
+    """In a worker, close a job's real cluster before the process ends on SIGTERM or on the death of its parent."""
+    if job.spec.simulated:
+        yield
+        return
+    # Linux may divide the CPUs between sessions. Each node has its own, so workers that shared one would starve.
+    with suppress(PermissionError):  # it has one already
+        os.setsid()
+    terminated, parent = Event(), os.getppid()
+    before = signal.signal(signal.SIGTERM, lambda *_: terminated.set())
+    try:
+        with cut_off_when(lambda: terminated.is_set() or os.getppid() != parent):
+            yield
+    finally:
+        signal.signal(signal.SIGTERM, before)
+
+
 def work(pipe: Connection) -> None:
     """Receive functions with their arguments through the pipe, call them, and send the results back. End when the
     pipe closes, or when no call has come for ``IDLE_S``.
     """
-    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    signal.signal(signal.SIGINT, lambda *_: None)  # nodes would inherit SIG_IGN
     with suppress(EOFError, OSError):
         while pipe.poll(IDLE_S):
             function, argument = pipe.recv()

@@ -1,4 +1,4 @@
-"""The ``--dask`` option of the commands ``run`` and ``hunt``."""
+"""The options of ``run`` and ``hunt`` that say where runs execute: ``--dask`` and ``--clusters``."""
 
 from __future__ import annotations
 
@@ -7,22 +7,29 @@ from typing import Annotated
 import typer
 
 from harness.campaigns.jobs import Place
-from harness.errors import UsageError
+from harness.campaigns.side_by_side import CLUSTERS_MAX
 
 DaskOption = Annotated[
     str | None,
     typer.Option(
-        "--dask", help="Run simulations on the Dask cluster at this address.", metavar="tcp://HOST:PORT"
+        "--dask", help="Execute runs on the Dask cluster at this address.", metavar="tcp://HOST:PORT"
+    ),
+]
+ClustersOption = Annotated[
+    int | None,
+    typer.Option(
+        min=1,
+        max=CLUSTERS_MAX,
+        help="Number of parallel runs on real clusters (default: 1 in a campaign, by CPU and memory in a hunt).",
+        metavar="N",
     ),
 ]
 
 
-def place_of(scheduler: str | None, jobs: int | None, *, simulated: bool) -> Place | None:
+def place_of(scheduler: str | None, jobs: int | None) -> Place | None:
     """Connect to the Dask scheduler, or return None if none was given. Raises UsageError if it cannot be used."""
     if scheduler is None:
         return None
-    if not simulated:
-        raise UsageError("--dask: expected simulated runs; those on real clusters are made on this machine")
     from harness.campaigns.dask_cluster import DaskCluster  # noqa: PLC0415 (optional dependency)
 
     return DaskCluster(scheduler, jobs)

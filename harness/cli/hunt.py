@@ -5,15 +5,15 @@ from __future__ import annotations
 import os
 import secrets
 import shlex
-from collections.abc import Callable
+import time
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
 from harness.campaigns.known_failures import of_systems, remember
 from harness.cli.common import DEFAULT_STORE, STYLES, StoreOption, console, open_store, say
-from harness.cli.dask_option import DaskOption, place_of
+from harness.cli.dask_option import ClustersOption, DaskOption, place_of
 from harness.cli.run import say_known
 from harness.cli.shrink import CAMPAIGN_S, say_failures, shrink_failures
 from harness.cli.test import RecoveryOption, default_env, one_of_envs, options, spec_of
@@ -21,12 +21,8 @@ from harness.errors import UsageError
 from harness.storage.store import slug, utc_now
 from nemeses.words import count
 
-if TYPE_CHECKING:
-    from harness.hunting.space import SearchSpace
-    from harness.planning.spec import RunSpec
-
 SHARE = 0.25
-"""shrinking the failures of a hunt may take this share of its time in addition"""
+"""shrinking the failures of a hunt may take this share of its time"""
 
 
 def register(app: typer.Typer) -> None:
@@ -48,7 +44,8 @@ def hunt(
         ),
     ] = None,
     minutes: Annotated[
-        float, typer.Option(min=0.01, max=10_000, help="How many minutes to search.", metavar="N")
+        float,
+        typer.Option(min=0.01, max=10_000, help="Total time, with preparation and shrinking.", metavar="N"),
     ] = 10.0,
     seed: Annotated[
         int | None, typer.Option(min=0, help="Seed of the first run (default: random).", metavar="N")
@@ -91,11 +88,14 @@ def hunt(
         float | None,
         typer.Option(help="Operations per second in long runs (default: random for each run).", metavar="N"),
     ] = None,
+    clusters: ClustersOption = None,
 ) -> int:
     """Run random tests, minimize the first failure of each kind, write a report, and return the exit code."""
+    until = time.monotonic() + minutes * 60
     from harness.campaigns.html_report import campaign_report  # noqa: PLC0415
-    from harness.hunting.display import HuntProgress, lines  # noqa: PLC0415 (after the arguments)
+    from harness.hunting.display import HuntProgress, lines, preparing  # noqa: PLC0415 (after the arguments)
     from harness.hunting.hunter import Bounds, Hunter  # noqa: PLC0415
+    from harness.hunting.preparation import prepare  # noqa: PLC0415
 
     stated: dict[str, object] = {
         "system": system,
@@ -111,26 +111,32 @@ def hunt(
     base = spec_of({**stated, "name": name}, "hunt")
     if runs == 0 and (short_runs == 0 or not base.simulated):
         raise UsageError("hunt: --runs: 0 leaves nothing to run; expected short runs, which need --env sim")
-    place = place_of(dask, jobs, simulated=base.simulated)
-    space = prepared(base, say)
+    place = place_of(dask, jobs)
+    with preparing(console()) as on_step:
+        prepared = prepare(base, until, say, on_step)
+    space = prepared.space
     first_seed = secrets.randbelow(1 << 32) if seed is None else seed
-    bounds = Bounds(seconds=minutes * 60, runs=runs, first=first, short_runs=short_runs)
+    shrink_s = 0.0 if no_shrink else SHARE * minutes * 60
+    bounds = Bounds(until - time.monotonic(), runs, first, short_runs, shrink_s, clusters)
     progress = HuntProgress(space, console(), bounds.seconds)
     where = open_store(store)
     known = of_systems(where, [space.base])
-    hunter = Hunter(space, first_seed, stated, bounds, where, progress, known)
+    hunter = Hunter(space, first_seed, stated, bounds, where, progress, known, prepared)
     hunter.open(resume=False)
     tested = {"system": system} if binary is None else {"bin": binary}
     again = {**tested, "bug": bug, "env": env, "hosts": hosts, **fixed}
     flags = [f"--{flag.replace('_', '-')}={value}" for flag, value in again.items() if value is not None]
     flags += [f"--option={given}" for given in option or []]
     say(f"seed {first_seed}; again: {shlex.join(['splitbrain', 'hunt', *flags, f'--seed={first_seed}'])}")
+    if not base.simulated:
+        say(hunter.clusters.in_words())
     processes = jobs or os.cpu_count() or 1
     judgement = hunter.run(place or processes)
     if no_shrink or hunter.interrupted:
         say_failures(hunter.folder, hunter.state.runs)
     else:
-        shrink_failures(hunter.folder, hunter.state.runs, processes, max(CAMPAIGN_S, SHARE * minutes * 60))
+        left_s = max(0.0, until - time.monotonic())
+        shrink_failures(hunter.folder, hunter.state.runs, processes, min(left_s, max(CAMPAIGN_S, shrink_s)))
     remember(where, hunter.folder, hunter.state.runs, hunter.state.known, utc_now())
     page = campaign_report(hunter.folder)
     for line in lines(hunter.state.runs, hunter.tried()):
@@ -141,23 +147,3 @@ def hunt(
         word = f"interrupted after {count(len(hunter.state.runs), 'run')}; until then {word}"
     say(f"{word}; report: {page}", STYLES["valid" if judgement.passed else "invalid"])
     return judgement.code
-
-
-def prepared(base: RunSpec, say: Callable[[str], None]) -> SearchSpace:
-    """Find the workloads and faults of a system, and its recovery time. ``say`` is told what trial runs showed."""
-    from harness.hunting.space import measured, search_space, without_unsupported  # noqa: PLC0415
-    from harness.planning.system_registry import described  # noqa: PLC0415
-
-    space = search_space(base)
-    # Built-in systems declare their workloads. For other systems, find the usable ones with fault-free trial runs.
-    if described(space.base) is None:
-        say(f"first without faults: {', '.join(space.workloads)}")
-        asked = space.workloads
-        space = without_unsupported(space)
-        if left_out := [name for name in asked if name not in space.workloads]:
-            say(f"left out, as it does not answer them: {', '.join(left_out)}")
-    if not space.base.simulated:
-        space = measured(space, say)
-    elif (protocol := described(space.base)) is not None and protocol.recovery_s is None:
-        space = measured(space)
-    return space

@@ -21,7 +21,7 @@ from harness.campaigns.known_failures import of_systems, remember, tries
 from harness.campaigns.markdown_summary import bite_text
 from harness.campaigns.runner import Conductor, State
 from harness.cli.common import DEFAULT_STORE, STYLES, StoreOption, console, open_store, say, say_error
-from harness.cli.dask_option import DaskOption, place_of
+from harness.cli.dask_option import ClustersOption, DaskOption, place_of
 from harness.cli.shrink import say_failures, shrink_failures
 from harness.cli.test import one_of_envs
 from harness.errors import UsageError, one_line
@@ -72,6 +72,7 @@ def run(
         bool, typer.Option("--resume", help="Continue the campaign where it was last interrupted.")
     ] = False,
     no_shrink: Annotated[bool, typer.Option("--no-shrink", help="Do not shrink failed runs.")] = False,
+    clusters: ClustersOption = None,
 ) -> int:
     """Load and execute a campaign. Return 0 if it meets its pass criteria, or else a nonzero exit code."""
     if seeds is not None and seed is not None:
@@ -80,12 +81,13 @@ def run(
         env=_env(env), seeds=seeds, seed=seed, time_limit=_limit(time_limit), groups=tuple(group or ())
     )
     content = load(campaign)
+    content.clusters = clusters or content.clusters
     planned = plan(content, overrides, str(campaign))
     check_plan(planned, str(campaign))
     for path, flag in ((junit, "--junit"), (summary, "--summary")):
         if path is not None:
             check_output(path, flag)
-    place = place_of(dask, jobs, simulated=any(run.spec.simulated for run in planned))
+    place = place_of(dask, jobs)
     where = open_store(store)
     known = of_systems(where, (run.spec for run in planned if run.expect == "valid"))
     conductor = Conductor(content, planned, str(campaign), where, progress(console()), known)

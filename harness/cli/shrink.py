@@ -18,6 +18,7 @@ from harness.cli.common import DEFAULT_STORE, StoreOption, console, open_store, 
 from harness.cli.replay import run_folder
 from harness.diagnosis.console import run_headline
 from harness.errors import VERDICT_CODES, HarnessError, UsageError
+from harness.live.cut_off import cut_off_when
 from harness.planning.spec import RunSpec
 from harness.report import run_report
 from harness.running.replay import load_spec
@@ -71,7 +72,7 @@ def shrink_failures(folder: Path, runs: Sequence[Entry], jobs: int, time_s: floa
     """Minimize the first failing run of each kind in a campaign, dividing the budget ``time_s`` among them."""
     kinds = first_of_each_kind(runs)
     if kinds:
-        say(f"shrinking the failures, for at most {time_s:g} s")
+        say(f"shrinking the failures, for at most {time_s:.0f} s")
     until = time.perf_counter() + time_s
     for number, run in enumerate(kinds):
         now = time.perf_counter()
@@ -81,7 +82,11 @@ def shrink_failures(folder: Path, runs: Sequence[Entry], jobs: int, time_s: floa
         ends = partial(_is_past, min(until, now + share_s) - one_s)
         smallest = None
         # A run that cannot be shrunk must not make the campaign fail.
-        with suppress(UsageError, HarnessError), progress_reporter() as on_progress:
+        with (
+            suppress(UsageError, HarnessError),
+            cut_off_when(partial(_is_past, until)),
+            progress_reporter() as on_progress,
+        ):
             smallest, outcome = make_small(folder / run.folder, jobs, on_progress, ends=ends)
         if smallest is None:
             longer = f"splitbrain shrink {folder / run.folder}"

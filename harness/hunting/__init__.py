@@ -3,6 +3,9 @@
 | module | what |
 |---|---|
 | `space` | determines which workloads and faults a system supports |
+| `preparation` | what a hunt finds out before its first run |
+| `trials` | tries a third-party system's workloads on a shared cluster |
+| `first_runs` | the order of the first runs on a real cluster |
 | `generate_long_run` | generates the specification of a long run from a seed |
 | `generate_short_run` | the same for a short run |
 | `situations` | finds the situations that a short run passed through |

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import time
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, nullcontext
 from pathlib import PurePath
 from textwrap import shorten
+from threading import Event, Thread
 
 from rich.console import Console, Group, RenderableType
 from rich.live import Live
@@ -18,6 +20,7 @@ from harness.campaigns.hunt_coverage import SHORT, CodeCoverage, Reason, ShortRu
 from harness.campaigns.journal_entry import BRIEF_MAX, Entry, figures, warnings
 from harness.diagnosis.run_summary import MORE
 from harness.hunting.space import SearchSpace, tried
+from harness.printable import printable
 from nemeses.words import count
 
 NEWS_S = 30.0
@@ -49,6 +52,7 @@ def lines(entries: Sequence[Entry], reached: Tried) -> list[str]:
         *([often] if (often := said(failed, failed + checked)) else []),
         f"tried: {', '.join(counts)}",
         *warnings(long),
+        *(f"dropped {family} faults, as {why}" for family, why in reached.dropped.items()),
     ]
     if reached.unreached:
         summary += ["no run has tested:", *(f"  {line}" for line in reached.unreached)]
@@ -84,6 +88,33 @@ def _code(code: CodeCoverage) -> list[str]:
     return [code.summary + rest, *(f"  {shorten(line, BRIEF_MAX, placeholder=MORE)}" for line in listed)]
 
 
+@contextmanager
+def preparing(console: Console) -> Iterator[Callable[[str], None]]:
+    """Yield a callback for the current step of preparation. It is shown with the time so far: as a status line on
+    a terminal, else every ``NEWS_S``.
+    """
+    began, step, over = time.monotonic(), "", Event()
+    status = console.status("preparing")
+
+    def on_step(text: str) -> None:
+        nonlocal step
+        step = text
+
+    def show() -> None:
+        while not over.wait(COUNTED_S if console.is_terminal else NEWS_S):
+            line = Text(f"preparing for {time.monotonic() - began:.0f} s: {printable(step)}")
+            (status.update if console.is_terminal else console.print)(line)
+
+    thread = Thread(target=show, daemon=True, name="splitbrain-preparing")
+    with status if console.is_terminal else nullcontext():
+        thread.start()
+        try:
+            yield on_step
+        finally:
+            over.set()
+            thread.join()
+
+
 class HuntProgress:
     """The progress display of ``splitbrain hunt``. It prints the first failure of each kind at once, and totals
     periodically.
@@ -115,11 +146,16 @@ class HuntProgress:
         self._under_way.append(folder)
 
     def waiting(self) -> None:
-        """Do nothing: this display needs no update while it waits for runs."""
+        self._refresh()
+
+    def note(self, text: str, ended: str = "") -> None:
+        self._under_way = [folder for folder in self._under_way if folder != ended]
+        if text:
+            self._console.print(Text(printable(text)))
 
     def finished(self, entry: Entry, remaining: int) -> None:
         del remaining
-        self._under_way.remove(entry.folder)
+        self.note("", entry.folder)
         self._entries.append(entry)
         kind = entry.sign or entry.why
         if (entry.verdict == "invalid" or entry.failed) and kind not in self._printed:
@@ -140,7 +176,8 @@ class HuntProgress:
             self._summary = lines(self._entries, tried(self._space, self._entries, self._short))
             if self._live is None:
                 verdicts = self._summary[: 2 if self._short.runs else 1]
-                self._console.print(Text("; ".join([*verdicts, self._left()])))
+                running = [] if self._space.base.simulated else [f"{len(self._under_way)} under way"]
+                self._console.print(Text("; ".join([*verdicts, *running, self._left()])))
 
     def end(self) -> None:
         if self._live is not None:

@@ -7,7 +7,8 @@ from collections.abc import Container
 import msgspec
 
 from checkers.replicas.growth import ENTRIES_SLACK, INTERVALS
-from harness.hunting.space import SearchSpace, runnable
+from harness.hunting.first_runs import choices, first_runs
+from harness.hunting.space import LIVE_NODES, SearchSpace, runnable
 from harness.planning.random_settings import varied
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import RunSpec
@@ -44,23 +45,25 @@ ABSENCE = frozenset({LIFE, MOTION, MESSAGES})
 def drawn(space: SearchSpace, seed: int, stated: Container[str] = (), number: int = 0) -> RunSpec:
     """Generate a run with a random workload, faults and settings. Fields named in ``stated`` keep their values.
 
-    ``number`` is the run's index, from 0. On real clusters, where runs are slow, the most severe faults are tried
-    first, one per run.
+    ``number`` is the run's index, from 0. On real clusters, where runs are slow, the most telling runs come first.
     """
     draws = Streams(seed).stream("hunt")
-    first = [] if space.base.simulated else space.gravest[number : number + 1]
+    opening = [] if space.base.simulated else first_runs(space)[number : number + 1]
+    first = [fault for _, fault in opening]
     # Of the faults that only the simulator has, long runs get just the operator's requests.
     lasting = {name: shapes for name, shapes in space.faults.items() if name not in nemeses.SIMULATED}
     asked = [name for name in OPERATOR if name in space.faults.get(name.partition(":")[0], ())]
     spec = msgspec.structs.replace(
         space.base,
         seed=seed,
-        workload=draws.choice(space.workloads),
+        workload=opening[0][0] if opening else draws.choice(choices(space)),
         nemesis=first or _nemesis(draws, lasting),
     )
     if asked and not draws.below(4):
         spec.nemesis = [*spec.nemesis, draws.choice(asked)]
     spec = varied(spec, stated)
+    if opening and "nodes" not in stated:
+        spec.nodes = LIVE_NODES
     system = described(spec) if spec.simulated and spec.recovery_s is not None else None
     any_rate = "rate" not in stated  # the special runs below choose their own
     if any_rate and system is not None and system.serves is None and draws.chance(FLOOD_PPM):

@@ -9,6 +9,7 @@ import time
 from collections import Counter, deque
 from collections.abc import Iterable, Sequence
 from functools import partial
+from statistics import median
 from typing import Literal
 
 import msgspec
@@ -21,14 +22,20 @@ from harness.campaigns.journal_entry import Entry
 from harness.campaigns.known_failures import Failure as KnownFailure
 from harness.campaigns.known_failures import families, settings
 from harness.campaigns.runner import Conductor
+from harness.campaigns.side_by_side import RECENT, SideBySide, most_clusters
 from harness.errors import HarnessError
 from harness.hunting import code_coverage, execute_short_runs
 from harness.hunting.display import HuntProgress
+from harness.hunting.first_runs import OPENING
 from harness.hunting.frontier import Frontier
 from harness.hunting.generate_long_run import drawn
+from harness.hunting.preparation import Prepared, trial_lines
 from harness.hunting.space import SearchSpace, tried
+from harness.hunting.trials import Trials, try_pending
 from harness.planning.spec import RunSpec
+from harness.planning.system_registry import described
 from harness.storage.store import Store
+from workloads import registry as workloads
 
 BATCH = 50
 """short runs in one job for a worker"""
@@ -44,17 +51,28 @@ MEASURED = 20
 """code coverage is measured in one of this many batches"""
 KEPT = 3
 """how many failed short runs of each kind are repeated with files; the others are only counted"""
+GRACE = 0.05
+"""runs on real clusters are cut off when the hunt is overdue by this share of its time"""
+AT_START = frozenset({"clock", "power-loss"})
+"""Fault families that change how a third-party node starts: under libfaketime, and on a FUSE mount."""
+SKIPS_MAX = 1000
+"""how many seeds in a row may be skipped because their faults are not available"""
 
 
 class Bounds(msgspec.Struct, frozen=True):
     """The limits of a search: it stops after ``seconds``, after ``runs`` long and ``short_runs`` short runs, or at
     the first failure if ``first`` is set.
+
+    Once a run has failed, the last ``shrink_s`` of ``seconds`` are left for shrinking. ``clusters`` is the number of
+    real clusters at once; None: as many as the machine has room for.
     """
 
     seconds: float
     runs: int | None = None
     first: bool = False
     short_runs: int | None = None
+    shrink_s: float = 0.0
+    clusters: int | None = 1
 
 
 class Hunter(Conductor):
@@ -72,14 +90,27 @@ class Hunter(Conductor):
         store: Store,
         progress: HuntProgress,
         known: Sequence[KnownFailure] = (),
+        prepared: Prepared | None = None,
     ) -> None:
+        prepared = prepared or Prepared(space)
         self._space = space
+        self._trials, self._untried = prepared.trials, list(prepared.trials.pending)
+        self._opening = 0 if space.base.simulated else len(OPENING)
+        self._first_space = space
+        self._overheads_s: deque[float] = deque(maxlen=RECENT)
+        """what recent runs on real clusters took beside their main phases"""
+        self._unproven = set(AT_START) if described(space.base) is None else set()
+        """the families of ``AT_START`` under which the system has not started yet"""
+        self._on_trial: dict[int, set[str]] = {}
+        """number of a run that is under way -> its unproven family"""
+        self._dropped: dict[str, str] = {}
+        self._dropped_beside_others: set[str] = set()
         self._seed = seed
         self._stated = frozenset(stated)
         self._bounds = bounds
         self._display = progress
         self._until = time.monotonic() + bounds.seconds
-        self._numbered = self._long = 1
+        self._numbered = self._long = self._drawn = 1
         self._long_done, self._long_s, self._short_s = 0, 0.0, 0.0
         self._short_max = bounds.short_runs if space.base.simulated else 0
         if self._short_max is None and bounds.runs:
@@ -102,6 +133,8 @@ class Hunter(Conductor):
         campaign = Campaign(name=f"hunt-{space.base.name}", baseline=False)
         first = Planned(0, 1, "", "valid", drawn(space, seed, self._stated))
         super().__init__(campaign, [first], "hunt", store, progress, known)
+        self.clusters = SideBySide(bounds.clusters, prepared.use, most_clusters(space.base))
+        self._on_trial[first.number] = families(first.spec) & self._unproven
         if bounds.runs == 0:  # the first run then only gives the campaign its seed
             self._lane_by_number[first.number].waiting.remove(first)
 
@@ -122,16 +155,79 @@ class Hunter(Conductor):
         """Generate the next run or batch, or return None if the hunt has reached a limit."""
         if self._repeats:
             return self._planned(SHORT, self._repeats.popleft())
-        if (self._bounds.first and self._failed) or time.monotonic() > self._until:
+        if (self._bounds.first and (self._failed or self._doubtful)) or self._search_s() < 0:
             return None
+        if self._trials.pending and self._drawn >= self._opening and self._long_is_due(short_left=False):
+            trials, self._trials = self._trials, msgspec.structs.replace(self._trials, pending=[])
+            base = self._space.base
+            return Batch("trials", partial(try_pending, base, trials, self._search_s()), base)
         left = bool(self._series) or self._short_max is None or self._short_begun < self._short_max
         if self._long_is_due(short_left=left):
-            run = self._planned("", drawn(self._space, self._seed + self._long, self._stated, self._long))
-            self._long += 1
-            # Keep only the first and the latest run: ``campaign.json`` records just the range of seeds.
-            self.planned = [self.planned[0], run]
-            return run
+            return self._long_run()
         return self._batch() if left else None
+
+    def _long_run(self) -> Planned | None:
+        """Return the next long run, or None if it would not end in time.
+
+        A fault family under which the system may not start is tried by one run at a time, and on its own.
+        """
+        barred = set(self._dropped).union(*self._on_trial.values())
+        for number in range(self._drawn, self._drawn + SKIPS_MAX):
+            # Workloads that are found later must not change the order of the first runs.
+            space = self._first_space if number < self._opening else self._space
+            spec = drawn(space, self._seed + number, self._stated, number)
+            if barred.isdisjoint(families(spec)) and len(families(spec) & self._unproven) <= 1:
+                break
+        else:
+            return None
+        if not spec.simulated and self._expected_s(spec) > self._search_s():
+            return None
+        run = self._planned("", spec)
+        self._long, self._drawn = self._long + 1, number + 1
+        self._on_trial[run.number] = families(spec) & self._unproven
+        # Keep only the first and the latest run: ``campaign.json`` records just the range of seeds.
+        self.planned = [self.planned[0], run]
+        return run
+
+    def _expected_s(self, spec: RunSpec) -> float:
+        """Estimate how long a run on a real cluster takes."""
+        guess_s = self._trials.start_s + max(spec.quiet, spec.recovery_s or 0.0)
+        return spec.time_limit + median(self._overheads_s or [guess_s])
+
+    def _search_s(self) -> float:
+        """Return the time left for new runs. Confirming a timing anomaly and shrinking a failure need some too."""
+        base, shrink_s = self.planned[0].spec, self._bounds.shrink_s
+        # Shrinking on a real cluster gets nowhere without time for a few runs.
+        shrinks = self._failed and (base.simulated or shrink_s > 2 * self._expected_s(base))
+        confirm_s = max((self._expected_s(job.spec) for job, _ in self._doubtful.values()), default=0.0)
+        return self._until - time.monotonic() - confirm_s - (shrink_s if shrinks else 0.0)
+
+    def drawing(self) -> RunSpec | None:
+        return None if self._space.base.simulated else self._space.base
+
+    def fits(self, spec: RunSpec) -> bool:
+        return self._expected_s(spec) < self.within_s()
+
+    def within_s(self) -> float:
+        return self._until + GRACE * self._bounds.seconds - time.monotonic()
+
+    def excuse(self, job: Job, failure: Failure, shared: bool) -> str:
+        """Drop the fault family that was on trial in a run whose cluster did not start."""
+        for family in self._on_trial.pop(job.planned.number, ()):
+            self._long -= 1
+            self._dropped[family] = f"the system does not start under them: {failure.message}"
+            self._dropped_beside_others |= {family} if shared else set()
+            return f"dropped {family} faults, as {self._dropped[family]}"
+        while shared and self._dropped_beside_others:  # it was the other clusters after all
+            del self._dropped[self._dropped_beside_others.pop()]
+        return ""
+
+    def _ended(self, job: Job | Batch, result: object) -> None:
+        if isinstance(job, Job) and not (isinstance(result, Failure) and result.at_start):
+            self._unproven -= self._on_trial.pop(job.planned.number, set())
+        if isinstance(job, Job) and isinstance(result, Entry) and not job.spec.simulated:
+            self._overheads_s.append(max(0.0, result.elapsed_s - job.spec.time_limit))
+        super()._ended(job, result)
 
     def _batch(self) -> Batch:
         """Return the next batch of a series that waits, or the first of a new one."""
@@ -176,6 +272,9 @@ class Hunter(Conductor):
         if isinstance(job, Batch):
             if isinstance(result, Failure):
                 raise HarnessError(f"{job.name}: {result.message}")
+            if isinstance(result, Trials):
+                self._admit(result)
+                return
             assert isinstance(result, execute_short_runs.Made)
             self._add(result)
             if seeds := self._continued.pop(job.name):
@@ -186,6 +285,14 @@ class Hunter(Conductor):
             self._long_done += 1
             self._long_s += result.elapsed_s
             self._failed |= result.verdict == "invalid"
+
+    def _admit(self, trials: Trials) -> None:
+        """Add the workloads that later trials have found to the search space."""
+        served = [name for name in workloads.names() if name in trials.served]
+        self._space = msgspec.structs.replace(self._space, workloads=served)
+        self._untried = trials.pending
+        for line in trial_lines(msgspec.structs.replace(trials, pending=[])):
+            self.progress.note(line)
 
     def _add(self, made: execute_short_runs.Made) -> None:
         self.short.add(made.totals)
@@ -217,8 +324,9 @@ class Hunter(Conductor):
 
     def tried(self) -> Tried:
         """Count how often each workload and fault has been tested so far."""
-        found = tried(self._space, self._runs(), self.short)
-        found.code = self._code
+        space = msgspec.structs.replace(self._space, workloads=[*self._space.workloads, *self._untried])
+        found = tried(space, self._runs(), self.short)
+        found.code, found.dropped = self._code, dict(self._dropped)
         return found
 
     def asks(self, failure: RunSpec) -> bool:

@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-import tempfile
 from collections.abc import Callable, Iterable
-from pathlib import Path
 
 import msgspec
 
-from checkers.result import UNREADABLE
 from harness.campaigns.hunt_coverage import SHORT, ShortRuns, Tried, add_counts
-from harness.campaigns.journal_entry import Entry, why
+from harness.campaigns.journal_entry import Entry
 from harness.campaigns.recovery_calibration import in_words, measure, measured_s, planned_s, recovery_s
-from harness.errors import HarnessError, UsageError, one_line
+from harness.errors import UsageError
 from harness.planning.plan import checked, looked_up
 from harness.planning.random_settings import NODES_MAX
 from harness.planning.spec import RunSpec
@@ -20,7 +17,6 @@ from harness.planning.system_registry import described
 from nemeses import registry as nemeses
 from workloads import registry as workloads
 
-FAIR_S = 2.0
 LIVE_NODES = 3
 
 
@@ -87,49 +83,6 @@ def _faults(one: RunSpec) -> dict[str, list[str]]:
         if possible:
             faults[name] = possible
     return faults
-
-
-def without_unsupported(space: SearchSpace) -> SearchSpace:
-    """Try each workload in a short fault-free run, and return the search space without the unsupported ones.
-
-    A trial is needed because request names are ambiguous: both counters and sets use ``add``, for example. If no
-    trial reports a leader, faults triggered by leader elections are removed too.
-    """
-    from harness.running.run import execute  # noqa: PLC0415 (imports every environment)
-
-    fit, led, reason = [], False, ""
-    for workload in space.workloads:
-        spec = msgspec.structs.replace(
-            space.base,
-            workload=workload,
-            nemesis=[],
-            nodes=min(space.base.nodes, LIVE_NODES),
-            time_limit=FAIR_S,
-            quiet=0.5,
-            rate=20.0,
-        )
-        with tempfile.TemporaryDirectory(prefix="splitbrain-fair-") as scratch:
-            try:
-                outcome = execute(spec, Path(scratch), report=False)
-            except (UsageError, HarnessError) as e:
-                reason = str(e)
-                continue
-        if outcome.summary["ok"] and not any(r.reason == UNREADABLE for r in outcome.results):
-            fit.append(workload)
-        else:
-            reason = why(outcome.results, outcome.verdict)
-        led = led or bool(outcome.summary["leaders"])
-    if not fit:
-        tested = space.base.bin or space.base.system
-        raise UsageError(one_line(f"hunt: {tested} answers nothing, though nothing was done to it: {reason}"))
-    faults = space.faults if led else {family: _unled(shapes) for family, shapes in space.faults.items()}
-    return msgspec.structs.replace(space, workloads=fit, faults=faults)
-
-
-def _unled(shapes: list[str]) -> list[str]:
-    """Return ``shapes`` without the fault variants that are triggered by a leader election."""
-    parsed = {name: nemeses.parse(name)[1] for name in shapes}
-    return [name for name, shape in parsed.items() if shape is None or not shape.succession]
 
 
 def measured(space: SearchSpace, say: Callable[[str], None] = lambda _: None) -> SearchSpace:

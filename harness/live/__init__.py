@@ -4,6 +4,7 @@ them.
 | module or folder | what |
 |---|---|
 | `drive` | one run: opens the cluster, runs a coroutine on it, cleans up, merges the traces |
+| `cut_off` | ends runs early, when a command's time is over |
 | `cluster` | a live cluster, which implements `FaultPort` and `Runtime` |
 | `runtime` | runs the harness's coroutines on asyncio |
 | `trace` | traces of members: followed live, merged at the end |

@@ -324,6 +324,9 @@ class LiveCluster(LiveRuntime):
         if state.machine.outlived:
             self.spawn(self.start(state.member.name))
 
+    async def serve(self, workload: str) -> None:
+        """Get ready for the requests of another workload. Only clients of third-party systems need to know."""
+
     async def tend(self) -> None:
         """Do nothing: built-in systems recover from faults without manual repair."""
 

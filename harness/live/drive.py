@@ -11,6 +11,7 @@ from typing import Any, BinaryIO
 import msgspec
 
 from checkers.record import TraceEvent
+from harness.live import cut_off
 from harness.live.cluster import Hear, LiveCluster
 from harness.live.trace import Line, merged
 from harness.planning.environment import Observer
@@ -34,7 +35,7 @@ def run(
     async def whole() -> LiveCluster:
         async with opened(subject, folder, hear) as cluster:
             try:
-                await _either(asyncio.ensure_future(main(cluster)), cluster.failed)
+                await either(main(cluster), cluster.failed)
             finally:
                 await cluster.close()
         return cluster
@@ -42,18 +43,18 @@ def run(
     return asyncio.run(whole())
 
 
-async def _either(task: asyncio.Future[None], failed: asyncio.Future[None]) -> None:
-    """Await ``task``. If the future ``failed`` receives an exception first, cancel the task and raise that
-    exception.
+async def either(work: Coroutine[Any, Any, None], failed: asyncio.Future[None]) -> None:
+    """Run ``work``. If the future ``failed`` receives an exception first, or the run is cut off, cancel the work and
+    raise that exception.
     """
+    task, cut = asyncio.ensure_future(work), asyncio.ensure_future(cut_off.watch())
     try:
-        await asyncio.wait({task, failed}, return_when=asyncio.FIRST_COMPLETED)
-        if failed.done() and not task.done():
-            failed.result()
-        task.result()
+        await asyncio.wait({task, failed, cut}, return_when=asyncio.FIRST_COMPLETED)
+        next(first for first in (task, failed, cut) if first.done()).result()
     finally:
         task.cancel()
-        await asyncio.gather(task, return_exceptions=True)
+        cut.cancel()
+        await asyncio.gather(task, cut, return_exceptions=True)
         if not failed.done():
             failed.cancel()
 

@@ -31,11 +31,23 @@ def gone(who: str, machine: str | None) -> bool:
     return not pid.isdecimal() or start_time(int(pid)) != started
 
 
+def scratch_prefix() -> str:
+    """Return how the names of this process's temporary folders begin."""
+    return f"{SCRATCH}{owner().replace(':', '-')}-"
+
+
 def scratch() -> tempfile.TemporaryDirectory[str]:
     """Create a temporary folder whose name includes this process's owner id, so that it can be cleaned up after a
     crash.
     """
-    return tempfile.TemporaryDirectory(prefix=f"{SCRATCH}{owner().replace(':', '-')}-")
+    return tempfile.TemporaryDirectory(prefix=scratch_prefix())
+
+
+def run_scratch() -> tempfile.TemporaryDirectory[str]:
+    """Create a temporary folder for a run. Other users may pass through it, because nodes may switch users."""
+    folder = scratch()
+    Path(folder.name).chmod(0o711)
+    return folder
 
 
 def sweep_files() -> int:

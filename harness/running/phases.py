@@ -52,9 +52,11 @@ async def take(
     triggers: Triggers,
     on_progress: OnProgress | None,
     cluster: Cluster,
+    *,
+    start: bool = True,
 ) -> None:
-    """Run all phases, from starting the nodes to the final reads. Raises HarnessError if a harness self-check
-    fails.
+    """Run all phases, from starting the nodes (unless ``start`` is false) to the final reads. Raises HarnessError if
+    a harness self-check fails.
     """
     spec, workload = planned.spec, planned.workload
     attempts = Attempts(cluster)
@@ -78,7 +80,8 @@ async def take(
         planned.schedule, planned.families, cluster, cluster, ledger, planned.streams, triggers, guard
     )
     absent = await driver.prepare()
-    await cluster.start_all()
+    if start:
+        await cluster.start_all()
     founders = min(spec.nodes, len(planned.served))
     patience_s = max(requests.SET_UP_S, quorums.CONTESTED * PATIENCE * (spec.recovery_s or 0.0))
     setup_call = caller(process=SETUP_PROCESS)

@@ -6,7 +6,6 @@ The result and a regression test are written to the ``shrunk/`` subfolder of the
 from __future__ import annotations
 
 import shutil
-import tempfile
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future, ProcessPoolExecutor
@@ -24,6 +23,7 @@ from checkers.history import Op, read
 from checkers.result import Anomaly, Result
 from harness.diagnosis.severity import signs, worst_first
 from harness.errors import HarnessError, UsageError
+from harness.live.leftovers import run_scratch
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import described
 from harness.report import run_report
@@ -54,7 +54,7 @@ def shown(run: RunSpec | Mapping[str, Any], repeats: int = 1) -> list[str]:
     spec = run if isinstance(run, RunSpec) else msgspec.convert(run, RunSpec)
     found: list[str] = []
     for _ in range(repeats):
-        with tempfile.TemporaryDirectory(prefix="splitbrain-shrink-") as scratch:
+        with run_scratch() as scratch:
             found += signs(execute(spec, Path(scratch), report=False).results)
     return found
 
@@ -68,7 +68,7 @@ def fails(sign: str, kept: Path | None, spec: RunSpec) -> bool:
     from harness.running.run import execute  # noqa: PLC0415 (imports every environment)
 
     try:
-        with tempfile.TemporaryDirectory(prefix="splitbrain-shrink-") as scratch:
+        with run_scratch() as scratch:
             if sign not in signs(execute(spec, Path(scratch), report=False).results):
                 return False
             if spec.bug and sign in shown(msgspec.structs.replace(spec, bug=None)):
@@ -229,7 +229,7 @@ def _verdict_without(spec: RunSpec, fault: int) -> str:
     rest = msgspec.structs.replace(spec, faults=[*spec.faults[:fault], *spec.faults[fault + 1 :]])
     with (
         suppress(UsageError, HarnessError),
-        tempfile.TemporaryDirectory(prefix="splitbrain-shrink-") as scratch,
+        run_scratch() as scratch,
     ):
         return execute(rest, Path(scratch), report=False).verdict
     return "unknown"
@@ -256,7 +256,7 @@ class _Record(msgspec.Struct):
 def _record(spec: RunSpec, sign: str) -> _Record:
     from harness.running.run import execute  # noqa: PLC0415 (imports every environment)
 
-    with tempfile.TemporaryDirectory(prefix="splitbrain-shrink-") as scratch:
+    with run_scratch() as scratch:
         again = Path(scratch)
         results = execute(spec, again, report=False).results
         planned, history = Schedule.load(again / SCHEDULE_FILE), list(read(again / "history.jsonl"))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import platform
+import re
 from collections.abc import Mapping
 from functools import cache
 from hashlib import blake2b
@@ -15,10 +16,11 @@ import msgspec
 from harness.planning.spec import RunSpec
 from harness.storage.store import file_sha256
 from nodes.description import LED, Roles
-from splitbrain_loader import modules_beside, names
+from splitbrain_loader import instructions, modules_beside, names
 
 PACKAGES = tuple(sorted((*names.PACKAGES, "splitbrain", "splitbrain_loader")))
 """the packages whose code can affect a run"""
+RELATIVE_FILE = re.compile(r"\w[\w.-]{0,99}(/\w[\w.-]{0,99}){0,9}")
 
 
 @cache
@@ -55,6 +57,21 @@ def own_files(spec: RunSpec) -> list[str]:
     named = [path for path in paths if path.endswith(".py")]
     beside = [str(file) for path in named for file in modules_beside(Path(path), PACKAGES)]
     return list(dict.fromkeys((*named, *beside)))
+
+
+def program_files(spec: RunSpec) -> list[str]:
+    """Return the files that a real cluster's nodes may run: a ``bin`` with a relative path, and the files beside the
+    user's own that these name in a string, such as ``service.py``.
+    """
+    named = [Path(spec.bin)] if spec.bin and not Path(spec.bin).is_absolute() else []
+    for source in map(Path, own_files(spec)):
+        texts = {
+            step.argval
+            for step in instructions(source)
+            if step.opname == "LOAD_CONST" and type(step.argval) is str
+        }
+        named += [source.parent / text for text in sorted(texts) if RELATIVE_FILE.fullmatch(text)]
+    return [str(path) for path in named if path.is_file()]
 
 
 def named_files(spec: RunSpec) -> dict[str, Any]:

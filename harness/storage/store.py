@@ -23,6 +23,8 @@ CAMPAIGN_FILE = "campaign.json"
 SUMS_FILE = "SHA256SUMS"
 DROPPED = ("history.jsonl", "trace.jsonl")
 """files that are deleted from passing simulated runs, as a replay makes them again"""
+NODE_DATA = "nodes/*/data"
+"""the data directories of a real cluster's nodes, in a run's folder"""
 
 
 def slug(text: str) -> str:

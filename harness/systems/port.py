@@ -163,6 +163,8 @@ class Adapter:
     """after how many seconds a supervisor restarts a member that ended by itself; None: there is no supervisor"""
     helpers: int = 0
     """The number of auxiliary nodes at the end of the node list. They get faults but no client requests."""
+    max_clusters: int | None = None
+    """The most clusters of this system that may run at once on a machine; 1 if its nodes use a fixed path or port."""
     settings: Mapping[str, str] = {}
 
     def check(self, config: Mapping[str, Any]) -> None:

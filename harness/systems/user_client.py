@@ -148,11 +148,11 @@ class ThreadedClient:
         return client
 
     async def close(self) -> None:
-        for client in (*self._idle, *self._owned.values()):
-            with suppress(Exception):
-                client.close()
+        """Close all idle clients at once, each in a thread, because a driver may wait for its dead server."""
+        clients = (*self._idle, *self._owned.values())
         self._idle.clear()
         self._owned.clear()
+        await asyncio.gather(*(run_in_thread(client.close) for client in clients), return_exceptions=True)
 
 
 def _is_own(client: Any, name: str) -> bool:

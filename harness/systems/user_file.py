@@ -68,6 +68,9 @@ class ClientFileAdapter(Adapter):
         self._files = {str(to): path.parent / file for to, file in namespace.get("files", {}).items()}
         self.restart_s = namespace.get("restart_s")
         self.helpers = namespace.get("helpers", 0)
+        self.max_clusters = most = namespace.get("max_clusters")
+        if most is not None and (type(most) is not int or most < 1):
+            raise ValueError(f"max_clusters: expected a number above 0, got {most!r}")
         unsure = namespace.get("unsure", ())
         self._unsure = tuple(unsure) if isinstance(unsure, list | tuple) else (unsure,)
         self.settings = namespace.get("settings", {})

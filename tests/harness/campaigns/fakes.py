@@ -3,14 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import nullcontext
 from pathlib import Path
-from typing import Any
+from threading import current_thread, main_thread
+from types import SimpleNamespace
+from typing import Any, Self
 
 import msgspec
 import pytest
 
 import harness.running.run
 from checkers.result import Anomaly, Result, Verdict
+from harness.campaigns.jobs import Batch, Job, attempt
+from harness.campaigns.resource_use import Use
 from harness.planning.spec import RunSpec
 from harness.running.run import Outcome
 
@@ -47,3 +53,40 @@ def install(
 
     monkeypatch.setattr(harness.running.run, "execute", execute)
     return made
+
+
+class ThreadPool:
+    """A worker pool of threads, in which the fake of ``install`` is in force."""
+
+    def __init__(self, runs: int) -> None:
+        self._runs = runs
+        self._threads = ThreadPoolExecutor(runs)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._threads.shutdown()
+
+    def capacity(self) -> int:
+        return self._runs
+
+    def begin(self, job: Job | Batch) -> Future[Any]:
+        return self._threads.submit(attempt, job)
+
+    def ended(self, _: Job | Batch, future: Future[Any]) -> Any:
+        return future.result()
+
+
+def side_by_side(monkeypatch: pytest.MonkeyPatch, starved: float = 0.0) -> None:
+    """Make runs on real clusters in threads, without delays. Each reports that it was ``starved`` so much."""
+    meter = SimpleNamespace(use=Use(10.0, 1.0, 1, starved))
+    monkeypatch.setattr("harness.campaigns.runner.LocalPool", ThreadPool)
+    monkeypatch.setattr("harness.campaigns.side_by_side.GAP_S", (0.0, 0.0))
+    monkeypatch.setattr("harness.campaigns.jobs.Meter", lambda _: nullcontext(meter))
+    monkeypatch.setattr("harness.campaigns.jobs.write_report", lambda *_: None)
+
+
+def is_alone() -> bool:
+    """Return whether a fake run is made alone, which is in the main thread."""
+    return current_thread() is main_thread()

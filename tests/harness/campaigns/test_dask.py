@@ -14,6 +14,7 @@ import pytest
 
 from harness.campaigns import dask_cluster
 from harness.campaigns.runner import State, read_journal, read_state
+from harness.planning.spec import RunSpec
 from tests.command_line import Call, refused
 
 distributed = pytest.importorskip("distributed", reason="the extra dask is not installed")
@@ -131,9 +132,32 @@ def test_what_cannot_be_used_is_refused_before_anything_runs(
             "expected splitbrain 9 with sources 77",
             "has splitbrain 0",
         )
-    refused(call("run", "c.yaml", "--env", "process", "--dask", address), "--dask: expected simulated runs")
     monkeypatch.setattr(dask_cluster, "CONNECT_S", 1)
     refused(
         call("run", "c.yaml", "--dask", "tcp://127.0.0.1:9"), "no Dask scheduler answers at tcp://127.0.0.1:9"
     )
     assert not Path("store").exists()
+
+
+def test_real_clusters_go_to_workers_that_have_what_they_need(
+    call: Call, cluster: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    call("init")
+    client = Path("splitbrain/client.py")
+    ask = dask_cluster.DaskCluster(cluster.scheduler_address)
+    with ask:
+        Path("needy.py").write_text(client.read_text() + "programs = ['no-such-database']\n")
+        machines = [
+            ask.machines_for(RunSpec(system=str(file), env="process")) for file in (client, "needy.py")
+        ]
+    assert machines == [1, 0]
+    monkeypatch.setattr("harness.campaigns.runner.attempt", None)  # nothing may run here
+    Path("c.yaml").write_text(
+        "name: c\nbaseline: false\ngate: {unknown: 1}\n"
+        f"defaults: {{system: {client}, env: process, nodes: 1, time_limit: 0.3, quiet: 0, rate: 50}}\n"
+    )
+    called = call("run", "c.yaml", "--dask", cluster.scheduler_address)
+    assert called.code == 0, called
+    [entry] = newest().runs
+    assert entry.ok
+    assert Path("store/c/latest", entry.folder, "nodes/n0/stderr.log").is_file()

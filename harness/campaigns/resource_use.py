@@ -1,0 +1,154 @@
+"""Measures the CPU time and memory of a run on a real cluster, and how long its processes waited for a CPU."""
+
+from __future__ import annotations
+
+import os
+import resource
+import time
+from contextlib import suppress
+from pathlib import Path
+from threading import Event, Thread
+from types import TracebackType
+from typing import NamedTuple, Self
+
+import msgspec
+
+SAMPLE_S = 1.0
+PROC = Path("/proc")
+CGROUP = Path("/sys/fs/cgroup")
+PARENT, USER_TICKS, SYSTEM_TICKS = 1, 11, 12
+"""fields of /proc/PID/stat, counted from the one after the program's name"""
+
+
+class Use(msgspec.Struct, frozen=True):
+    """The resources that a run used, harness and nodes together.
+
+    ``starved`` is the greatest share of a second that one of its processes spent waiting for a CPU.
+    """
+
+    elapsed_s: float
+    cpu_s: float
+    memory_mb: int
+    starved: float = 0.0
+
+    @property
+    def load(self) -> float:
+        """The mean number of CPUs in use."""
+        return self.cpu_s / max(self.elapsed_s, 0.001)
+
+
+class _Reading(NamedTuple):
+    cpu_s: float
+    waited_s: float
+    private_pages: int
+    shared_pages: int
+
+
+class Meter:
+    """A context manager that samples a run's processes. ``use`` has the result after the block.
+
+    They are this process, those that refer to a path containing ``mark`` (daemons and containers), and the
+    descendants of both.
+    """
+
+    def __init__(self, mark: str) -> None:
+        self.use = Use(0.0, 0.0, 0)
+        self._mark = mark.encode()
+        self._is_ours = {os.getpid(): True}
+        self._last: dict[int, _Reading] = {}
+        self._cpu_s = self._starved = 0.0
+        self._pages = 0
+        self._over = Event()
+        self._thread = Thread(target=self._watch, daemon=True, name="splitbrain-meter")
+
+    def __enter__(self) -> Self:
+        self._last = self._readings()
+        self._began, self._reaped_s = time.monotonic(), _reaped_cpu_s()
+        self._thread.start()
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self._over.set()
+        self._thread.join()
+        # Samples miss short-lived processes, and the kernel's account misses those that others wait for.
+        cpu_s = max(self._cpu_s, _reaped_cpu_s() - self._reaped_s)
+        elapsed_s, memory_mb = time.monotonic() - self._began, self._pages * resource.getpagesize() >> 20
+        self.use = Use(round(elapsed_s, 3), round(cpu_s, 3), memory_mb, round(min(1.0, self._starved), 3))
+
+    def _watch(self) -> None:
+        sampled = time.monotonic()
+        while not self._over.wait(SAMPLE_S):
+            readings, now = self._readings(), time.monotonic()
+            waited_s = now - sampled - SAMPLE_S  # this thread is late if the whole machine stalls
+            for pid, reading in readings.items():
+                last = self._last.get(pid, _Reading(0.0, 0.0, 0, 0))
+                self._cpu_s += max(0.0, reading.cpu_s - last.cpu_s)
+                waited_s = max(waited_s, reading.waited_s - last.waited_s)
+            self._starved = max(self._starved, waited_s / (now - sampled))
+            shared = max((reading.shared_pages for reading in readings.values()), default=0)
+            self._pages = max(self._pages, shared + sum(r.private_pages for r in readings.values()))
+            self._last, sampled = readings, now
+
+    def _readings(self) -> dict[int, _Reading]:
+        pids = [int(path.name) for path in PROC.iterdir() if path.name.isdecimal()]
+        found = {}
+        for pid in pids:
+            with suppress(OSError, IndexError):  # the process has just exited
+                if self._belongs(pid):
+                    found[pid] = _read(pid)
+        self._is_ours = {pid: self._is_ours[pid] for pid in pids if pid in self._is_ours}
+        return found
+
+    def _belongs(self, pid: int) -> bool:
+        if pid not in self._is_ours:
+            parent = int(_stat(pid)[PARENT])
+            self._is_ours[pid] = (parent > 1 and self._belongs(parent)) or self._is_marked(pid)
+        return self._is_ours[pid]
+
+    def _is_marked(self, pid: int) -> bool:
+        def has(whose: object, name: str) -> bool:
+            with suppress(OSError):
+                return self._mark in (PROC / str(whose) / name).read_bytes()
+            return False
+
+        # A mount that this process sees too is the machine's, not a container's.
+        mounts = has(pid, "mountinfo") and not has("self", "mountinfo")
+        return mounts or has(pid, "cmdline") or has(pid, "environ")
+
+
+def _stat(pid: int) -> list[bytes]:
+    return (PROC / f"{pid}/stat").read_bytes().rpartition(b")")[2].split()
+
+
+def _read(pid: int) -> _Reading:
+    stat, waited_ns = _stat(pid), 0
+    resident, shared = map(int, (PROC / f"{pid}/statm").read_bytes().split()[1:3])
+    with suppress(FileNotFoundError):  # not every kernel keeps this account
+        waited_ns = int((PROC / f"{pid}/schedstat").read_bytes().split()[1])
+    ticks = int(stat[USER_TICKS]) + int(stat[SYSTEM_TICKS])
+    return _Reading(ticks / os.sysconf("SC_CLK_TCK"), waited_ns / 1e9, resident - shared, shared)
+
+
+def _reaped_cpu_s() -> float:
+    """Return the CPU time of this process and of the children for which it has waited."""
+    return sum(os.times()[:4])
+
+
+def cores() -> float:
+    """Return the number of CPUs that this process may use, within its container's quota."""
+    found = float(len(os.sched_getaffinity(0)))
+    with suppress(OSError, ValueError):
+        quota, period = (CGROUP / "cpu.max").read_text().split()
+        found = min(found, int(quota) / int(period))
+    return found
+
+
+def free_memory_mb() -> int:
+    """Return the memory that is available, within this process's container's limit."""
+    rows = dict(line.split()[:2] for line in (PROC / "meminfo").read_text().splitlines())
+    found = int(rows.get("MemAvailable:", rows["MemFree:"])) >> 10
+    with suppress(OSError, ValueError):
+        found = min(found, int((CGROUP / "memory.max").read_text()) >> 20)
+    return found

@@ -1,0 +1,119 @@
+"""Decides how many runs on real clusters execute at once, and which results need a run alone.
+
+Such runs mostly wait, and each has its own network. They still compete for CPU and memory, and a system may use
+a fixed port or path, so a failure beside other clusters is not always the system's.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import deque
+from statistics import fmean
+
+from harness.campaigns.journal_entry import Entry
+from harness.campaigns.resource_use import Use, cores, free_memory_mb
+from harness.planning.spec import RunSpec
+from harness.planning.system_registry import adapter
+
+CLUSTERS_MAX = 64
+CPU_SHARE, MEMORY_SHARE = 0.75, 0.5
+"""the shares of the machine's CPUs and available memory that the clusters may use together"""
+PER_CORE = 4
+"""the most clusters for each CPU, however little they use, because starts and restarts come in bursts"""
+RECENT = 8
+"""the number of clusters follows the use of this many recent runs"""
+GAP_S = (0.5, 5.0)
+"""the shortest and the longest time between the starts of two clusters"""
+STARVED = 0.25
+"""a run was starved if one of its processes spent this share of a second waiting for a CPU"""
+TIMING = frozenset(
+    {"bft-progress", "catch-up", "convergence", "elections", "growth", "leadership", "membership", "progress"}
+    | {"rest", "spreading", "startup", "takeover"}
+)
+"""the checkers whose anomalies a slow machine can cause"""
+
+
+def most_clusters(spec: RunSpec) -> int:
+    """Return how many clusters of this system can run on one machine. Runs over SSH would share the hosts."""
+    system = adapter(spec)
+    return 1 if spec.env == "ssh" else (system and system.max_clusters) or CLUSTERS_MAX
+
+
+def is_doubtful(entry: Entry) -> bool:
+    """Return whether a lack of CPU may explain all anomalies of a run."""
+    timing = all(sign.partition(":")[0] in TIMING and sign != "startup:exception" for sign in entry.anomalies)
+    return entry.verdict == "invalid" and timing and entry.use is not None and entry.use.starved >= STARVED
+
+
+class SideBySide:
+    """The clusters that are running, and the limit on their number.
+
+    ``clusters`` is the number that the user asked for. If it is None, the number follows from what runs use,
+    beginning with ``use``. Either way it is at most ``most`` for each machine.
+    """
+
+    def __init__(self, clusters: int | None = 1, use: Use | None = None, most: int = CLUSTERS_MAX) -> None:
+        self.machines = 1
+        """how many machines share the runs"""
+        self._stated = clusters
+        self._most, self._ceiling = most, CLUSTERS_MAX
+        self._uses = deque([use] if use is not None else [], RECENT)
+        self._cores, self._memory_mb = (cores(), free_memory_mb()) if self._uses else (1.0, 0)
+        self._running: dict[str, bool] = {}
+        """name of a job -> whether another cluster has run beside it"""
+        self._before_cut: set[str] = set()
+        """the jobs that began before the limit was last lowered, and so say nothing about the new one"""
+        self._next_start = 0.0
+
+    @property
+    def limit(self) -> int:
+        if self._stated is not None or not self._uses:
+            return min(self._ceiling, self._most * self.machines, self._stated or 1)
+        load = fmean(use.load for use in self._uses)
+        memory_mb = max(1, *(use.memory_mb for use in self._uses))
+        fitting = min(
+            round(CPU_SHARE * self._cores / max(load, 0.001)),
+            int(MEMORY_SHARE * self._memory_mb / memory_mb),
+            int(PER_CORE * self._cores),
+        )
+        return min(self._ceiling, max(1, min(fitting, self._most)) * self.machines)
+
+    def in_words(self) -> str:
+        """Say how many clusters run at once, and what one uses."""
+        pace = "one cluster at a time" if self.limit == 1 else f"{self.limit} clusters at once"
+        if self._stated is not None or self._most == 1 or not self._uses:
+            return pace
+        use = self._uses[-1]
+        return f"{pace}, as one used {use.load:.2f} CPUs and {use.memory_mb} MB (--clusters sets the number)"
+
+    @property
+    def is_busy(self) -> bool:
+        return bool(self._running)
+
+    def has_room(self, most: int = CLUSTERS_MAX) -> bool:
+        """Return whether another cluster may start, of a system that allows ``most`` at once."""
+        return len(self._running) < min(self.limit, most)
+
+    def begin(self, name: str) -> float:
+        """Note a new cluster. Return the seconds that it should wait, so that clusters do not all start together."""
+        shared, now = bool(self._running), time.monotonic()
+        self._running = dict.fromkeys((*self._running, name), shared)
+        start = max(now, self._next_start) if shared else now
+        cpu_s = self._uses[-1].cpu_s / self._cores if self._uses else 0.0
+        self._next_start = start + min(max(cpu_s, GAP_S[0]), GAP_S[1]) / self.machines
+        return start - now
+
+    def end(self, name: str, use: Use | None = None) -> bool:
+        """Note that a cluster has ended, and return whether another one has run beside it."""
+        if use is not None and self._uses:
+            self._uses.append(use)
+        return self._running.pop(name, False)
+
+    def halve(self, name: str) -> bool:
+        """Halve the limit because of the job ``name``, unless it began under a higher one. Return whether it did."""
+        if name in self._before_cut:
+            self._before_cut.remove(name)
+            return False
+        before, self._ceiling = self.limit, max(1, self.limit // 2)
+        self._before_cut = set(self._running)
+        return self.limit < before

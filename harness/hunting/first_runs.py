@@ -1,0 +1,45 @@
+"""Orders the first runs of a hunt on a real cluster, where runs are few: the most telling ones come first."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import cycle
+
+from harness.hunting.space import SearchSpace
+from workloads import registry as workloads
+
+SEE_LOSSES = ("set-full", "list-append", "kafka", "total-queue")
+"""checkers that account for every acknowledged write; with the others, a later write can hide a loss"""
+SEE_STALE_READS = ("linearizability",)
+OPENING = (
+    (0, "partition:isolated-leader"),
+    (1, "partition:isolated-leader"),
+    (0, "kill:leader"),
+    (0, "kill:all"),
+    (1, "kill:leader"),
+    (0, "power-loss:all"),
+    (1, "kill:all"),
+)
+"""the first runs, as pairs: the position of the workload in ``telling``, and the fault"""
+
+
+def telling(names: Sequence[str]) -> list[str]:
+    """Return the best of these workloads for lost writes, then the best for stale reads; else just the first."""
+    found = []
+    for checkers in (SEE_LOSSES, SEE_STALE_READS):
+        found += [name for one in checkers for name in names if one in workloads.get(name).checkers][:1]
+    return found or list(names[:1])
+
+
+def first_runs(space: SearchSpace) -> list[tuple[str, str]]:
+    """Return the workload and the fault of each of the first runs: ``OPENING``, then the other severe faults."""
+    best = telling(space.workloads)
+    possible = {shape for shapes in space.faults.values() for shape in shapes}
+    opening = [(best[position % len(best)], fault) for position, fault in OPENING if fault in possible]
+    others = [fault for fault in space.gravest if all(fault != one for _, one in OPENING)]
+    return list(dict.fromkeys([*opening, *zip(cycle(best), others, strict=False)]))
+
+
+def choices(space: SearchSpace) -> list[str]:
+    """Return the workloads to draw later runs from. On real clusters the most telling ones are there twice."""
+    return space.workloads if space.base.simulated else [*space.workloads, *telling(space.workloads)]

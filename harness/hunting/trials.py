@@ -1,0 +1,142 @@
+"""Finds out which workloads a third-party system serves, by short runs without faults that share a cluster.
+
+A trial is needed because request names are ambiguous: both counters and sets use ``add``, for example. A workload
+may also fail on what an earlier one has left in the cluster, so only the first trial on a cluster can rule one out.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from io import BytesIO
+from pathlib import Path
+from typing import cast
+
+import msgspec
+
+from checkers.record import Record
+from checkers.result import UNREADABLE, merge
+from harness.diagnosis.run_summary import why
+from harness.errors import HarnessError, UsageError
+from harness.hunting.space import LIVE_NODES
+from harness.live.cluster import LiveCluster
+from harness.live.cut_off import CutOffError, cut_off_when
+from harness.live.drive import either
+from harness.live.leftovers import run_scratch
+from harness.planning.environment import Cluster
+from harness.planning.plan import Plan, make_plan
+from harness.planning.spec import RunSpec
+from harness.running import phases
+from harness.running.checking import judge, options_of
+from harness.running.history_recorder import Recorder
+from harness.running.nemesis_driver import Triggers
+from harness.running.online_checking import Watch
+from harness.running.self_checks.ledger import Ledger
+from harness.storage.trace_file import Elections
+from splitbrain_loader import OwnFileError
+
+TRIAL_S = 2.0
+SLOW_START_S = 4.0
+"""A cluster that takes longer to start is worth trying further workloads on after one has failed."""
+
+
+class Trials(msgspec.Struct, kw_only=True):
+    """What trials have shown so far.
+
+    ``pending`` are the workloads that still need a trial, and ``left_out`` has the reason for each that failed.
+    ``led`` is whether a node reported that it leads, and ``start_s`` the longest start of a cluster.
+    """
+
+    pending: list[str]
+    served: list[str] = []
+    left_out: dict[str, str] = {}
+    led: bool = False
+    start_s: float = 0.0
+
+
+def try_on_one_cluster(
+    base: RunSpec, trials: Trials, on_step: Callable[[str], None] = lambda _: None
+) -> None:
+    """Start a cluster and try pending workloads on it, at least the first. Raises UsageError."""
+    is_first = not trials.served and not trials.left_out
+    plans = [make_plan(_trial(base, workload)) for workload in trials.pending]
+    elections, began = Elections(plans[0].roles), time.monotonic()
+
+    async def main(opened: Cluster) -> None:
+        cluster = cast("LiveCluster", opened)
+        await cluster.start_all()
+        trials.start_s = max(trials.start_s, time.monotonic() - began)
+        for planned in plans:
+            workload = planned.spec.workload
+            on_step(f"trying {workload} without faults")
+            reason = await _reason_against(planned, cluster)
+            if not reason:
+                trials.served.append(workload)
+            elif planned is plans[0]:
+                trials.left_out[workload] = reason
+            if not reason or planned is plans[0]:
+                trials.pending.remove(workload)
+            if reason:
+                if not (is_first and trials.start_s > SLOW_START_S and all(map(cluster.up, cluster.nodes))):
+                    return
+                await asyncio.sleep(planned.spec.op_timeout)  # its last requests must not disturb the next
+
+    on_step("starting a cluster")
+    try:
+        with run_scratch() as folder:
+            plans[0].environment.drive(
+                plans[0], Path(folder), BytesIO(), [elections.observe], lambda *_: None, main
+            )
+    except UsageError as e:
+        # The start may depend on the workload, but a system that has never started gets no second long wait.
+        if not trials.served and time.monotonic() - began > SLOW_START_S:
+            raise
+        if plans[0].spec.workload in trials.pending:
+            trials.left_out[trials.pending.pop(0)] = str(e)
+    trials.led |= bool(elections.count())
+
+
+def try_pending(base: RunSpec, trials: Trials, within_s: float) -> Trials:
+    """Try the pending workloads for at most ``within_s`` seconds, and return ``trials`` with the outcome."""
+    until = time.monotonic() + within_s
+    with suppress(CutOffError), cut_off_when(lambda: time.monotonic() > until):
+        while trials.pending:
+            try_on_one_cluster(base, trials)
+    return trials
+
+
+def _trial(base: RunSpec, workload: str) -> RunSpec:
+    return msgspec.structs.replace(
+        base,
+        workload=workload,
+        nemesis=[],
+        nodes=min(base.nodes, LIVE_NODES),
+        time_limit=TRIAL_S,
+        quiet=0.5,
+        rate=20.0,
+        recovery_s=None,
+        options={**base.options, "agree_s": TRIAL_S},
+    )
+
+
+async def _reason_against(planned: Plan, cluster: LiveCluster) -> str:
+    """Run a workload on a cluster that has started. Return why it cannot be used, or "" if it can."""
+    recorder = Recorder(None, unbuffered=False)
+    guard = Watch(recorder, [])
+    await cluster.serve(planned.workload.name)
+    # An exception in the user's client ends this trial only.
+    cluster.failed = asyncio.get_running_loop().create_future()
+    run = phases.take(planned, Ledger(guard), guard, Triggers(planned.roles), None, cluster, start=False)
+    try:
+        await either(run, cluster.failed)
+        results = judge(planned.checkers, Record(recorder.ops, options=options_of(planned)), [])
+    except CutOffError:
+        raise
+    except (UsageError, HarnessError, OwnFileError) as e:
+        return str(e)
+    unreadable = [result for result in results if result.reason == UNREADABLE]
+    if not unreadable and any(op.type == "ok" for op in recorder.ops):
+        return ""
+    return why(unreadable or results, merge(unreadable or results)) or "no request succeeded"

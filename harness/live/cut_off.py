@@ -1,0 +1,49 @@
+"""Ends runs on real clusters early, for example when a hunt's time is over. The cluster is closed as usual."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+
+from harness.errors import HarnessError
+
+POLL_S = 0.1
+
+_conditions: ContextVar[tuple[Callable[[], bool], ...]] = ContextVar("cut_off", default=())
+
+
+class CutOffError(HarnessError):
+    """A run was ended early, and has no verdict."""
+
+
+@contextmanager
+def cut_off_when(is_over: Callable[[], bool]) -> Iterator[None]:
+    """Make runs on real clusters inside the block raise CutOffError as soon as ``is_over()`` is true."""
+    token = _conditions.set((*_conditions.get(), is_over))
+    try:
+        yield
+    finally:
+        _conditions.reset(token)
+
+
+def _check() -> None:
+    if any(is_over() for is_over in _conditions.get()):
+        raise CutOffError("the time was over before the run ended")
+
+
+async def watch() -> None:
+    """Wait until a condition of ``cut_off_when`` holds, and raise CutOffError."""
+    while True:
+        _check()
+        await asyncio.sleep(POLL_S)
+
+
+def sleep(seconds: float) -> None:
+    """Wait before a run. Raises CutOffError."""
+    until = time.monotonic() + seconds
+    while time.monotonic() < until:
+        _check()
+        time.sleep(POLL_S)

@@ -1,0 +1,163 @@
+"""Runs on real clusters side by side: how many, and what is repeated alone. Most runs are fakes here."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+import time
+from pathlib import Path
+from threading import Barrier
+
+import pytest
+
+from checkers.result import Verdict
+from harness.campaigns import resource_use
+from harness.campaigns.resource_use import Meter, Use
+from harness.campaigns.runner import State, read_state
+from harness.campaigns.side_by_side import SideBySide
+from harness.live.errors import StartError
+from harness.planning.spec import RunSpec
+from tests.command_line import Call, refused
+from tests.harness.campaigns.fakes import install, is_alone, side_by_side
+
+CAMPAIGN = "name: c\nbaseline: false\ndefaults: {env: process, nodes: 3}\nseeds: {start: 1, count: 4}\n"
+OUTAGE = ("progress", "slow-recovery")
+
+
+def run(call: Call, text: str, *flags: str) -> tuple[int, str, State]:
+    Path("c.yaml").write_text(text)
+    called = call("run", "c.yaml", "--no-shrink", *flags)
+    state = read_state(Path("store/c/latest").resolve())
+    assert state is not None, called
+    return called.code, called.out, state
+
+
+@pytest.mark.parametrize(("key", "flags"), [("clusters: 4\n", ()), ("clusters: 2\n", ("--clusters", "4"))])
+def test_the_stated_number_runs_at_once(
+    call: Call, monkeypatch: pytest.MonkeyPatch, key: str, flags: tuple[str, ...]
+) -> None:
+    side_by_side(monkeypatch)
+    together = Barrier(4, timeout=30)
+    install(monkeypatch, lambda _: "valid" if together.wait() >= 0 else "unknown")
+    code, out, state = run(call, CAMPAIGN + key, *flags)
+    assert (code, state.figures.valid) == (0, 4), out
+
+
+def test_campaigns_keep_one_at_a_time_and_a_client_file_can_insist(
+    call: Call, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    side_by_side(monkeypatch)
+    install(monkeypatch, lambda _: "valid" if is_alone() else "invalid")
+    assert run(call, CAMPAIGN, "--jobs", "4")[0] == 0
+    call("init")
+    client = Path("splitbrain/client.py")
+    own = CAMPAIGN.replace("env:", f"system: {client}, env:") + "clusters: 4\n"
+    text = client.read_text()
+    client.write_text(text + '__splitbrain__ = {"max_clusters": 1}\n')
+    assert run(call, own)[0] == 0
+    client.write_text(text + '__splitbrain__ = {"max_clusters": 0}\n')
+    refused(call("run", "c.yaml"), "max_clusters: expected a number above 0, got 0")
+
+
+@pytest.mark.parametrize(
+    ("use", "limit"),
+    [(Use(10, 5, 100), 6), (Use(10, 5, 2000), 2), (Use(10, 0.1, 100), 16), (Use(10, 90, 90_000), 1)],
+)
+def test_the_number_follows_from_cpu_and_memory(
+    monkeypatch: pytest.MonkeyPatch, use: Use, limit: int
+) -> None:
+    monkeypatch.setattr("harness.campaigns.side_by_side.cores", lambda: 4.0)
+    monkeypatch.setattr("harness.campaigns.side_by_side.free_memory_mb", lambda: 8000)
+    clusters = SideBySide(None, use)
+    assert clusters.limit == limit
+    assert [clusters.begin(name) > 0 for name in "ab"] == [False, True], "they do not start together"
+    assert clusters.end("a", Use(10, 900, 100))
+    assert clusters.limit == 1
+
+
+def test_clusters_that_cannot_start_together_run_one_at_a_time(
+    call: Call, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def judge(spec: RunSpec) -> Verdict:
+        if not is_alone() or spec.seed == 4:
+            raise StartError("node n0 exited: address in use")
+        return "valid"
+
+    side_by_side(monkeypatch)
+    install(monkeypatch, judge)
+    code, out, state = run(call, CAMPAIGN + "clusters: 3\n")
+    assert "so they now run one at a time: node n0 exited: address in use" in out
+    assert [entry.refused for entry in state.runs] == [False, False, False, True], "alone, it counts"
+    assert code == 254
+
+
+@pytest.mark.parametrize(
+    ("starved", "sign", "recurs", "runs", "invalid"),
+    [
+        (0.9, OUTAGE, False, 6, 0),
+        (0.9, OUTAGE, True, 5, 2),
+        (0.1, OUTAGE, False, 4, 2),
+        (0.9, ("set-full", "lost"), False, 4, 2),
+    ],
+)
+def test_a_timing_anomaly_of_a_starved_run_counts_if_it_recurs_alone(
+    call: Call,
+    monkeypatch: pytest.MonkeyPatch,
+    starved: float,
+    sign: tuple[str, str],
+    recurs: bool,
+    runs: int,
+    invalid: int,
+) -> None:
+    def judge(spec: RunSpec) -> Verdict:
+        return "invalid" if spec.seed <= 2 and (recurs or not is_alone()) else "valid"
+
+    side_by_side(monkeypatch, starved)
+    made = install(monkeypatch, judge, lambda _: sign)
+    code, out, state = run(call, CAMPAIGN + "clusters: 4\n")
+    assert (len(made), len(state.runs), state.figures.invalid, code) == (runs, 4, invalid, min(invalid, 1))
+    assert ("did not recur in a run alone" in out) == (not invalid)
+    assert all(Path("store/c/latest", entry.folder, "results.json").is_file() for entry in state.runs)
+
+
+def test_an_anomaly_that_no_run_alone_could_check_is_unknown(
+    call: Call, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def judge(spec: RunSpec) -> Verdict:
+        if is_alone():
+            raise StartError("no")
+        return "invalid" if spec.seed == 1 else "valid"
+
+    side_by_side(monkeypatch, 0.9)
+    install(monkeypatch, judge, lambda _: OUTAGE)
+    code, _, state = run(call, CAMPAIGN + "clusters: 4\n")
+    assert (code, state.runs[0].verdict) == (2, "unknown")
+    assert "no run alone has confirmed it" in state.runs[0].why
+
+
+def test_the_meter_counts_a_daemon_that_names_the_runs_folder(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(resource_use, "SAMPLE_S", 0.02)
+    daemon = "import os, sys\nif not os.fork(): held = b'x' * (80 << 20); print(flush=True); sys.stdin.read()"
+    with subprocess.Popen(
+        [sys.executable, "-S", "-c", daemon, tmp_path], stdin=subprocess.PIPE, stdout=subprocess.PIPE
+    ) as process:
+        assert process.stdout is not None
+        process.stdout.readline()
+        process.wait()
+        with Meter(str(tmp_path)) as marked, Meter(f"{tmp_path}-other") as other:
+            while not (marked._pages and other._pages):
+                time.sleep(0.01)
+    assert marked.use.memory_mb - other.use.memory_mb >= 70
+
+
+def test_two_real_clusters_run_in_workers(call: Call) -> None:
+    call("init")
+    text = (
+        "name: c\nbaseline: false\nclusters: 2\nseeds: [1, 2]\ngate: {unknown: 2}\n"
+        "defaults: {system: splitbrain/client.py, env: process, nodes: 1, time_limit: 0.3, quiet: 0, rate: 50}\n"
+    )
+    code, out, state = run(call, text)
+    assert code == 0, out
+    assert all(entry.ok and entry.use and entry.use.cpu_s for entry in state.runs)
