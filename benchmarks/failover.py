@@ -1,10 +1,10 @@
 """How long a cluster serves nobody after its leader is gone: three members of ours and of etcd, in turns.
 
-    python benchmarks/failover.py [--times 50] [--etcd PATH]
+    python benchmarks/failover.py [--times 50] [--etcd PATH] [--commit c7ec365]
 
 Again and again the leader is killed (SIGKILL), or asked to hand over to another member. The time runs from there
 until another member has acknowledged a write: all others are asked without a pause. Both clusters go by their default
-settings: etcd's election time-out is 1000 ms, ours 150 to 300.
+settings: etcd's election time-out is 1000 ms, ours 150 to 300. ``--commit`` adds the nodes of an earlier commit.
 """
 
 from __future__ import annotations
@@ -20,11 +20,12 @@ import tempfile
 import time
 import urllib.request
 from abc import ABC, abstractmethod
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from threading import Event, Thread
 from typing import Any
 
+from benchmarks.earlier import ROOT, checkout
 from harness.live.ports import free_ports
 
 NODES = 3
@@ -37,10 +38,10 @@ TRY_S = 0.1
 class Cluster(ABC):
     """Members that are killed and restarted. ``clients`` are the ports for their clients."""
 
-    title: str
-
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
+    def __init__(self, title: str, folder: Path, source: Path = ROOT) -> None:
+        self.title = title
+        self.folder = folder / title
+        self._source = source
         ports = free_ports(3 * NODES)
         self.peers, self.clients, self.status = ports[:3], ports[3:6], ports[6:]
         self._running = [self._start(number) for number in range(NODES)]
@@ -63,6 +64,7 @@ class Cluster(ABC):
     def _start(self, number: int) -> subprocess.Popen[bytes]:
         return subprocess.Popen(
             self.command(number),
+            cwd=self._source,
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,
             env={**os.environ, "SPLITBRAIN_KEY": "benchmark"},
@@ -100,7 +102,6 @@ def fetch(url: str, body: dict[str, Any] | None = None) -> dict[str, Any]:
 
 
 class Ours(Cluster):
-    title = "splitbrain"
     _asked = 0
 
     def command(self, number: int) -> list[str]:
@@ -135,7 +136,6 @@ class Ours(Cluster):
 
 
 class Etcd(Cluster):
-    title = "etcd"
     program = "etcd"
 
     def command(self, number: int) -> list[str]:
@@ -211,14 +211,18 @@ def main() -> None:
     )
     parser.add_argument("--times", type=int, default=50)
     parser.add_argument("--etcd", default=shutil.which("etcd"), help="the program")
+    parser.add_argument("--commit", help="also measure the nodes of this commit")
     given = parser.parse_args()
-    kinds: list[type[Cluster]] = [Ours]
-    if given.etcd:
-        Etcd.program = given.etcd
-        kinds.append(Etcd)
-    with tempfile.TemporaryDirectory(dir=".") as name:
-        clusters = [kind(Path(name).resolve() / kind.title) for kind in kinds]
+    with tempfile.TemporaryDirectory(dir=".") as name, ExitStack() as stack:
+        folder = Path(name).resolve()
+        clusters: list[Cluster] = []
         try:
+            clusters.append(Ours("splitbrain", folder))
+            if given.commit:
+                clusters.append(Ours(given.commit, folder, stack.enter_context(checkout(given.commit))))
+            if given.etcd:
+                Etcd.program = given.etcd
+                clusters.append(Etcd("etcd", folder))
             for what, act in (("leader killed", killed), ("leader hands over", handed_over)):
                 times: dict[str, list[float]] = {cluster.title: [] for cluster in clusters}
                 for _ in range(given.times):

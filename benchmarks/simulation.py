@@ -29,6 +29,7 @@ from heapq import heappop, heappush
 from pathlib import Path
 from statistics import median
 
+from benchmarks.earlier import ROOT, checkout
 from harness.campaigns.hunt_coverage import ShortRuns
 from harness.campaigns.limits import resident_mb
 from harness.hunting.execute_short_runs import batch
@@ -36,8 +37,6 @@ from harness.hunting.frontier import Frontier
 from harness.hunting.space import SearchSpace, search_space
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
-
-ROOT = Path(__file__).resolve().parent.parent
 
 
 def bare_heap(messages: int = 300_000) -> float:
@@ -86,11 +85,7 @@ BATCH = 10
 
 
 def short_runs(commit: str, seconds: float) -> None:
-    with tempfile.TemporaryDirectory() as earlier:
-        archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=True).stdout
-        subprocess.run(["tar", "-x", "-C", earlier], input=archive, check=True)
-        compile_kernels = [sys.executable, "setup.py", "build_ext", "--inplace"]
-        subprocess.run(compile_kernels, cwd=earlier, capture_output=True, check=True)
+    with checkout(commit, compiled=True) as earlier:
         for system in ("raft", "gossip", "bft", "fleet"):
             long, short = in_turns(system, earlier, seconds)
             print(
@@ -113,7 +108,7 @@ def sent(frontier: Frontier) -> Frontier:
     return received
 
 
-def in_turns(system: str, earlier: str, seconds: float) -> tuple[float, float]:
+def in_turns(system: str, earlier: Path, seconds: float) -> tuple[float, float]:
     """Return the runs a second of the earlier hunt, and the short runs a second of this one."""
     space, totals, runs, spent_s = search_space(RunSpec(system=system)), ShortRuns(), 0, 0.0
     command, frontier = [sys.executable, "-c", EARLIER, system], Frontier()

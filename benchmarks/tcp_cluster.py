@@ -1,7 +1,7 @@
 """Three nodes over TCP on loopback with fsync: operations a second and latency at 1, 16 and 64 outstanding.
 
     python benchmarks/tcp_cluster.py [--seconds 5] [--outstanding 1 16 64] [--peer pysyncobj] [--peer etcd]
-        [--python PATH] [--etcd PATH] [--shares]
+        [--python PATH] [--etcd PATH] [--shares] [--commit c7ec365]
 
 Writes of 100-byte values over 64 keys, by clients on one connection to the leader. Every acknowledged write of ours
 is fsynced on a majority. Peers run in the same way in the same run, and are shown as ratios:
@@ -9,6 +9,8 @@ is fsynced on a majority. Peers run in the same way in the same run, and are sho
 - ``pysyncobj``: a replicated dictionary with its journal (which it never fsyncs), batching on and off, and in memory,
   asked by calls inside its leader's process; the package in this Python or in the one that ``--python`` names
 - ``etcd``: three members with fsync, asked through the JSON gateway, one connection for each outstanding request
+
+``--commit`` also measures the nodes of an earlier commit, in turns with ours, and gives the ratio of the medians.
 
 CPU is user and system time of all members together, and of the client. ``--shares`` samples our leader in a run of
 its own: where its processor time goes. The thread that syncs is the disk's.
@@ -36,6 +38,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from benchmarks.earlier import ROOT, checkout
 from benchmarks.peers import etcd, pysyncobj
 from benchmarks.peers.load import Load, Measured, percentile
 from harness.live.ports import free_ports
@@ -43,6 +46,8 @@ from harness.live.ports import free_ports
 KEYS = 64
 VALUE = "v" * 100
 NODES = 3
+TURNS = 5
+OURS = "splitbrain (fsync)"
 PARTS = {
     **dict.fromkeys(("raft/core.py", "raft/log.py", "raft/messages.py", "kv.py", "kernel.py"), "protocol"),
     **dict.fromkeys(("host.py", "clock.py"), "protocol"),
@@ -84,19 +89,23 @@ class Running(NamedTuple):
 
 
 @contextmanager
-def running(system: str, nodes: int, folder: Path, profile: Path | None = None) -> Iterator[Running]:
-    """Run nodes for as long as the context lasts."""
+def running(
+    system: str, nodes: int, folder: Path, profile: Path | None = None, source: Path = ROOT
+) -> Iterator[Running]:
+    """Run nodes from the project directory ``source`` for as long as the context lasts."""
     ports = free_ports(3 * nodes)
     book = ",".join(f"n{i}=127.0.0.1:{ports[i]}" for i in range(nodes))
     processes = []
     for i in range(nodes):
-        place = ["--data", str(folder / f"n{i}"), "--client-port", str(ports[nodes + i])]
+        place = ["--data", str(folder.resolve() / f"n{i}"), "--client-port", str(ports[nodes + i])]
         place += ["--metrics-port", str(ports[2 * nodes + i])]
-        extra = ["--profile", f"{profile}-{i}"] if profile is not None else []
+        extra = ["--profile", f"{profile.resolve()}-{i}"] if profile is not None else []
         command = [sys.executable, "-m", "nodes", system, "--tcp", "--node", f"n{i}", "--peers", book]
         environment = {**os.environ, "SPLITBRAIN_KEY": "benchmark"}
         with (folder / f"n{i}.log").open("wb") as log:
-            processes.append(subprocess.Popen([*command, *place, *extra], stderr=log, env=environment))
+            processes.append(
+                subprocess.Popen([*command, *place, *extra], stderr=log, env=environment, cwd=source)
+            )
     try:
         yield Running(ports[nodes : 2 * nodes], ports[2 * nodes :], [p.pid for p in processes])
     finally:
@@ -107,9 +116,11 @@ def running(system: str, nodes: int, folder: Path, profile: Path | None = None) 
 
 
 @contextmanager
-def ours(folder: Path, profile: Path | None = None) -> Iterator[tuple[int, int, list[int]]]:
+def ours(
+    folder: Path, profile: Path | None = None, source: Path = ROOT
+) -> Iterator[tuple[int, int, list[int]]]:
     """Run three nodes. Returns (the leader's number, its port for clients, all process ids)."""
-    with running("raft", NODES, folder, profile) as nodes:
+    with running("raft", NODES, folder, profile, source) as nodes:
         number = leader(nodes.metrics_ports)
         yield number, nodes.client_ports[number], nodes.pids
 
@@ -191,13 +202,22 @@ def show(row: Row) -> None:
     )
 
 
-def run_ours(seconds: float, wanted: list[int]) -> list[Row]:
-    with tempfile.TemporaryDirectory(dir=".") as name, ours(Path(name)) as (_, port, pids):
+def run_ours(seconds: float, wanted: list[int], title: str = OURS, source: Path = ROOT) -> list[Row]:
+    with tempfile.TemporaryDirectory(dir=".") as name, ours(Path(name), source=source) as (_, port, pids):
 
         def drive(outstanding: int, number: int) -> Measured:
             return asyncio.run(drive_ours(port, outstanding, seconds, 10_000_000 * (number + 1)))
 
-        return measure("splitbrain (fsync)", pids, wanted, drive)
+        return measure(title, pids, wanted, drive)
+
+
+def run_in_turns(commit: str, seconds: float, wanted: list[int]) -> list[Row]:
+    """Measure our nodes and those of ``commit`` in turns. Return the median row of each."""
+    with checkout(commit) as earlier:
+        sources = ((OURS, ROOT), (commit, earlier))
+        rows = [row for _ in range(TURNS) for pair in sources for row in run_ours(seconds, wanted, *pair)]
+    rows.sort(key=lambda row: (row.system, row.outstanding, row.measured.rate))
+    return rows[TURNS // 2 :: TURNS]
 
 
 def shares(seconds: float, outstanding: int) -> None:
@@ -271,9 +291,9 @@ PEERS = {"pysyncobj": run_pysyncobj, "etcd": run_etcd}
 
 
 def ratios(rows: list[Row]) -> None:
-    base = {row.outstanding: row for row in rows if row.system.startswith("splitbrain")}
+    base = {row.outstanding: row for row in rows if row.system == OURS}
     for row in rows:
-        if row.system != "splitbrain (fsync)" and row.outstanding in base:
+        if row.system != OURS and row.outstanding in base:
             ratio = base[row.outstanding].measured.rate / row.measured.rate
             print(f"ratio at {row.outstanding:3d}: splitbrain / {row.system}: {ratio:.2f}")
 
@@ -286,11 +306,13 @@ def main() -> None:
     parser.add_argument("--python", default=sys.executable, help="a Python that has pysyncobj")
     parser.add_argument("--etcd", default=shutil.which("etcd"), help="the program")
     parser.add_argument("--shares", action="store_true")
+    parser.add_argument("--commit", help="also measure the nodes of this commit")
     given = parser.parse_args()
     loop = "uvloop" if importlib.util.find_spec("uvloop") else "asyncio"
     print(f"three nodes on loopback, values of {len(VALUE)} bytes, {given.seconds:g} s each, loop: {loop}")
     print("system           outstanding    ops/s   p50 ms   p99 ms   CPU us/op: nodes  client")
-    rows = run_ours(given.seconds, given.outstanding)
+    sizes = given.seconds, given.outstanding
+    rows = run_in_turns(given.commit, *sizes) if given.commit else run_ours(*sizes)
     for name in given.peer:
         rows += PEERS[name](given)
     ratios(rows)
