@@ -43,8 +43,9 @@ class RunProcess:
         self._pipe, there = Pipe()
         # This process closes its copy of the child's end. Otherwise the pipe would stay open when the child dies.
         with there:
+            arguments = [str(there.fileno()), os.environ.get("PYTHONPATH", "")]
             self._process = subprocess.Popen(
-                [sys.executable, "-P", "-m", "splitbrain_loader", __name__, str(there.fileno())],
+                [sys.executable, "-P", "-m", "splitbrain_loader", __name__, *arguments],
                 pass_fds=[there.fileno()],
                 stdin=subprocess.DEVNULL,
                 env={**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)},
@@ -196,4 +197,7 @@ def work(pipe: Connection) -> None:
 
 
 if __name__ == "__main__":
+    # The parent's ``sys.path`` is not for nodes: there, a client file ``db.py`` would hide the package ``db``.
+    del os.environ["PYTHONPATH"]
+    os.environ.update({"PYTHONPATH": sys.argv[2]} if sys.argv[2] else {})
     work(Connection(int(sys.argv[1])))

@@ -78,3 +78,12 @@ def test_no_run_is_lost_or_counted_twice(tmp_path: Path) -> None:
     assert sorted(made) == [0, 1, 2, 3, 4]
     assert sorted(place.begun) == [0, 1, 1, 1, 2, 3, 3, 3, 4]
     assert [n for n, result in made.items() if isinstance(result, Failure)] == [3]
+
+
+def test_what_a_worker_starts_gets_the_users_environment(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PYTHONPATH", "/theirs")
+    processes = Processes()
+    try:
+        assert processes.call(os.getenv, "PYTHONPATH") == "/theirs"
+    finally:
+        processes.end()
