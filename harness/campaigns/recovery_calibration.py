@@ -18,7 +18,7 @@ from harness.campaigns.failover_trial import FailoverTrial, Recovery
 from harness.errors import HarnessError, UsageError
 from harness.live.leftovers import run_scratch
 from harness.planning.environment import Cluster, environment_of
-from harness.planning.plan import looked_up, make_plan
+from harness.planning.plan import Plan, looked_up, make_plan
 from harness.planning.spec import RunSpec
 from harness.planning.subject import Subject
 from nemeses.fault import Fault
@@ -99,20 +99,25 @@ def measured_s(subject: Subject) -> float | None:
     return _simulated_s(subject) if subject.spec.simulated else planned_s(measure(subject))
 
 
+def trial_plan(subject: Subject) -> Plan:
+    """Return the plan for a ``FailoverTrial`` of this system. Raises UsageError."""
+    spec = msgspec.structs.replace(
+        subject.spec,
+        nemesis=[],
+        faults=failover_trial.faults(environment_of(subject).faults(subject)),
+        operations=[],
+        heal="all",
+        rate=RATE,
+        concurrency="3n",
+    )
+    return make_plan(spec)
+
+
 def measure(subject: Subject) -> Recovery:
     """Start a real cluster, and measure its failover and restart."""
     trial = None
     try:
-        spec = msgspec.structs.replace(
-            subject.spec,
-            nemesis=[],
-            faults=failover_trial.faults(environment_of(subject).faults(subject)),
-            operations=[],
-            heal="all",
-            rate=RATE,
-            concurrency="3n",
-        )
-        planned = make_plan(spec)
+        planned = trial_plan(subject)
         trial = FailoverTrial(planned)
 
         async def main(cluster: Cluster) -> None:
@@ -120,7 +125,7 @@ def measure(subject: Subject) -> Recovery:
             await cluster.start_all()
             await trial.run(cluster)
 
-        if spec.faults:
+        if planned.spec.faults:
             with run_scratch() as scratch:
                 planned.environment.drive(planned, Path(scratch), BytesIO(), [], lambda *_: None, main)
     except (UsageError, HarnessError):

@@ -58,7 +58,7 @@ class SideBySide:
         self._stated = clusters
         self._most, self._ceiling = most, CLUSTERS_MAX
         self._uses = deque([use] if use is not None else [], RECENT)
-        self._cores, self._memory_mb = (cores(), free_memory_mb()) if self._uses else (1.0, 0)
+        self._cores, self._memory_mb = (cores(), free_memory_mb()) if clusters is None else (1.0, 0)
         self._running: dict[str, bool] = {}
         """name of a job -> whether another cluster has run beside it"""
         self._before_cut: set[str] = set()
@@ -99,13 +99,13 @@ class SideBySide:
         shared, now = bool(self._running), time.monotonic()
         self._running = dict.fromkeys((*self._running, name), shared)
         start = max(now, self._next_start) if shared else now
-        cpu_s = self._uses[-1].cpu_s / self._cores if self._uses else 0.0
+        cpu_s = self._uses[-1].cpu_s / cores() if self._uses else 0.0
         self._next_start = start + min(max(cpu_s, GAP_S[0]), GAP_S[1]) / self.machines
         return start - now
 
     def end(self, name: str, use: Use | None = None) -> bool:
         """Note that a cluster has ended, and return whether another one has run beside it."""
-        if use is not None and self._uses:
+        if use is not None and self._stated is None:
             self._uses.append(use)
         return self._running.pop(name, False)
 

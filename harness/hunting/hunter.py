@@ -133,7 +133,9 @@ class Hunter(Conductor):
         campaign = Campaign(name=f"hunt-{space.base.name}", baseline=False)
         first = Planned(0, 1, "", "valid", drawn(space, seed, self._stated))
         super().__init__(campaign, [first], "hunt", store, progress, known)
-        self.clusters = SideBySide(bounds.clusters, prepared.use, most_clusters(space.base))
+        self.clusters = SideBySide(
+            1 if space.base.simulated else bounds.clusters, prepared.use, most_clusters(space.base)
+        )
         self._on_trial[first.number] = families(first.spec) & self._unproven
         if bounds.runs == 0:  # the first run then only gives the campaign its seed
             self._lane_by_number[first.number].waiting.remove(first)
@@ -159,6 +161,7 @@ class Hunter(Conductor):
             return None
         if self._trials.pending and self._drawn >= self._opening and self._long_is_due(short_left=False):
             trials, self._trials = self._trials, msgspec.structs.replace(self._trials, pending=[])
+            trials.left_out = {}  # they have been reported
             base = self._space.base
             return Batch("trials", partial(try_pending, base, trials, self._search_s()), base)
         left = bool(self._series) or self._short_max is None or self._short_begun < self._short_max

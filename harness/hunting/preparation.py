@@ -5,26 +5,34 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Callable
+from contextlib import suppress
 
 import msgspec
 
+from harness.campaigns.failover_trial import FailoverTrial
+from harness.campaigns.recovery_calibration import in_words, planned_s, trial_plan
 from harness.campaigns.resource_use import Meter, Use
 from harness.errors import UsageError, one_line
 from harness.hunting.first_runs import telling
 from harness.hunting.space import SearchSpace, measured, search_space
-from harness.hunting.trials import SLOW_START_S, Trials, try_on_one_cluster
+from harness.hunting.trials import Trials, contained, try_on_one_cluster
+from harness.live.cluster import LiveCluster
 from harness.live.cut_off import CutOffError, cut_off_when
 from harness.live.leftovers import scratch_prefix
+from harness.planning.plan import Plan
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import described
 from nemeses import registry as nemeses
+from splitbrain_loader import OwnFileError
+
+MEASURING = "measuring the recovery time (--recovery-s skips this)"
 
 
 class Prepared(msgspec.Struct, frozen=True):
     """The result of a hunt's preparation.
 
     The ``pending`` workloads of ``trials`` are not in ``space`` yet; the hunt tries them beside its runs. ``use`` is
-    that of the last run on a real cluster, if there was one.
+    what its real clusters used.
     """
 
     space: SearchSpace
@@ -45,56 +53,74 @@ def prepare(
     space, protocol = search_space(base), described(base)
     if base.simulated:
         return Prepared(measured(space) if protocol is not None and protocol.recovery_s is None else space)
-    trials, use = Trials(pending=[]), None
-    try:
-        with cut_off_when(lambda: time.monotonic() > until):
-            if protocol is None:  # built-in systems declare their workloads
-                with Meter(scratch_prefix()) as meter:
-                    space, trials = _tried(space, on_step)
-                use = meter.use
-                for line in trial_lines(trials):
-                    say(line)
-            on_step("measuring the recovery time")
-            with Meter(scratch_prefix()) as meter:
-                space = measured(space, say)
-    except CutOffError:
-        until = -math.inf
+    trials = Trials(pending=[])
+    with (
+        suppress(CutOffError),
+        Meter(scratch_prefix()) as meter,
+        cut_off_when(lambda: time.monotonic() > until),
+    ):
+        if protocol is None:  # built-in systems declare their workloads
+            space, trials = _tried(space, say, on_step)
+        on_step(MEASURING)
+        space = measured(space, say)
     if time.monotonic() > until:
         raise UsageError("hunt: --minutes: the time ended during preparation; expected more minutes")
-    return Prepared(space, trials, meter.use if meter.use.memory_mb or use is None else use)
+    has_run = protocol is None or base.recovery_s is None
+    return Prepared(space, trials, meter.use if has_run else None)
 
 
 def trial_lines(trials: Trials) -> list[str]:
     """Describe which workloads the system serves."""
-    groups = (
-        ("workloads", trials.served),
-        ("left out, as it does not answer them", trials.left_out),
-        ("to be tried later, on a new cluster", trials.pending),
-    )
-    return [f"{title}: {', '.join(names)}" for title, names in groups if names]
+    later = f"; to be tried later: {', '.join(trials.pending)}" if trials.pending else ""
+    left_out = (one_line(f"  left out {name}: {why}") for name, why in trials.left_out.items())
+    return [f"workloads: {', '.join(trials.served)}{later}", *left_out]
 
 
-def _tried(space: SearchSpace, on_step: Callable[[str], None]) -> tuple[SearchSpace, Trials]:
+def _tried(
+    space: SearchSpace, say: Callable[[str], None], on_step: Callable[[str], None]
+) -> tuple[SearchSpace, Trials]:
     """Try the workloads, and return the search space with those that the system serves.
 
-    If clusters start slowly, stop as soon as the most telling workloads are known.
+    If clusters start slowly, stop as soon as the most telling workloads are known. The last cluster is used to
+    measure the recovery time too.
     """
-    base = space.base
-    trials = Trials(pending=list(space.workloads))
-    while trials.pending:
-        best = telling([name for name in space.workloads if name not in trials.left_out])
-        if trials.start_s > SLOW_START_S and set(best) <= set(trials.served):
-            break
-        trials.pending.sort(key=lambda name: best.index(name) if name in best else len(best))
-        try_on_one_cluster(base, trials, on_step)
+    base, trials = space.base, Trials(pending=list(space.workloads))
+    measurements: list[FailoverTrial] = []
+
+    def best() -> list[str]:
+        return telling([name for name in space.workloads if name not in trials.left_out])
+
+    def is_enough() -> bool:
+        return not trials.pending or (trials.starts_slowly and set(best()) <= set(trials.served))
+
+    async def finish(planned: Plan, cluster: LiveCluster) -> bool:
+        if not is_enough():
+            return False
+        if not (base.recovery_s or (planned.adapter and planned.adapter.recovery_s)):
+            on_step(MEASURING)
+            with suppress(UsageError, OwnFileError):  # it is then measured on a new cluster
+                measurement = FailoverTrial(trial_plan(planned))
+                await contained(measurement.run(cluster), cluster)
+                measurements.append(measurement)
+        return True
+
+    while not is_enough():
+        trials.pending = [
+            name for name in dict.fromkeys((*best(), *trials.pending)) if name in trials.pending
+        ]
+        try_on_one_cluster(base, trials, on_step, finish)
     if not trials.served:
-        reason = next(iter(trials.left_out.values()))
-        raise UsageError(
-            one_line(f"hunt: {base.bin or base.system} serves no workload, even without faults: {reason}")
-        )
+        tested, reason = base.bin or base.system, next(iter(trials.left_out.values()))
+        raise UsageError(one_line(f"hunt: {tested} serves no workload, even without faults: {reason}"))
+    for line in trial_lines(trials):
+        say(line)
+    if measurements and (found_s := planned_s(measurements[0].found)) is not None:
+        base = msgspec.structs.replace(base, recovery_s=found_s)
+        for line in in_words(measurements[0].found):
+            say(line)
     served = [name for name in space.workloads if name in trials.served]
     faults = {family: shapes if trials.led else _unled(shapes) for family, shapes in space.faults.items()}
-    return msgspec.structs.replace(space, workloads=served, faults=faults), trials
+    return msgspec.structs.replace(space, base=base, workloads=served, faults=faults), trials
 
 
 def _unled(shapes: list[str]) -> list[str]:

@@ -106,7 +106,6 @@ def measured(space: SearchSpace, say: Callable[[str], None] = lambda _: None) ->
     elif subject.spec.simulated:
         found_s = measured_s(subject)
     else:
-        say("measuring the recovery time (--recovery-s skips this)")
         found = measure(subject)
         for line in in_words(found):
             say(line)

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import suppress
 from io import BytesIO
 from pathlib import Path
-from typing import cast
+from typing import Any, cast
 
 import msgspec
 
@@ -39,7 +39,7 @@ from splitbrain_loader import OwnFileError
 
 TRIAL_S = 2.0
 SLOW_START_S = 4.0
-"""A cluster that takes longer to start is worth trying further workloads on after one has failed."""
+"""If a cluster takes longer to start, trials go on after a failed one, and a hunt does not wait for all of them."""
 
 
 class Trials(msgspec.Struct, kw_only=True):
@@ -55,12 +55,21 @@ class Trials(msgspec.Struct, kw_only=True):
     led: bool = False
     start_s: float = 0.0
 
+    @property
+    def starts_slowly(self) -> bool:
+        return self.start_s > SLOW_START_S
+
 
 def try_on_one_cluster(
-    base: RunSpec, trials: Trials, on_step: Callable[[str], None] = lambda _: None
+    base: RunSpec,
+    trials: Trials,
+    on_step: Callable[[str], None] = lambda _: None,
+    finish: Callable[[Plan, LiveCluster], Awaitable[bool]] | None = None,
 ) -> None:
-    """Start a cluster and try pending workloads on it, at least the first. Raises UsageError."""
-    is_first = not trials.served and not trials.left_out
+    """Start a cluster and try pending workloads on it, at least the first. Raises UsageError.
+
+    ``finish`` is awaited after each successful trial. It may use the cluster, and returns whether to end the trials.
+    """
     plans = [make_plan(_trial(base, workload)) for workload in trials.pending]
     elections, began = Elections(plans[0].roles), time.monotonic()
 
@@ -73,15 +82,16 @@ def try_on_one_cluster(
             on_step(f"trying {workload} without faults")
             reason = await _reason_against(planned, cluster)
             if not reason:
-                trials.served.append(workload)
-            elif planned is plans[0]:
-                trials.left_out[workload] = reason
-            if not reason or planned is plans[0]:
                 trials.pending.remove(workload)
-            if reason:
-                if not (is_first and trials.start_s > SLOW_START_S and all(map(cluster.up, cluster.nodes))):
+                trials.served.append(workload)
+                if finish is not None and await finish(planned, cluster):
                     return
-                await asyncio.sleep(planned.spec.op_timeout)  # its last requests must not disturb the next
+                continue
+            if planned is plans[0]:
+                trials.left_out[trials.pending.pop(0)] = reason
+            if not (trials.starts_slowly and all(map(cluster.up, cluster.nodes))):
+                return
+            await asyncio.sleep(planned.spec.op_timeout)  # its last requests must not disturb the next
 
     on_step("starting a cluster")
     try:
@@ -121,16 +131,20 @@ def _trial(base: RunSpec, workload: str) -> RunSpec:
     )
 
 
+async def contained(work: Coroutine[Any, Any, None], cluster: LiveCluster) -> None:
+    """Run ``work``. An exception in the user's client ends it and is raised, but leaves the cluster running."""
+    cluster.failed = asyncio.get_running_loop().create_future()
+    await either(work, cluster.failed)
+
+
 async def _reason_against(planned: Plan, cluster: LiveCluster) -> str:
     """Run a workload on a cluster that has started. Return why it cannot be used, or "" if it can."""
     recorder = Recorder(None, unbuffered=False)
     guard = Watch(recorder, [])
     await cluster.serve(planned.workload.name)
-    # An exception in the user's client ends this trial only.
-    cluster.failed = asyncio.get_running_loop().create_future()
     run = phases.take(planned, Ledger(guard), guard, Triggers(planned.roles), None, cluster, start=False)
     try:
-        await either(run, cluster.failed)
+        await contained(run, cluster)
         results = judge(planned.checkers, Record(recorder.ops, options=options_of(planned)), [])
     except CutOffError:
         raise

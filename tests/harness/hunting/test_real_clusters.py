@@ -32,7 +32,7 @@ LISTEN = "import socket, sys, time; s = socket.create_server((sys.argv[1], 8080)
 
 def command(place):
     with open("starts", "a") as starts:
-        print(oct(place.folder.parents[2].stat().st_mode & 0o777), file=starts)
+        print(place.starts, oct(place.folder.parents[2].stat().st_mode & 0o777), sep="-", file=starts)
     return [sys.executable, "-S", "-c", LISTEN, place.address]
 
 class Client:
@@ -84,16 +84,17 @@ def test_the_most_telling_runs_come_first() -> None:
 
 
 def test_trials_share_a_cluster_that_other_users_can_reach(monkeypatch: pytest.MonkeyPatch) -> None:
-    for module in (trials, preparation):
-        monkeypatch.setattr(module, "SLOW_START_S", 0.0)
-    base, steps = msgspec.structs.replace(BASE, nodes=1), list[str]()
+    monkeypatch.setattr(trials, "SLOW_START_S", 0.0)
+    base, steps = msgspec.structs.replace(BASE, nodes=1, recovery_s=None), list[str]()
     prepared = prepare(base, on_step=steps.append)
-    assert Path("starts").read_text() == "0o711\n"
-    assert prepared.space.workloads == ["register", "g-set", "lww-register"]
+    assert Path("starts").read_text().split() == ["1-0o711", "2-0o711"], "one start, and its restart"
+    assert prepared.space.workloads == ["register", "g-set"]
+    assert prepared.space.base.recovery_s
     assert steps[:2] == ["starting a cluster", "trying g-set without faults"]
-    assert prepared.trials.pending == ["g-counter", "pn-counter"], "what was left there may be to blame"
+    assert prepared.trials.pending == ["g-counter", "pn-counter", "lww-register"]
     later = trials.try_pending(base, prepared.trials, 600)
-    assert not later.pending
+    assert (later.pending, later.served[-1]) == ([], "lww-register")
+    assert Path("starts").read_text().count("1-") == 3, "a failure counts only on a new cluster"
     assert "KeyError" in later.left_out["g-counter"]
 
 
