@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from fleet.board import Board
+from fleet.claims import Claims
 from fleet.member import Member
 from fleet.records import Claim
 from fleet.requests import Renew
@@ -15,27 +16,35 @@ from nodes.raft.messages import Entry
 from nodes.raft.service import MEMBERS
 
 
-class AnyToken(Board):
+class AnyToken(Claims):
     def _is_holder(self, claim: Claim, token: int) -> bool:  # noqa: ARG002
         return True
 
 
-class IgnoresTokens(Member):
-    machine_type = AnyToken
-
-
-class LateRenewals(Board):
-    def _renew(self, request: Renew) -> Body:
-        name, task = request.name, self._tasks.get(request.name)
-        if name not in self._claims:
+class LateRenewals(Claims):
+    def renew(self, request: Renew) -> Body:
+        name, task = request.name, self._graph.tasks.get(request.name)
+        leases = self.on_locks if task is None else self.on_tasks
+        if name not in leases:
             if task is not None and task.state == "ready":
-                self._set_state(name, task, "claimed")
-            self._store_claim(name, Claim("", request.token, self.now, self.now))
-        return super()._renew(request)
+                self._graph.set(name, task, "claimed")
+            leases.hold(name, Claim("", request.token, self.now, self.now))
+        return super().renew(request)
 
 
-class RenewsAfterExpiry(Member):
-    machine_type = LateRenewals
+def with_claims(claims: type[Claims]) -> type[Member]:
+    """Return a type of node whose board has these claims."""
+
+    class Broken(Board):
+        claims_type = claims
+
+    class BrokenMember(Member):
+        machine_type = Broken
+
+    return BrokenMember
+
+
+IgnoresTokens, RenewsAfterExpiry = with_claims(AnyToken), with_claims(LateRenewals)
 
 
 class OwnClock(Member):

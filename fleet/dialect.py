@@ -4,13 +4,14 @@
 |---|---|
 | ``read``, ``write``, ``cas`` of a key | ``get``, ``put``, and ``put`` with ``if_revision`` |
 | ``add`` an element, ``read`` all | ``put`` a note for each element, ``list`` them |
-| ``acquire``, ``use``, ``release`` a lock | ``claim``, ``renew``, ``release`` |
+| ``acquire``, ``use``, ``release`` a lock | ``claim`` or ``lock``, ``renew``, ``release`` |
 """
 
 from __future__ import annotations
 
 import json
 from typing import Any
+from zlib import crc32
 
 from fleet.requests import LEASE_MS_MAX, LIST_MAX, TYPES
 from nodes import kernel
@@ -42,7 +43,9 @@ async def translate(ask: Ask, read: Ask, body: dict[str, Any]) -> dict[str, Any]
         case {"type": "read"}:
             return {"type": "read_ok", "value": await _elements(read)}
         case {"type": "acquire", "key": key, "owner": owner}:
-            claim = {"type": "claim", "name": f"{LOCK}{key}", "holder": owner, "lease_ms": LEASE_MS_MAX}
+            # Owners differ in the request that they use, and must exclude one another all the same.
+            kind = ("claim", "lock")[crc32(str(owner).encode()) % 2]
+            claim = {"type": kind, "name": f"{LOCK}{key}", "holder": owner, "lease_ms": LEASE_MS_MAX}
             return {"type": "acquire_ok", "token": (await ask(claim))["token"]}
         case {"type": "use", "key": key, "token": token}:
             await ask({"type": "renew", "name": f"{LOCK}{key}", "token": token, "lease_ms": 1})

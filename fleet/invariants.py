@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from typing import Any
 
 from fleet.board import Board
+from fleet.graph import Rank, rank
 from nodes.raft.invariants import ViolationError
 
 RECORDS_PER_ENTRY = 1
@@ -22,51 +22,59 @@ class BoardState:
     def __call__(self, name: str, core: Any, *_: object) -> None:
         board, due = core.machine, self._due.get(name)
         if due is None or due[0] is not board or core.commit >= due[1]:
-            size = len(board._tasks) + len(board._claims)
+            size = len(board.graph.tasks) + len(board.claims.on_locks)
             self._due[name] = board, core.commit + 1 + size // RECORDS_PER_ENTRY
-            if size and (why := _wrong_claim(board) or _wrong_task(board) or _wrong_index(board)):
+            if size and (why := inconsistency(board)):
                 raise ViolationError("BoardConsistent", f"on {name} at index {core.commit}, {why}")
 
 
+def inconsistency(board: Board) -> str:
+    """Return what is wrong with a board, or "" if nothing is."""
+    return _wrong_claim(board) or _wrong_task(board) or _wrong_index(board)
+
+
 def _wrong_claim(board: Board) -> str:
-    leases = set(board._leases)
-    for name, claim in board._claims.items():
-        if claim.until <= board.now:
-            return f"the claim on {name!r} has outlived its lease"
-        if claim.token > board._revision:
-            return f"the token of {name!r} is ahead of the revision"
-        if (claim.until, name) not in leases:
-            return f"the lease on {name!r} is not in the index, so it never expires"
+    for leases in (board.claims.on_tasks, board.claims.on_locks):
+        for name, claim in leases.items():
+            if claim.until <= board.now or 0 < claim.deadline < claim.until:
+                return f"the claim on {name!r} has outlived its lease"
+            if claim.token > board.changes.revision:
+                return f"the token of {name!r} is ahead of the revision"
+        if leases.ends != sorted([(claim.until, name) for name, claim in leases.items()]):
+            return "the index of leases does not agree with the claims, so one may never expire"
     return ""
 
 
 def _wrong_task(board: Board) -> str:
-    tasks, ready = board._tasks, set(board._ready)
+    tasks = board.graph.tasks
     for name, task in tasks.items():
-        if (task.state == "claimed") != (name in board._claims):
+        if (task.state == "claimed") != (name in board.claims.on_tasks):
             return f"task {name!r} is {task.state}, which does not agree with the claims"
-        if not task.added <= task.revision <= board._revision:
+        if not task.added <= task.revision <= board.changes.revision:
             return f"the revision of task {name!r} is out of order"
-        if task.state == "ready" and (task.added, name) not in ready:
-            return f"the ready task {name!r} is not in the index, so nobody gets it"
-        blocked = False
+        if 0 < task.not_before <= board.now:
+            return f"task {name!r} has outlived its backoff"
+        blocked = task.not_before > 0
         for other in task.after:
-            blocked |= tasks[other].state != "done"
-            if name not in board._dependents.get(other, ()):
+            if other not in tasks or name not in board.graph.needed_by.get(other, ()):
                 return f"task {name!r} is not among the dependents of {other!r}"
-        if blocked != (task.state == "waiting"):
+            blocked |= tasks[other].state != "done"
+        if task.state not in ("failed", "cancelled") and blocked != (task.state == "waiting"):
             return f"task {name!r} is {task.state}, which does not agree with the tasks before it"
     return ""
 
 
 def _wrong_index(board: Board) -> str:
-    for what, heap in (("ready tasks", board._ready), ("leases", board._leases)):
-        for at in range(1, len(heap)):
-            if heap[at] < heap[(at - 1) // 2]:
-                return f"the index of {what} is out of order"
-    states = Counter([task.state for task in board._tasks.values()])
-    if dict(states) != {state: count for state, count in board._counts.items() if count}:
-        return "the counts do not agree with the tasks"
-    if board._revision not in board._changes or board._revision + 1 in board._changes:
-        return f"the last change is not that of revision {board._revision}"
+    graph, changes = board.graph, board.changes
+    ranks: dict[str, list[Rank]] = {state: [] for state in graph.ranks}
+    for name, task in graph.tasks.items():
+        ranks[task.state].append(rank(name, task))
+    for state, index in graph.ranks.items():
+        found = ranks[state]
+        if index != sorted(found) or graph.names[state] != sorted([name for _, _, name in found]):
+            return f"the index of {state} tasks does not agree with the tasks"
+    if graph.delayed != sorted([(task.not_before, n) for n, task in graph.tasks.items() if task.not_before]):
+        return "the index of backoffs does not agree with the tasks"
+    if changes.revision not in changes or changes.revision + 1 in changes:
+        return f"the last change is not that of revision {changes.revision}"
     return ""

@@ -2,6 +2,9 @@
 
 A ``claim`` can wait for a task or lock, and ``since`` for a change. The leader keeps such a request out of the log
 until it can succeed or times out. If the leader steps down, the client gets an error and retries.
+
+The board's later request types are version 2 of the protocol. As with Raft's own versions, a leader accepts them only
+once every node has reported that it knows them.
 """
 
 from __future__ import annotations
@@ -11,10 +14,16 @@ from typing import Any
 import msgspec
 
 from fleet.board import Board
-from fleet.requests import TYPES
+from fleet.requests import SECOND_EDITION, TYPES
 from nodes import kernel
 from nodes.kernel import Effect, Now
-from nodes.raft.core import LEADER, MS, Raft
+from nodes.raft.config import LONG_AGO
+from nodes.raft.core import LEADER, MS, Raft, RaftConfig
+from nodes.raft.messages import HeartbeatReply
+
+OUTDATED = "outdated"
+"""type of the request for the nodes that keep the leader from accepting the later request types"""
+ACQUIRING = ("claim", "lock")
 
 
 class Waiting(msgspec.Struct):
@@ -29,11 +38,50 @@ class Waiting(msgspec.Struct):
 class Member(Raft):
     machine_type = Board
     first_edition = 1
+    last_edition = 2
     machine: Board
 
-    def __init__(self, *arguments: Any) -> None:
-        super().__init__(*arguments)
+    def __init__(self, node_id: str, node_ids: tuple[str, ...], config: RaftConfig) -> None:
+        super().__init__(node_id, node_ids, config)
         self.waiting: dict[tuple[str, int], Waiting] = {}
+        self._is_founder = node_id in node_ids
+        self._editions: dict[str, int] = {}
+        """peer -> the version that it last reported to this node"""
+
+    # --- versions ---------------------------------------------------------------------------------------------
+
+    def _on_start(self, event: kernel.Start) -> None:
+        super()._on_start(event)
+        self.fresh &= self._is_founder  # a node that joins says nothing about the release of the founders
+
+    def _on_heartbeat_reply(self, src: str, m: HeartbeatReply) -> None:
+        if m.round:
+            self._editions[src] = m.edition
+        super()._on_heartbeat_reply(src, m)
+
+    def _outdated(self) -> list[str]:
+        """Return the peers that may not know the later request types, as far as this leader can tell."""
+        if self.edition == self.last_edition:
+            return []
+        return [peer for peer in self.peers if self.followers[peer].edition < self.last_edition] or [self.id]
+
+    def _may_change_members(self) -> bool:
+        """Let a cluster that seems new settle its version first, which only a majority of its founders can do."""
+        responding = (progress for progress in self.followers.values() if progress.answered_ns != LONG_AGO)
+        seems_new = self.fresh and all(progress.fresh for progress in responding)
+        return not seems_new and super()._may_change_members()
+
+    def _has_caught_up(self, at: int, name: str) -> bool | None:
+        """Give no vote to a node of an earlier release, once the log may hold requests that it cannot apply."""
+        caught_up = super()._has_caught_up(at, name)
+        if not caught_up or name == self.id or self.edition < self.last_edition:
+            return caught_up
+        return self._editions[name] >= self.edition if name in self._editions else None
+
+    def _refuse(self, body: dict[str, Any]) -> dict[str, Any] | None:
+        return None if body == {"type": OUTDATED} else super()._refuse(body)
+
+    # --- requests that wait -----------------------------------------------------------------------------------
 
     def retire(self, now: Now) -> list[Effect]:
         """Begin a graceful shutdown, failing all blocked requests so that they do not delay it."""
@@ -54,7 +102,13 @@ class Member(Raft):
 
     def _serve(self, client: str, msg_id: int, body: dict[str, Any], origin: str | None) -> None:
         wait_ms, request = self._held_ms(body), (client, msg_id)
-        if not wait_ms or super()._knows(client, msg_id):
+        if body["type"] == OUTDATED:
+            self._answer(client, msg_id, {"type": "outdated_ok", "members": self._outdated()}, origin)
+        elif body["type"] in SECOND_EDITION and (outdated := self._outdated()):
+            # An earlier leader may have accepted a copy, so the outcome is open.
+            why = f"{body['type']}: {', '.join(outdated)} may run an earlier release"
+            self._answer(client, msg_id, kernel.error(kernel.TIMEOUT, why), origin)
+        elif not wait_ms or super()._knows(client, msg_id):
             super()._serve(client, msg_id, body, origin)
         elif request not in self.waiting:
             self.waiting[request] = Waiting(body, [origin], self.now_ns + wait_ms * MS)
@@ -84,7 +138,7 @@ class Member(Raft):
     def _uncommitted_claims(self) -> list[str | None]:
         """Return the lock or task name of each uncommitted claim in the log (None for "next ready task")."""
         uncommitted = (entry.body for entry in self.log.slice(self.commit + 1))
-        return [body.get("name") for body in uncommitted if body is not None and body["type"] == "claim"]
+        return [body.get("name") for body in uncommitted if body is not None and body["type"] in ACQUIRING]
 
     def _apply(self, client: str, msg_id: int, body: dict[str, Any]) -> None:
         super()._apply(client, msg_id, body)

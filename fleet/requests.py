@@ -7,9 +7,13 @@ from typing import Annotated, Any, Literal, TypeAlias, get_args
 import msgspec
 from msgspec import Meta
 
+from nodes import kernel
+
 NAME_MAX = 200
 LIST_MAX = 100_000
 LEASE_MS_MAX = WAIT_MS_MAX = 86_400_000
+BATCH_MAX = 10_000
+"""the most tasks that one request adds or purges, since a node does nothing else meanwhile"""
 
 Name: TypeAlias = Annotated[str, Meta(min_length=1, max_length=NAME_MAX)]
 """a note's key, or the name of a lock or task"""
@@ -17,9 +21,22 @@ Number: TypeAlias = Annotated[int, Meta(ge=0)]
 Lease: TypeAlias = Annotated[int, Meta(ge=1, le=LEASE_MS_MAX)]
 Wait: TypeAlias = Annotated[int, Meta(ge=0, le=WAIT_MS_MAX)]
 Limit: TypeAlias = Annotated[int, Meta(ge=1, le=LIST_MAX)]
-State: TypeAlias = Literal["waiting", "ready", "claimed", "done", "failed"]
+Priority: TypeAlias = Annotated[int, Meta(ge=-1_000_000, le=1_000_000)]
+Duration: TypeAlias = Annotated[int, Meta(ge=0, le=365 * 86_400_000)]
+Cap: TypeAlias = Annotated[int, Meta(ge=0, le=1_000_000)]
+Finished: TypeAlias = Literal["done", "failed", "cancelled"]
+State: TypeAlias = Literal["waiting", "ready", "claimed", "done", "failed", "cancelled"]
 """the state of a task"""
 STATES: tuple[State, ...] = get_args(State)
+FINISHED: tuple[Finished, ...] = get_args(Finished)
+
+
+class RejectedError(Exception):
+    """A valid request that the board's state does not allow. ``more`` are additional fields of the reply."""
+
+    def __init__(self, code: int, text: str, **more: Any) -> None:
+        super().__init__(text)
+        self.reply = {**kernel.error(code, text), **more}
 
 
 class Request(msgspec.Struct, frozen=True, tag=str.lower, forbid_unknown_fields=True, gc=False):
@@ -46,7 +63,7 @@ class List(Request, frozen=True):
 
 
 class Claim(Request, frozen=True):
-    """A request to acquire the lock or task ``name``, or the oldest ready task if ``name`` is None."""
+    """A request to acquire the task ``name``, or the next ready one. If no task has the name, it is a lock."""
 
     holder: Name
     lease_ms: Lease
@@ -94,7 +111,7 @@ class Fail(Request, frozen=True):
 
 
 class Tasks(Request, frozen=True):
-    """A request for a page of tasks in creation order. ``after`` names the last task of the previous page."""
+    """A request for a page of tasks by priority and age. ``after`` names the last task of the previous page."""
 
     state: State | None = None
     after: Name | None = None
@@ -119,10 +136,103 @@ class Since(Request, frozen=True):
     limit: Limit = 100
 
 
-AnyRequest: TypeAlias = (
+class Lock(Request, frozen=True):
+    """A request to acquire a lock, which has nothing to do with a task of the same name."""
+
+    name: Name
+    holder: Name
+    lease_ms: Lease
+    wait_ms: Wait = 0
+
+
+class NewTask(msgspec.Struct, frozen=True, forbid_unknown_fields=True, gc=False):
+    """A task to add. For each of the limits, 0 means none."""
+
+    name: Name
+    what: str = ""
+    after: tuple[Name, ...] = ()
+    priority: Priority = 0
+    """Ready tasks with a higher one are claimed first."""
+    timeout_ms: Duration = 0
+    """how long one try may take, however often its lease is renewed"""
+    backoff_ms: Duration = 0
+    """the pause after the first failed try; it doubles after later ones"""
+    max_tries: Cap = 0
+    max_deaths: Cap = 0
+    """The task fails when this many of its leases have expired."""
+
+
+SETTINGS = ("priority", "timeout_ms", "backoff_ms", "max_tries", "max_deaths")
+NewTasks: TypeAlias = Annotated[tuple[NewTask, ...], Meta(max_length=BATCH_MAX)]
+
+
+class Create(Request, frozen=True):
+    """A request to add all of these tasks or none. They may depend on one another, in any order."""
+
+    tasks: NewTasks
+
+
+class Edit(Request, frozen=True):
+    """A request to change a task that is not done. ``after`` adds dependencies, ``not_after`` removes some."""
+
+    name: Name
+    what: str | None = None
+    after: tuple[Name, ...] = ()
+    not_after: tuple[Name, ...] = ()
+    priority: Priority | None = None
+    timeout_ms: Duration | None = None
+    backoff_ms: Duration | None = None
+    max_tries: Cap | None = None
+    max_deaths: Cap | None = None
+    retry: bool = False
+    """whether to give a failed or cancelled task a fresh start"""
+
+
+class Cancel(Request, frozen=True):
+    """A request to cancel a task that is not done and, with ``dependents``, all that depend on it."""
+
+    name: Name
+    reason: str = ""
+    dependents: bool = False
+
+
+class Postpone(Request, frozen=True):
+    """A holder's request to give its task back until ``after`` and ``tasks`` are done.
+
+    Those of ``tasks`` that do not exist are added.
+    """
+
+    name: Name
+    token: Number
+    after: tuple[Name, ...] = ()
+    tasks: NewTasks = ()
+
+
+class Purge(Request, frozen=True):
+    """A request to remove the finished tasks ``names`` or, without any, those in ``states``."""
+
+    names: tuple[Name, ...] = ()
+    states: tuple[Finished, ...] = ("done", "cancelled")
+    limit: Annotated[int, Meta(ge=1, le=BATCH_MAX)] = 1000
+
+
+class Find(Request, frozen=True):
+    """A request for a page of task summaries, by name. Without ``states``, tasks in any state match."""
+
+    states: tuple[State, ...] = ()
+    prefix: str = ""
+    after: str = ""
+    limit: Limit = 100
+
+
+First: TypeAlias = (
     Put | Get | List | Claim | Renew | Release | Add | Done | Fail | Tasks | Task | Locks | Since
 )
-READS = frozenset(kind.__name__.lower() for kind in (Get, List, Tasks, Task, Locks, Since))
+Second: TypeAlias = Lock | Create | Edit | Cancel | Postpone | Purge | Find
+AnyRequest: TypeAlias = First | Second
+SECOND_EDITION = frozenset(kind.__name__.lower() for kind in get_args(Second))
+"""the requests that nodes of the first release do not know"""
+READS = frozenset(kind.__name__.lower() for kind in (Get, List, Tasks, Task, Locks, Since, Find))
 TYPES: dict[str, type[AnyRequest]] = {kind.__name__.lower(): kind for kind in get_args(AnyRequest)}
 
 

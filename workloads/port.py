@@ -73,3 +73,5 @@ class Workload(msgspec.Struct):
     """Maps each optional request type to the workload options that turn it off, for systems that lack it."""
     is_set_up: Callable[[str, Call], Awaitable[bool]] | None = None
     """``(node, call)``: asks whether the node shows what ``setup`` wrote, as replicas may lag"""
+    extras: dict[tuple[str, ...], dict[str, Any]] = {}
+    """Maps further request types to the workload options that turn them on, for systems that declare them all."""

@@ -1,7 +1,8 @@
 """Tasks with dependencies: workers add them, claim the next one that is ready, renew their lease, and finish it.
 
 Some workers crash silently, so their leases must expire. Others pause, and submit a result after their task may have
-been reassigned. At the end the workers finish what is left.
+been reassigned. At the end the workers finish what is left. With ``change_percent``, the plan also changes while
+they work (workloads/task_changes.py).
 """
 
 from __future__ import annotations
@@ -12,10 +13,13 @@ from typing import Any
 import msgspec
 
 from checkers.history import Op
+from checkers.runs.stats import answers
 from workloads.generators import PENDING, Context, Emission, Gen, Spec, each_thread, invocation
+from workloads.generators.threads import EachThread
 from workloads.options import Option, resolve
 from workloads.port import Call, CallError, Workload
 from workloads.replies import field, ok
+from workloads.task_changes import CHANGES, FINAL_CHANGES, Planner, is_optional
 
 MS = 1_000_000
 NOTHING_READY = 20
@@ -47,6 +51,9 @@ OPTIONS = (
     Option(
         "list_percent", 15, 0, 50, "lists of tasks, among what idle workers ask; 0: none, in the end neither"
     ),
+    Option(
+        "change_percent", 0, 0, 50, f"changes of the plan, among idle workers' requests: {', '.join(CHANGES)}"
+    ),
 )
 
 
@@ -64,6 +71,10 @@ class TaskClient:
             if op.f != "claim" or op.key is not None or e.code != NOTHING_READY or not e.definite:
                 raise
             return ok(op, node, None)
+        if op.f == "purge":
+            return ok(op, node, {"purged": field(reply, "purged", list[str])})
+        if op.f == "cancel" and "cancelled" in reply:
+            return ok(op, node, {"cancelled": field(reply, "cancelled", list[str])})
         if op.f != "claim":
             return ok(op, node, op.value)
         if reply.get("name", op) is None:
@@ -81,7 +92,7 @@ class Worker(msgspec.Struct, frozen=True):
 
     ``generation`` counts the earlier workers that died on this thread, and is part of the worker's name. ``task``
     is the (name, token) that it holds. It renews the lease ``renewals`` more times and then sends ``last``:
-    ``done``, ``fail`` or ``release``. ``since_ns`` is the earliest time of its next request.
+    ``done``, ``fail``, ``release`` or ``postpone``. ``since_ns`` is the earliest time of its next request.
     """
 
     generation: int = 0
@@ -104,6 +115,7 @@ class WorkerPool(msgspec.Struct, frozen=True):
     recent: tuple[str, ...] = ()
     left: int = 0
     empty: bool = True
+    planner: Planner = Planner()
 
     def op(self, ctx: Context) -> Emission:
         if not ctx.free:
@@ -115,13 +127,16 @@ class WorkerPool(msgspec.Struct, frozen=True):
         spec = self._idle(ctx, thread, worker) if worker.task is None else self._busy(worker, worker.task)
         op = invocation(ctx.restrict((thread,)), *spec)
         op.time = soonest
-        return op, msgspec.structs.replace(self, added=self.added + (op.f == "add"))
+        return op, msgspec.structs.replace(self, added=self.added + (op.f in ("add", "create", "postpone")))
 
     def _worker(self, thread: int) -> Worker:
         return self.workers.get(thread, Worker())
 
     def _idle(self, ctx: Context, thread: int, worker: Worker) -> Spec:
         o, stream = self.options, ctx.stream
+        if o["change_percent"] and stream.below(100) < o["change_percent"]:
+            held = [other.task[0] for other in self.workers.values() if other.task is not None]
+            return self.planner.change(ctx, self.added, self.recent, held, o)
         if self.left < o["backlog"] and (self.empty or stream.below(4) == 0):
             after = stream.shuffle(self.recent)[: stream.below(o["after"] + 1)]
             return "add", f"t{self.added}", {"after": sorted(after)}
@@ -134,6 +149,8 @@ class WorkerPool(msgspec.Struct, frozen=True):
         name, token = task
         if worker.renewals:
             return "renew", name, {"token": token, "lease_ms": self.options["lease_ms"]}
+        if worker.last == "postpone":
+            return "postpone", name, {"token": token, "tasks": [{"name": f"t{self.added}"}]}
         return worker.last, name, {"token": token}
 
     def update(self, ctx: Context, op: Op) -> Gen:
@@ -158,10 +175,17 @@ class WorkerPool(msgspec.Struct, frozen=True):
         if op.type == "ok" and op.f == "add":
             recent, left = (*recent[1 - RECENT :], op.key), left + 1
             empty = False
-        elif op.type != "fail" and op.f == "done":
+        elif op.type != "fail" and op.f == "done" and not is_optional(op.key):
             left = max(0, left - 1)
+        elif op.type == "ok" and op.f == "postpone":
+            left += 1
+        elif op.type == "ok" and op.f == "purge":
+            recent = tuple(name for name in recent if name not in op.value["purged"])
+        planner = self.planner.update(op) if self.options["change_percent"] else self.planner
         workers = {**self.workers, thread: worker}
-        return msgspec.structs.replace(self, workers=workers, recent=recent, left=left, empty=empty)
+        return msgspec.structs.replace(
+            self, workers=workers, recent=recent, left=left, empty=empty, planner=planner
+        )
 
     def _plan_work(self, ctx: Context, worker: Worker, task: tuple[str, int]) -> Worker:
         """Randomly choose whether the worker will finish, fail or release its new task, or will pause or crash."""
@@ -171,6 +195,8 @@ class WorkerPool(msgspec.Struct, frozen=True):
             return Worker(worker.generation + 1)
         end = stream.below(100) - o["fail_percent"]
         last = "fail" if end < 0 else "release" if end < o["release_percent"] else "done"
+        if o["change_percent"] and stream.below(200) < o["change_percent"]:
+            last = "postpone"
         if fate < o["die_percent"] + o["freeze_percent"]:
             late = ctx.time + stream.below(FREEZE_LEASES * o["lease_ms"] * MS)
             return Worker(worker.generation, task, min(stream.below(2), o["renewals"]), last, late)
@@ -208,12 +234,15 @@ class Finisher(msgspec.Struct, frozen=True):
         name, lists = f"f{ctx.processes[ctx.free[0]]}", self.empty and self.empty % LIST_AFTER == 0
         if lists and not self.options["list_percent"]:
             return None
+        first = self.first
         if self.task is not None:
-            op = invocation(
-                ctx, self.first[0] if self.first else "done", self.task[0], {"token": self.task[1]}
-            )
+            op = invocation(ctx, first[0] if first else "done", self.task[0], {"token": self.task[1]})
             if op.f == "renew":
                 op.value["lease_ms"] = self._lease_ms
+            elif op.f == "postpone":
+                op.value["tasks"] = [{"name": f"{name}p"}]
+        elif first and first[0] in FINAL_CHANGES:
+            op = invocation(ctx, first[0], *FINAL_CHANGES[first[0]])
         elif lists:
             op = invocation(ctx, "tasks")
         elif "add" in self.first:
@@ -227,13 +256,15 @@ class Finisher(msgspec.Struct, frozen=True):
     def update(self, ctx: Context, op: Op) -> Gen:
         if op.type == "invoke":
             return self
-        first = self.first[1:] if op.type == "ok" and op.f in self.first[:1] else self.first
+        first = self.first
+        if op.f in first[:1] and (op.type == "ok" or (op.f in CHANGES and answers(op))):
+            first = first[1:]
         late = self.late + (op.type == "fail" and self.task is not None)
         if op.type == "ok" and op.f == "claim" and op.value is not None:
             return Finisher(self.options, first, (op.value["name"], op.value["token"]), late=late)
         if op.type == "ok" and op.f not in ("claim", "tasks"):
             return Finisher(self.options, first, self.task if op.f == "renew" else None, late=late)
-        over = op.type == "ok" and op.f == "tasks" and all(one.get("state") == "done" for one in op.value)
+        over = op.type == "ok" and op.f == "tasks" and _nothing_left({one.get("state") for one in op.value})
         return Finisher(self.options, first, None, self.empty + 1, late, ctx.time + self._pause_ns, over)
 
     @property
@@ -245,6 +276,28 @@ class Finisher(msgspec.Struct, frozen=True):
     @property
     def _lease_ms(self) -> int:
         return min(self.options["lease_ms"] << self.late, LEASE_MS_MAX)
+
+
+class Finishers(msgspec.Struct, frozen=True):
+    """Gives ``one`` to the first thread that takes part in the final phase, and ``others`` to each of the rest."""
+
+    one: Finisher
+    others: Finisher
+
+    def op(self, ctx: Context) -> Emission:
+        if not ctx.free:
+            return PENDING, self
+        return EachThread(self.others, {ctx.free[0]: self.one}).op(ctx)
+
+    def update(self, ctx: Context, op: Op) -> Gen:
+        del ctx, op
+        return self
+
+
+def _nothing_left(states: set[str]) -> bool:
+    """Return whether tasks in these states are all finished, or may wait for one that will not be done."""
+    stopped = states & {"cancelled", "failed"}
+    return states <= {"done", *stopped, *(["waiting"] if stopped else [])}
 
 
 def _claim(options: Mapping[str, int], holder: str, wait_ms: int) -> dict[str, Any]:
@@ -264,7 +317,10 @@ def final(options: dict[str, Any]) -> Gen:
     """Let every thread finish tasks until all are done, and then list them."""
     o = resolve("tasks", OPTIONS, options)
     wanted = {"add": 1, "release": o["release_percent"], "fail": o["fail_percent"], "renew": o["renewals"]}
-    return each_thread(Finisher(o, tuple(name for name, share in wanted.items() if share)))
+    first = tuple(name for name, share in wanted.items() if share)
+    if not o["change_percent"]:
+        return each_thread(Finisher(o, first))
+    return Finishers(Finisher(o, (*FINAL_CHANGES, "add", "postpone", *first[1:])), Finisher(o, first))
 
 
 WORKLOAD = Workload(
@@ -282,4 +338,5 @@ WORKLOAD = Workload(
         "release": {"release_percent": 0},
         "tasks": {"list_percent": 0},
     },
+    extras={CHANGES: {"change_percent": 20}},
 )

@@ -12,6 +12,13 @@ token. When that time is over, the task is free for the next worker.
 | fail | key; ``{token}``; with ``{again: false}`` the task is given to nobody else | |
 | release | key; ``{token}`` | |
 | tasks | ``{state}``: only tasks in this state; null: all | a list of ``{name, state, holder, token}`` |
+| create | ``{tasks: [{name, after, ...limits}]}``: adds all or none | |
+| edit | key; ``{after, not_after, retry, ...limits}``: adds and removes dependencies | |
+| postpone | key; ``{token, after, tasks}``: adds dependencies, and gives the task back | |
+| cancel | key; must fail if the task is done | ``{cancelled: [tasks]}``, if it cancelled others too |
+| purge | removes finished tasks | ``{purged: [tasks]}`` |
+
+The limits are ``timeout_ms``, ``backoff_ms``, ``max_tries`` and ``max_deaths``. A task may fail by them at any time.
 
 | anomaly | what was seen |
 |---|---|
@@ -19,7 +26,11 @@ token. When that time is over, the task is free for the next worker.
 | stale-token-accepted | a result, renewal or release was accepted from a worker who no longer held the task |
 | finished-twice | two results of one task were accepted: either their tokens or their outcomes differ |
 | reopened | a task that was done was given out again, or listed as not done |
-| lost-task | a list of all tasks lacks one that was added |
+| lost-task | a list of all tasks lacks one that was added, or an unfinished task was purged |
+| cancel-ignored | a cancelled task had its result accepted, or was given out, renewed or listed as open |
+| cycle-accepted | a dependency was accepted that makes a task wait for itself |
+| half-added | a list of all tasks has only some of those that one request adds |
+| retried-too-soon | a task was given out again during its backoff |
 | held-by-nobody | a list shows a task as claimed under a token that no claim of its holder can have returned |
 | token-not-monotonic | a claim got a token that is not greater than that of an earlier claim of the task |
 | two-holders | a task was given to a worker while another one's lease was running for certain |
@@ -37,11 +48,13 @@ every change of leader.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Hashable, Iterable, Mapping
 from typing import Any
 
 import msgspec
 
+from checkers.coordination.task_plan import PLANNING, Plan, listed, new_tasks
 from checkers.faults import CLOCK, FINAL, PHASE, Fault
 from checkers.history import MalformedHistoryError, Op
 from checkers.liveness.elections import SETTLE_S
@@ -51,9 +64,17 @@ from checkers.runs.stats import answers, refused
 from checkers.stepwise import MS, SECOND, number
 from checkers.words import canonical, identity, listing, plural, seconds, who
 
-HOLDER_REQUESTS = {"renew": "renewal", "done": "result", "fail": "failure", "release": "release"}
+HOLDER_REQUESTS = {
+    "renew": "renewal",
+    "done": "result",
+    "fail": "failure",
+    "release": "release",
+    "postpone": "postponement",
+}
 """Maps each request that needs a token to the noun used for it in messages."""
-CLAIMED, DONE = "claimed", "done"
+CLAIMED, DONE, CANCELLED = "claimed", "done", "cancelled"
+BACKOFF_GROWTH = 64
+"""a backoff is assumed to grow to no more than this many times its first length"""
 
 
 class _Claim(msgspec.Struct, eq=False):
@@ -79,15 +100,14 @@ class _Claim(msgspec.Struct, eq=False):
     """how many of its renewals are in progress or have an unknown outcome"""
     overdue: tuple[Op, Op, int] | None = None
     """the first claim that got no task after this lease had run out: invocation, completion and its position"""
+    failure: Op | None = None
+    """the invocation of its holder's ``fail``, if that was accepted"""
 
 
 class _Task(msgspec.Struct, eq=False):
-    """The state of one task. ``dependency_sets`` holds the dependencies given by each ``add`` of it that has
-    not failed.
-    """
+    """The state of one task. ``Plan`` has its dependencies."""
 
     name: Any
-    dependency_sets: list[frozenset[Hashable]]
     claims: dict[int, _Claim]
     suspects: list[tuple[_Task, _Claim]]
     """claims of tasks that depend on this one, each made while it was unknown whether this one was done"""
@@ -105,10 +125,6 @@ class _Task(msgspec.Struct, eq=False):
     """the anomalies reported for this task, each with the greatest token at that time"""
     changed_at: int = 0
     """The time of the last change to the task, not counting time under faults (see ``_FaultFreeClock``)."""
-
-    @property
-    def after(self) -> frozenset[Hashable]:
-        return frozenset.intersection(*self.dependency_sets) if self.dependency_sets else frozenset()
 
 
 class _Holder(msgspec.Struct):
@@ -180,7 +196,7 @@ class Tasks(Running):
     """
 
     name = "tasks"
-    functions = frozenset({"add", "claim", "renew", "done", "fail", "release", "tasks"})
+    functions = frozenset({"claim", "tasks", *HOLDER_REQUESTS, *PLANNING})
     anomalies = (
         "claimed-too-early",
         "stale-token-accepted",
@@ -191,6 +207,10 @@ class Tasks(Running):
         "token-not-monotonic",
         "two-holders",
         "withheld",
+        "cancel-ignored",
+        "cycle-accepted",
+        "half-added",
+        "retried-too-soon",
     )
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
@@ -215,6 +235,12 @@ class Tasks(Running):
         self._serving: dict[str | None, bool] = {}
         """node -> whether it served its last add or claim; a follower refuses a result whatever its token is"""
         self._given_up = self._final = False
+        self._plan = Plan()
+        self._batches: list[Op] = []
+        """the invocations that add several tasks"""
+        self._adds: Counter[Hashable] = Counter()
+        """task -> the number of requests that tried to add it"""
+        self._changes = self._reused = 0
 
     def disturbed(self, op: Op, position: int) -> None:
         del position
@@ -224,14 +250,18 @@ class Tasks(Running):
     def _task(self, name: Any) -> _Task:
         found = self._tasks.get(identity(name))
         if found is None:
-            found = self._tasks[identity(name)] = _Task(name, [], {}, [])
+            found = self._tasks[identity(name)] = _Task(name, {}, [])
         return found
 
     def began(self, op: Op, position: int) -> None:
         del position
-        if op.f == "add":
-            self._task(op.key).dependency_sets.append(_after(op))
-        elif op.f == "claim":
+        if op.f in PLANNING:
+            self._plan.began(op)
+            names = [identity(self._task(name).name) for name, _ in new_tasks(op)]
+            self._adds.update(names)
+            if len(names) > 1:
+                self._batches.append(op)
+        if op.f == "claim":
             holder = identity(_field(op, "holder"))
             self._holders.setdefault(holder, _Holder(set())).unknown += 1
             self._served_at[op.process] = self._service.at(op.time)
@@ -257,17 +287,13 @@ class Tasks(Running):
         if invoke.f == "claim":
             self._claim(invoke, begin, op, end)
             return
-        task = self._task(invoke.key)
-        if op.type != "fail":
-            task.changed_at = self._fault_free.at(op.time)
-        if invoke.f != "add":
-            self._check_holder_request(task, invoke, op, end)
-        elif op.type == "fail":
-            task.dependency_sets.remove(_after(invoke))
-        elif op.type == "ok" and task.added is None:
-            task.added = end
-            if task.finished is None:
-                self._open_tasks[identity(invoke.key)] = task
+        if invoke.f in PLANNING:
+            self._change_plan(invoke, begin, op, end)
+        if invoke.f in HOLDER_REQUESTS:
+            task = self._task(invoke.key)
+            if op.type != "fail":
+                task.changed_at = self._fault_free.at(op.time)
+            self._check_holder_request(task, invoke, begin, op, end)
 
     # --- claims -------------------------------------------------------------------------------------------
 
@@ -298,6 +324,8 @@ class Tasks(Running):
         last = task.last
         given = f"{who(claim.done)} was given it at {seconds(claim.done.time)}, with token {claim.token}"
         self._check_claim_order(task, claim, begin, given)
+        self._check_cancelled(task, begin, given, claim.invoke, claim.done)
+        self._check_backoff(task, claim, given)
         twin = task.claims.setdefault(claim.token, claim)
         if twin is not claim or (last is not None and last.end < begin and claim.token < last.token):
             other = twin if twin is not claim or last is None else last
@@ -306,8 +334,11 @@ class Tasks(Running):
             task.claims[claim.token] = claim  # if a token is issued twice, the later claim owns it
         elif last is not None:
             first, second = sorted((last, claim), key=lambda one: one.token)
-            until = first.begin + first.lease * 9 // 10
-            overlap = not first.returned and second.done.time < until
+            name = identity(task.name)
+            timeout = first.invoke.time + self._plan[name].timeout * 9 // 10
+            until = min(first.begin + first.lease * 9 // 10, timeout)
+            revoked = self._plan[name].cancelled.tried(on=False)
+            overlap = not first.returned and not revoked and second.done.time < until
             if overlap and not self._fault_free.clocks_undisturbed(first.begin):
                 self._unjudged += 1
             elif overlap:
@@ -328,7 +359,7 @@ class Tasks(Running):
 
     def _check_claim_order(self, task: _Task, claim: _Claim, begin: int, given: str) -> None:
         """Check that when the task was claimed, its dependencies were finished and the task itself was not."""
-        for name in sorted(task.after, key=canonical):
+        for name in sorted(self._plan.required(identity(task.name), begin, claim.token), key=canonical):
             other = self._tasks.get(name)
             if other is None or other.finished is not None:
                 continue
@@ -340,6 +371,16 @@ class Tasks(Running):
             _, done, _ = task.finished
             text = f"{given}, though the result of {who(done)} was accepted at {seconds(done.time)}"
             self._report("reopened", task, text, done, claim.invoke, claim.done)
+
+    def _check_backoff(self, task: _Task, claim: _Claim, given: str) -> None:
+        last, name = task.last, identity(task.name)
+        if last is None or last.failure is None or last.token > claim.token:
+            return
+        backoff, failed = min(self._plan[name].backoffs, default=0), last.failure.time
+        early = claim.done.time < failed + backoff * 9 // 10 - MS
+        if early and self._fault_free.clocks_undisturbed(failed) and not self._plan.may_have_restarted(name):
+            text = f"{given}, though a try failed at {seconds(failed)} and its backoff is {seconds(backoff)}"
+            self._report("retried-too-soon", task, text, last.failure, claim.invoke, claim.done)
 
     def _report_early_claim(self, other: _Task, task: _Task, claim: _Claim) -> None:
         text = (
@@ -357,10 +398,14 @@ class Tasks(Running):
         busy = {identity(other.key) for other, _ in self.open.values()}
         since = self._fault_free.at(invoke.time) - self._lease * 11 // 10 - self._settle
         for name, task in self._open_tasks.items():
-            needed = [self._tasks.get(other) for other in task.after]
             if task.endings or name in busy or max(task.changed_at, self._last_unanswered_claim) >= since:
                 continue
-            if all(one is not None and one.finished is not None and one.changed_at < since for one in needed):
+            needed = [self._tasks.get(other) for other in self._plan.possible(name)]
+            if (
+                all(one is not None and one.finished is not None and one.changed_at < since for one in needed)
+                and task.changed_at + BACKOFF_GROWTH * max(self._plan[name].backoffs, default=0) < since
+                and not self._plan.may_stop(name)
+            ):
                 last = task.last
                 text = (
                     f"{who(invoke)} was told at {seconds(op.time)} that no task is ready, and this one was: "
@@ -398,7 +443,7 @@ class Tasks(Running):
 
     # --- what holders do ----------------------------------------------------------------------------------
 
-    def _check_holder_request(self, task: _Task, invoke: Op, op: Op, end: int) -> None:
+    def _check_holder_request(self, task: _Task, invoke: Op, begin: int, op: Op, end: int) -> None:
         gone, token = self._stale_token_proofs.pop(invoke.process, None), _token(invoke)
         claim = task.claims.get(token)
         if claim is not None and invoke.f == "renew" and op.type != "info":
@@ -417,6 +462,9 @@ class Tasks(Running):
                 task.suspects.clear()
         if op.type != "ok" or self._repeats(task, invoke):
             return
+        # A task that is done cannot be cancelled, so a result and a cancellation conflict in either order.
+        accepted = f"the {HOLDER_REQUESTS[invoke.f]} of {who(op)} was accepted at {seconds(op.time)}"
+        self._check_cancelled(task, end if invoke.f == "done" else begin, accepted, invoke, op)
         if invoke.f == "done" and gone is None and task.last is not None and task.last.token > token:
             gone = task.last.done
         if invoke.f == "done" and task.finished is not None:
@@ -444,6 +492,7 @@ class Tasks(Running):
             claim.begin, claim.lease = invoke.time, int(number(invoke.value, "lease_ms", 0) * MS)
         elif claim is not None:
             claim.over = claim.over or op
+            claim.failure = invoke if invoke.f == "fail" else None
         self._given_up = self._given_up or (invoke.f == "fail" and _finishes_task(invoke))
 
     def _repeats(self, task: _Task, invoke: Op) -> bool:
@@ -468,6 +517,10 @@ class Tasks(Running):
                     f"accepted at {seconds(done.time)}"
                 )
                 self._report("reopened", task, text, done, invoke, op)
+            if state != CANCELLED:
+                self._check_cancelled(
+                    task, begin, f"{who(op)} saw it as {state} at {seconds(op.time)}", invoke, op
+                )
             holder, token = self._holders.get(identity(entry.get("holder"))), entry.get("token")
             if state == CLAIMED and holder is not None and not holder.unknown and token not in holder.tokens:
                 text = (
@@ -475,10 +528,8 @@ class Tasks(Running):
                     "none of the claims of that worker was given this token"
                 )
                 self._report("held-by-nobody", task, text, invoke, op)
-        for name, task in self._tasks.items() if only is None else ():
-            if name not in shown and task.added is not None and task.added < begin:
-                text = f"{who(op)} saw a list of all tasks at {seconds(op.time)}, and this one was missing"
-                self._report("lost-task", task, text, invoke, op)
+        if only is None:
+            self._check_complete(shown, invoke, begin, op)
         for name, task in self._open_tasks.items():
             there, last = shown.get(name), task.last
             if last is None or last.over is not None or last.end > begin:
@@ -492,12 +543,89 @@ class Tasks(Running):
             elif there is not None and there.get("token") == last.token:
                 self._still_held(task, last, invoke, begin, op)
 
-    # --- results------------------------------------------------------------------------------------------
+    def _check_complete(self, shown: Mapping[Hashable, Any], invoke: Op, begin: int, op: Op) -> None:
+        """Check that a list of all tasks has those that were added, and all or none of each batch."""
+        saw = f"{who(op)} saw a list of all tasks at {seconds(op.time)}"
+
+        def is_missing(task: _Task) -> bool:
+            name = identity(task.name)
+            return name not in shown and not (self._plan.may_be_purged(name) and self._may_be_finished(task))
+
+        for task in self._tasks.values():
+            if task.added is not None and task.added < begin and is_missing(task):
+                self._report("lost-task", task, f"{saw}, and this one was missing", invoke, op)
+        for batch in self._batches:
+            tasks = [self._task(name) for name, _ in new_tasks(batch)]
+            there = [
+                task
+                for task in tasks
+                if identity(task.name) in shown and self._adds[identity(task.name)] == 1
+            ]
+            for task in [task for task in tasks if there and task.added is None and is_missing(task)]:
+                text = f"{saw} without it, but with {_name(there[0])}, which {who(batch)} added in the same request"
+                self._report("half-added", task, text, batch, invoke, op)
+
+    # --- changes of the plan ------------------------------------------------------------------------------
+
+    def _change_plan(self, invoke: Op, begin: int, op: Op, end: int) -> None:
+        self._plan.ended(invoke, begin, op, end)
+        added = [self._task(name) for name, _ in new_tasks(invoke)]
+        changed = added if invoke.key is None or invoke.f == "add" else [*added, self._task(invoke.key)]
+        for task in changed if op.type != "fail" else ():
+            task.changed_at = self._fault_free.at(op.time)
+        if op.type != "ok":
+            return
+        self._changes += invoke.f != "add"
+        for task in added:
+            if task.added is None:
+                task.added = end
+                if task.finished is None:
+                    self._open_tasks[identity(task.name)] = task
+        accepted = f"the {invoke.f} of {who(op)} was accepted at {seconds(op.time)}"
+        if invoke.f in ("cancel", "purge"):
+            self._check_removal(invoke, op, accepted)
+        elif invoke.f != "add":
+            for task in changed:
+                if self._plan.is_in_cycle(identity(task.name), self._open_tasks):
+                    self._report(
+                        "cycle-accepted", task, f"{accepted}, and it now waits for itself", invoke, op
+                    )
+
+    def _check_removal(self, invoke: Op, op: Op, accepted: str) -> None:
+        """Check that a cancellation hit no task that is done, and a purge none that is unfinished."""
+        reply = op.value if isinstance(op.value, dict) else {}
+        names = (
+            listed(op, reply, "purged")
+            if invoke.f == "purge"
+            else [invoke.key, *listed(op, reply, CANCELLED)]
+        )
+        for task in map(self._task, names):
+            if invoke.f == "purge" and task.added is not None and not self._may_be_finished(task):
+                self._report(
+                    "lost-task", task, f"{accepted} and removed it, though it was unfinished", invoke, op
+                )
+            elif invoke.f == "cancel" and task.finished is not None:
+                done = task.finished[1]
+                text = f"{accepted}, and so was the result of {who(done)} at {seconds(done.time)}"
+                self._report("cancel-ignored", task, text, done, invoke, op)
+
+    def _check_cancelled(self, task: _Task, before: int, happened: str, *ops: Op) -> None:
+        """Report ``cancel-ignored`` if the task has been cancelled for certain since the position ``before``."""
+        if cancel := self._plan[identity(task.name)].cancelled.proof(before, on=True):
+            text = f"{happened}, though {who(cancel)} had cancelled it at {seconds(cancel.time)}"
+            self._report("cancel-ignored", task, text, cancel, *ops)
+
+    def _may_be_finished(self, task: _Task) -> bool:
+        return task.endings > 0 or self._plan.may_stop(identity(task.name))
+
+    # --- results ------------------------------------------------------------------------------------------
 
     def _report(self, kind: str, task: _Task, text: str, *ops: Op) -> None:
         """Report an anomaly of a task, unless the same kind was already reported since the task's latest claim."""
         once = kind, task.last.token if task.last is not None else None
-        if once not in task.reported:
+        if self._plan.is_reused(identity(task.name)):
+            self._reused += 1
+        elif once not in task.reported:
             task.reported.add(once)
             if self.found.room(kind):
                 self.found.keep(kind, [op.index for op in ops], f"{_name(task)}: {text}", task=task.name)
@@ -511,9 +639,10 @@ class Tasks(Running):
             "stale_results_refused": self._fenced,
             "overlaps_under_clock_faults": self._unjudged,
             "lists": self._lists,
+            **({"changes_of_plan": self._changes} if self._changes else {}),
         }
         why = "" if self._claimed else "no task was claimed"
-        left = [_name(task) for task in self._open_tasks.values() if not task.endings]
+        left = [_name(task) for task in self._open_tasks.values() if not self._may_be_finished(task)]
         if self._claimed and self._final and left and not self._given_up:
             why = f"in the end {plural(len(left), 'task')} had no result ({listing(left, 3)})"
         result = conclude(self.name, self.anomalies, self.found, coverage, why)
@@ -524,6 +653,8 @@ class Tasks(Running):
         """Return caveats for a valid verdict: the properties that this history did not test."""
         if self._unjudged:
             yield f"two-holders is not judged under clock faults, where {plural(self._unjudged, 'lease')} ended early"
+        if self._reused:
+            yield "tasks whose name was added again after a purge are not checked"
         if not self._fenced:
             yield (
                 "the check of tokens was not tested: no serving member got a stale result for an unfinished task. "
@@ -550,13 +681,6 @@ def _finishes_task(op: Op) -> bool:
 
 def _outcome(op: Op) -> Any:
     return identity({name: value for name, value in op.value.items() if name != "token"})
-
-
-def _after(op: Op) -> frozenset[Hashable]:
-    after = op.value.get("after") if isinstance(op.value, dict) else op.value
-    if not isinstance(after, list | tuple | None):
-        raise MalformedHistoryError(f"op {op.index}: expected after as a list of tasks, got {after!r}")
-    return frozenset(map(identity, after or ()))
 
 
 def _entries(op: Op) -> Iterable[dict[str, Any]]:

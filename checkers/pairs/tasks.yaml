@@ -94,3 +94,125 @@
     - [2, invoke, claim, null, {holder: w2, lease_ms: 500}, {time_ms: 1500}]
     - [2, ok, claim, null, null]
   twin: {4: [2, invoke, claim, null, {holder: w2, lease_ms: 500}, {time_ms: 1600}]}
+- anomaly: claimed-too-early
+  ops:
+    - [0, invoke, create, null, {tasks: [{name: a}, {name: b}]}]
+    - [0, ok, create, null, null]
+    - [0, invoke, edit, b, {after: [a]}]
+    - [0, ok, edit, b, null]
+    - [0, invoke, edit, b, {not_after: [a]}]
+    - [0, info, edit, b, null]
+    - [1, invoke, claim, null, {holder: w1, lease_ms: 500}]
+    - [1, ok, claim, null, {name: b, token: 1}]
+  twin: {5: [0, fail, edit, b, null]}
+- anomaly: cycle-accepted
+  ops:
+    - [0, invoke, create, null, {tasks: [{name: a}, {name: b, after: [a]}, {name: c}]}]
+    - [0, ok, create, null, null]
+    - [1, invoke, claim, null, {holder: w1, lease_ms: 500}]
+    - [1, ok, claim, null, {name: c, token: 1}]
+    - [0, invoke, edit, b, {not_after: [a]}]
+    - [0, info, edit, b, null]
+    - [1, invoke, edit, a, {after: [b]}]
+    - [1, ok, edit, a, null]
+  twin: {5: [0, fail, edit, b, null]}
+- anomaly: claimed-too-early
+  ops:
+    - [0, invoke, add, a, {}]
+    - [0, ok, add, a, {}]
+    - [1, invoke, claim, null, {holder: w1, lease_ms: 500}]
+    - [1, ok, claim, null, {name: a, token: 1}]
+    - [2, invoke, claim, null, {holder: w2, lease_ms: 500}]
+    - [1, invoke, postpone, a, {token: 1, tasks: [{name: b}]}]
+    - [1, ok, postpone, a, null]
+    - [2, ok, claim, null, {name: b, token: 2}]
+  twin: {7: [2, ok, claim, null, {name: a, token: 2}]}
+- anomaly: cancel-ignored
+  ops:
+    - [0, invoke, add, a, {}]
+    - [0, ok, add, a, {}]
+    - [1, invoke, claim, null, {holder: w1, lease_ms: 500}]
+    - [1, ok, claim, null, {name: a, token: 1}]
+    - [0, invoke, cancel, a, {}]
+    - [0, ok, cancel, a, {}]
+    - [1, invoke, done, a, {token: 1}]
+    - [1, fail, done, a, {token: 1}]
+  twin: {7: [1, ok, done, a, {token: 1}]}
+- anomaly: cancel-ignored
+  ops:
+    - [0, invoke, add, a, {}]
+    - [0, ok, add, a, {}]
+    - [1, invoke, claim, null, {holder: w1, lease_ms: 500}]
+    - [1, ok, claim, null, {name: a, token: 1}]
+    - [0, invoke, cancel, a, {}]
+    - [0, ok, cancel, a, {}]
+    - [2, invoke, tasks, null, null]
+    - [2, ok, tasks, null, [{name: a, state: cancelled}]]
+  twin: {7: [2, ok, tasks, null, [{name: a, state: ready}]]}
+- anomaly: cancel-ignored
+  ops:
+    - [0, invoke, add, a, {}]
+    - [0, ok, add, a, {}]
+    - [1, invoke, claim, null, {holder: w1, lease_ms: 500}]
+    - [1, ok, claim, null, {name: a, token: 1}]
+    - [0, invoke, cancel, a, {}]
+    - [1, invoke, done, a, {token: 1}]
+    - [1, ok, done, a, {token: 1}]
+    - [0, fail, cancel, a, {}]
+  twin: {7: [0, ok, cancel, a, {}]}
+- anomaly: cancel-ignored
+  ops:
+    - [0, invoke, create, null, {tasks: [{name: a}, {name: b, after: [a]}]}]
+    - [0, ok, create, null, null]
+    - [0, invoke, cancel, a, {dependents: true}]
+    - [0, ok, cancel, a, {cancelled: [a, b]}]
+    - [0, invoke, edit, b, {not_after: [a], retry: true}]
+    - [0, info, edit, b, null]
+    - [1, invoke, claim, null, {holder: w1, lease_ms: 500}]
+    - [1, ok, claim, null, {name: b, token: 1}]
+  twin: {4: [0, invoke, edit, b, {not_after: [a]}]}
+- anomaly: half-added
+  ops:
+    - [0, invoke, create, null, {tasks: [{name: a}, {name: b}]}]
+    - [0, info, create, null, null]
+    - [1, invoke, claim, null, {holder: w1, lease_ms: 500}]
+    - [1, ok, claim, null, {name: a, token: 1}]
+    - [2, invoke, tasks, null, null]
+    - [2, ok, tasks, null, [{name: a, state: claimed, holder: w1, token: 1}, {name: b, state: ready}]]
+  twin: {5: [2, ok, tasks, null, [{name: a, state: claimed, holder: w1, token: 1}]]}
+- anomaly: lost-task
+  ops: &purged
+    - [0, invoke, create, null, {tasks: [{name: a}, {name: b}]}]
+    - [0, ok, create, null, null]
+    - [1, invoke, claim, null, {holder: w1, lease_ms: 500}]
+    - [1, ok, claim, null, {name: a, token: 1}]
+    - [1, invoke, done, a, {token: 1}]
+    - [1, ok, done, a, {token: 1}]
+    - [0, invoke, purge, null, {}]
+    - [0, ok, purge, null, {purged: [a]}]
+    - [2, invoke, tasks, null, null]
+    - [2, ok, tasks, null, [{name: b, state: ready}]]
+  twin: {7: [0, ok, purge, null, {purged: [a, b]}]}
+- anomaly: lost-task
+  ops: *purged
+  twin: {7: [0, ok, purge, null, {purged: []}]}
+- anomaly: retried-too-soon
+  ops:
+    - [0, invoke, create, null, {tasks: [{name: a, backoff_ms: 200}]}]
+    - [0, ok, create, null, null]
+    - [1, invoke, claim, null, {holder: w1, lease_ms: 500}]
+    - [1, ok, claim, null, {name: a, token: 1}]
+    - [1, invoke, fail, a, {token: 1}, {time_ms: 100}]
+    - [1, ok, fail, a, {token: 1}]
+    - [2, invoke, claim, null, {holder: w2, lease_ms: 500}]
+    - [2, ok, claim, null, {name: a, token: 2}, {time_ms: 290}]
+  twin: {7: [2, ok, claim, null, {name: a, token: 2}, {time_ms: 270}]}
+- anomaly: two-holders
+  ops:
+    - [0, invoke, create, null, {tasks: [{name: a, timeout_ms: 100}]}]
+    - [0, ok, create, null, null]
+    - [1, invoke, claim, null, {holder: w1, lease_ms: 500}]
+    - [1, ok, claim, null, {name: a, token: 1}]
+    - [2, invoke, claim, null, {holder: w2, lease_ms: 500}]
+    - [2, ok, claim, null, {name: a, token: 2}, {time_ms: 120}]
+  twin: {5: [2, ok, claim, null, {name: a, token: 2}, {time_ms: 60}]}

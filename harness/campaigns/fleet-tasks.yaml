@@ -9,7 +9,7 @@ defaults:
   concurrency: 20
   rate: 400
   options:
-    workload: {backlog: 300, after: 1, lease_ms: 200, renewals: 1, fail_percent: 2, release_percent: 2, list_percent: 1, die_percent: 5, freeze_percent: 5}
+    workload: {backlog: 300, after: 1, lease_ms: 200, renewals: 1, fail_percent: 2, release_percent: 2, list_percent: 1, die_percent: 5, freeze_percent: 5, change_percent: 0}
 runs:
   - name: simulated
     defaults:

@@ -164,6 +164,10 @@ _MEANINGS: dict[str, str] = {
     "losttask": "a task that was added is gone",
     "lost-task": "a task that had been added is gone",
     "withheld": "a task was ready, and workers were told that none is",
+    "cancelignored": "a task was cancelled, and went on all the same",
+    "cycleaccepted": "a dependency was accepted that makes a task wait for itself",
+    "halfadded": "only some of the tasks of one atomic request were added",
+    "retriedtoosoon": "a task was given out again during its backoff",
 }
 
 _OUTCOMES = {"ok": "ok", "fail": "failed: did not happen", "info": "unknown: may happen at any later time"}

@@ -201,6 +201,9 @@ def _workload_options(
     for request, options in workload.spare.items():
         if served_by is not None and request not in served_by.requests:
             less |= options
+    for requests, options in workload.extras.items():
+        if served_by is not None and all(request in served_by.requests for request in requests):
+            less |= options
     return {**less, **given}
 
 

@@ -74,6 +74,8 @@ class Raft:
     machine_type: ClassVar[type[Machine]] = KeyValue
     first_edition: ClassVar[int] = 0
     """the protocol version that every release of this system supports"""
+    last_edition: ClassVar[int] = EDITION
+    """the version that this release supports. A state machine raises it when it gets new request types"""
 
     def __init__(self, node_id: str, node_ids: tuple[str, ...], config: RaftConfig) -> None:
         self.id = node_id
@@ -388,8 +390,8 @@ class Raft:
         if self._lost_majority():
             self._follow(self.term, None)
             return
-        if not self.peers or (not self.edition and self._is_new_cluster()):
-            self._upgrade_protocol(EDITION)
+        if not self.peers or (self.edition < self.last_edition and self._is_new_cluster()):
+            self._upgrade_protocol(self.last_edition)
         self.hand_over.expire(self.now_ns)
         followers = self.followers
         for peer in self.peers:
@@ -432,7 +434,7 @@ class Raft:
         if self.lacks_state:
             self._out.append(Send(src, SnapshotArrived(self.term, 0, 0)))
         agreed = self.edition if self.edition > m.edition else 0
-        answer = HeartbeatReply(m.term, m.round, EDITION, self.fresh, agreed)
+        answer = HeartbeatReply(m.term, m.round, self.last_edition, self.fresh, agreed)
         self._out.append(Send(src, answer, self._durable(self.term_token)))
 
     def _on_heartbeat_reply(self, src: str, m: HeartbeatReply) -> None:
@@ -669,7 +671,7 @@ class Raft:
         found = recover(event.recovered, self.machine_type, self.config.session_ms)
         self.term, self.vote, self.log = found.term, found.vote, found.log
         self.edition = max(found.edition, self.first_edition)
-        self.fresh = found.fresh and not self.edition
+        self.fresh = found.fresh and self.edition < self.last_edition
         self.lacks_state = self.log.start > (found.state.index if found.state is not None else 0)
         last = {"last_index": self.log.last_index, "last_term": self.log.last_term}
         damaged = {"damaged": True} if self.lacks_state else {}
@@ -1356,6 +1358,6 @@ class Raft:
     def _upgrade_protocol(self, edition: int) -> None:
         """Upgrade to protocol version ``edition``. Call this only once every member supports that version."""
         if edition > self.edition:
-            self.edition, self.fresh = min(edition, EDITION), False
+            self.edition, self.fresh = min(edition, self.last_edition), False
             self.rounds.revoke_lease()
             self._save_hard_state()

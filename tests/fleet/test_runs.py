@@ -23,7 +23,9 @@ def test_a_network_that_takes_longer_than_a_lease(tmp_path):
     slow = {"latency": {"dist": "constant", "mean_us": 400_000, "min_us": 400_000}}
     config = {"election_ms_min": 3000, "election_ms_max": 5000, "heartbeat_ms": 800}
     spec = RunSpec(**{**SPEC, "time_limit": 20.0}, workload="tasks", rate=5, recovery_s=8.0, op_timeout=10.0)
-    spec = msgspec.structs.replace(spec, options={**slow, "config": config})
+    spec = msgspec.structs.replace(
+        spec, options={**slow, "config": config, "workload": {"change_percent": 0}}
+    )
     outcome = execute(spec, tmp_path, report=False)
     tasks = next(r for r in outcome.results if r.checker == "tasks")
     assert (tasks.verdict, tasks.coverage["finished"]) == ("valid", tasks.coverage["tasks"])

@@ -212,6 +212,8 @@ FIELDS = {
     "create_if_not_exists": True, "member": "n1", "by": "n2", "address": "h:1", "name": "t", "holder": "h",
     "lease_ms": 1, "token": 1, "revision": 0, "wait_ms": 1, "after": [], "result": 1, "limit": 1, "if_revision": 0,
     "offset_ns": 0, "rate_ppm": 0, "prefix": "", "what": "", "again": True, "state": "ready",
+    "tasks": [{"name": "t"}], "not_after": [], "priority": 1, "timeout_ms": 1, "backoff_ms": 1, "max_tries": 1,
+    "max_deaths": 1, "retry": False, "reason": "", "dependents": True, "names": [], "states": ["done"],
 }  # fmt: skip
 """the fields of all requests, each with a plausible value"""
 USUAL = {
@@ -278,7 +280,7 @@ def request_line(given: Input, system: System, msg_id: int) -> bytes:
     of_board = system.name in (BOARD.name, NOTES.name) and kind in TYPES
     usual = TYPES[kind].__struct_fields__ if of_board else USUAL.get(kind, ())
     body = {"type": kind, "msg_id": msg_id, **{name: FIELDS[name] for name in usual}}
-    if of_board and kind in ("list", "tasks"):
+    if of_board and kind in ("list", "tasks", "find"):
         body["after"] = "t"
     for _ in range(changes):
         name = given.choice((*usual * 20, *FIELDS))

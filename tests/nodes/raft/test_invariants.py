@@ -7,8 +7,8 @@ from contextlib import suppress
 import pytest
 from msgspec.structs import replace
 
-from fleet.board import Board
-from fleet.bugs import ForgetsClaims
+from fleet.bugs import ForgetsClaims, with_claims
+from fleet.claims import Claims
 from fleet.member import Member
 from harness.errors import UsageError
 from harness.hunting.generate_short_run import short_run
@@ -109,14 +109,13 @@ class HearsNoLeader(Raft):
         return False
 
 
-class UnindexedLeases(Board):
-    def _store_claim(self, name, claim):
-        self._claims[name] = claim
-        return claim
+class UnindexedLeases(Claims):
+    def _extend(self, leases, name, claim, lease_ms):
+        leases[name] = replace(claim, until=self.now + lease_ms)
+        return leases[name].until
 
 
-class NeverExpires(Member):
-    machine_type = UnindexedLeases
+NeverExpires = with_claims(UnindexedLeases)
 
 
 @pytest.mark.parametrize(

@@ -53,6 +53,9 @@ VALID = {
         {"type": "done", "name": "t", "token": 1, "result": 1},
         {"type": "tasks", "state": "ready", "after": "t"},
         {"type": "since", "revision": 0, "wait_ms": 1},
+        {"type": "create", "tasks": [{"name": "u", "after": ["t"]}]},
+        {"type": "edit", "name": "u", "not_after": ["t"], "priority": 1},
+        {"type": "lock", "name": "t", "holder": "a", "lease_ms": 1},
     ],
 }
 

@@ -1,0 +1,26 @@
+"""The first release of the board, unpacked from the repository's history."""
+
+from __future__ import annotations
+
+import subprocess
+from pathlib import Path
+
+import pytest
+
+COMMIT = "c7ec365"
+ENTRY_POINTS = "[splitbrain.systems]\nfleet = fleet.system:SYSTEM\nnotes = fleet.notes:SYSTEM\n"
+
+
+def unpack(tree: Path) -> dict[str, str]:
+    """Unpack the release's board, and return the environment variables that make Python run it."""
+    command = ["git", "archive", COMMIT, "fleet", "nodes"]
+    archive = subprocess.run(command, cwd=Path(__file__).parents[2], capture_output=True, check=False)
+    if archive.returncode:
+        pytest.skip(f"this checkout lacks commit {COMMIT}")
+    # This metadata hides the installed build's entry points, which the release cannot load.
+    metadata = tree / "splitbrain-0.dist-info"
+    metadata.mkdir(parents=True)
+    (metadata / "METADATA").write_text("Name: splitbrain\nVersion: 0\n")
+    (metadata / "entry_points.txt").write_text(ENTRY_POINTS)
+    subprocess.run(["tar", "-x", "-C", tree], input=archive.stdout, check=True)
+    return {"PYTHONPATH": str(tree), "PYTHONSAFEPATH": "1", "PYTHONDONTWRITEBYTECODE": ""}

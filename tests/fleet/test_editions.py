@@ -1,0 +1,125 @@
+"""Nodes of the first release and of this one: the same log has the same meaning, and new requests wait for all."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+from random import Random  # noqa: TID251 - seeded, and it decides only which requests are tried
+
+import msgspec
+import pytest
+
+from fleet.board import Board
+from fleet.member import Member
+from nodes.description import builder
+from nodes.raft.config import RaftConfig
+from nodes.tables import Image, read
+from tests.fleet.release import unpack
+from tests.fleet.test_planning import random_request
+from tests.nodes.raft.paper.members import Timed
+
+APPLY = """
+import json, sys
+from fleet.board import Board
+from nodes.tables import Image, read
+
+digests = []
+for figures, snapshot, log in json.load(sys.stdin):
+    board = Board()
+    board.figures = figures
+    read(bytes.fromhex(snapshot), board.tables)
+    board.loaded(log[0][0])
+    for now, body in log:
+        board.pass_time(now)
+        board.apply(body)
+    digests.append([board.figures, Image(board.tables).take(1 << 30).hex()])
+json.dump(digests, sys.stdout)
+"""
+
+
+def snapshot(board):
+    return Image(board.tables).take(1 << 30)
+
+
+@pytest.mark.external  # a shallow clone lacks the history
+@pytest.mark.needs("git")
+def test_both_releases_apply_a_log_alike_and_read_each_others_snapshots(tmp_path):
+    boards, given = [], []
+    for seed in range(20):
+        draws, tokens, board, log = Random(seed), {}, Board(), []
+        for step in range(150):
+            if step == 40:
+                given.append([board.figures, snapshot(board).hex(), log := []])
+            log.append([5 * step, body := random_request(draws, tokens, first_edition=True)])
+            board.pass_time(5 * step)
+            if "until" in (reply := board.apply(body)) and "name" in reply:
+                tokens[reply["name"]] = reply["token"]
+        boards.append(board)
+    environment = {**os.environ, **unpack(tmp_path)}
+    output = subprocess.check_output(
+        [sys.executable, "-c", APPLY], input=json.dumps(given).encode(), env=environment
+    )
+    for board, (figures, state) in zip(boards, json.loads(output), strict=True):
+        theirs = Board()
+        theirs.figures = figures
+        read(bytes.fromhex(state), theirs.tables)
+        assert theirs.figures == board.figures, "the digest covers every reply"
+        assert msgspec.to_builtins(theirs.tables) == msgspec.to_builtins(board.tables)
+
+
+class FirstRelease(Member):
+    last_edition = 1
+
+
+class Mixed(Timed):
+    """A cluster in which the nodes ``old`` report the first version when they start."""
+
+    def __init__(self, *old):
+        super().__init__(0)
+        self.old = set(old)
+        self.build = lambda name, *more: builder(
+            "fleet", FirstRelease if name in self.old else Member, RaftConfig, {}
+        )(name, *more)
+
+    def ask(self, text):
+        self.asked = getattr(self, "asked", 0) + 1
+        return self.do(f"request {self.leaders()[0]} c:{self.asked} {text}") + self.do("settle")
+
+    def accepts_new_requests(self):
+        self.run(1500)
+        return any("purge_ok" in line for line in self.ask("purge"))
+
+
+def test_new_requests_wait_until_every_node_has_been_upgraded():
+    cluster = Mixed("n0", "n1", "n2")
+    cluster.script("nodes 3")
+    cluster.boot().run(500)
+    for name in ("n0", "n1", "n2"):
+        cluster.do(f"kill {name}")
+        if name == "n2":
+            assert not cluster.accepts_new_requests(), "a node that is down may be an old one"
+            assert any('members=["n2"]' in line for line in cluster.ask("outdated"))
+        cluster.old.remove(name)
+        cluster.do(f"restart {name}")
+        cluster.run(1000)
+    assert cluster.accepts_new_requests()
+    cluster.do(f"kill {cluster.leaders()[0]}")
+    assert cluster.accepts_new_requests()
+
+
+def test_a_new_cluster_does_not_wait_for_a_founder_that_is_down():
+    cluster = Mixed()
+    cluster.script("nodes 3", "kill n2")
+    assert cluster.accepts_new_requests()
+
+
+@pytest.mark.parametrize("old", [True, False])
+def test_an_old_node_gets_no_vote_in_an_upgraded_cluster(old):
+    cluster = Mixed(*["n1"] * old)
+    cluster.script("nodes 1", "spare n1")
+    assert cluster.accepts_new_requests()
+    cluster.ask("add_member member=n1")
+    cluster.run(3000)
+    assert ("n1" in cluster.core("n0").members.voters) != old

@@ -1,0 +1,238 @@
+"""The life of a task in the state machine: graphs, edits, cancellation, limits, purging, and separate locks."""
+
+from __future__ import annotations
+
+from random import Random  # noqa: TID251 - seeded, and it decides only which requests are tried
+
+import pytest
+
+from fleet.invariants import inconsistency
+from fleet.requests import BATCH_MAX
+from tests.fleet.test_board import Desk, copied
+from tests.sample_size import sized
+
+NAMES = "abcdef"
+
+
+@pytest.fixture
+def ask():
+    return Desk()
+
+
+def create(ask, **after):
+    """Add tasks. Each keyword is a task, with the one-letter names of its dependencies."""
+    return ask("create", tasks=[{"name": name, "after": list(others)} for name, others in after.items()])
+
+
+def finish(ask, *names):
+    for name in names:
+        assert ask("done", name=name, token=ask.claim(name=name)["token"])["type"] == "done_ok"
+
+
+def test_a_graph_is_added_in_any_order_and_again_without_effect(ask):
+    assert create(ask, c="ab", b="a", a="")["added"] == 3
+    assert ask.states() == {"a": "ready", "b": "waiting", "c": "waiting"}
+    assert create(ask, c="ab", d="c")["added"] == 1
+
+
+@pytest.mark.parametrize(
+    ("tasks", "why"),
+    [
+        ([{"name": "x", "after": ["y"]}, {"name": "y", "after": ["x"]}], "a cycle: 'x' after 'y' after 'x'"),
+        ([{"name": "x", "after": ["x"]}], "a cycle: 'x' after 'x'"),
+        ([{"name": "x", "after": ["typo"]}], "after: 'typo' is no task"),
+        ([{"name": "x"}, {"name": "x"}], "task 'x' is given twice"),
+        ([{"name": "a", "what": "other"}], "task 'a' exists, with other fields"),
+        ([{"name": "x", "prio": 1}], "unknown field `prio`"),
+        ([{"name": "x"}] * BATCH_MAX, "length <= 10000"),
+    ],
+    ids=range(7),
+)
+def test_a_graph_with_a_mistake_adds_nothing(ask, tasks, why):
+    create(ask, a="")
+    assert why in ask("create", tasks=[{"name": "fine"}, *tasks])["text"]
+    assert ask.states() == {"a": "ready"}
+
+
+def test_a_long_chain_needs_no_recursion(ask):
+    chain = [{"name": f"t{i}", "after": [f"t{i + 1}"]} for i in range(2000)]
+    assert ask("create", tasks=[*chain, {"name": "t2000"}])["added"] == 2001
+    assert len(ask("edit", name="t2000", after=["t0"])["text"]) < 200
+    assert len(ask("cancel", name="t2000", dependents=True)["cancelled"]) == 2001
+    assert ask("purge", limit=1500)["kept"] == 501
+
+
+def test_tasks_are_claimed_by_priority_then_by_age(ask):
+    create(ask, a="", b="", c="", d="")
+    ask("edit", name="c", priority=5)
+    ask("edit", name="a", priority=-1)
+    assert [ask.claim()["name"] for _ in range(4)] == ["c", "b", "d", "a"]
+
+
+def test_dependencies_are_added_and_removed(ask):
+    create(ask, a="", b="", c="b")
+    assert ask("edit", name="b", after=["a"], what="later")["state"] == "waiting"
+    assert ask("edit", name="a", after=["c"])["text"] == "a cycle: 'a' after 'c' after 'b' after 'a'"
+    assert "does not depend on 'c'" in ask("edit", name="b", not_after=["c"])["text"]
+    assert ask("edit", name="b", not_after=["a"])["state"] == "ready"
+    assert ask.claim(name="b")["what"] == "later"
+    assert "is claimed" in ask("edit", name="b", after=["a"])["text"], (
+        "it would be done before its dependency"
+    )
+
+
+def test_a_holder_adds_a_prerequisite_and_gives_the_task_back(ask):
+    create(ask, a="", b="a")
+    token = ask.claim()["token"]
+    assert "a cycle" in ask("postpone", name="a", token=token, tasks=[{"name": "p", "after": ["b"]}])["text"]
+    assert ask("postpone", name="a", token=token + 1, tasks=[{"name": "p"}])["code"] == 22
+    assert ask.states() == {"a": "claimed", "b": "waiting"}
+    assert ask("postpone", name="a", token=token, tasks=[{"name": "p"}])["state"] == "waiting"
+    assert ask("done", name="a", token=token)["code"] == 22
+    finish(ask, "p")
+    assert ask.claim()["tries"] == 1
+
+
+def test_a_cancelled_task_takes_no_result_until_it_is_retried(ask):
+    create(ask, a="", b="a")
+    token = ask.claim()["token"]
+    assert ask("cancel", name="a", reason="mistake")["blocked"] == ["b"]
+    for kind, more in (("done", {}), ("fail", {}), ("renew", {"lease_ms": 1})):
+        assert ask(kind, name="a", token=token, **more)["text"].endswith("it was cancelled")
+    assert ask("task", name="a")["task"]["result"] == "mistake"
+    assert ask("add", name="a")["code"] == create(ask, a="")["code"] == 21
+    assert ask.at(5000).claim()["code"] == 20
+    assert ask("edit", name="a", retry=True)["state"] == "ready"
+    assert ask("done", name="a", token=token)["code"] == 22
+    finish(ask, "a")
+    assert ask("cancel", name="a")["code"] == ask("edit", name="a", what="x")["code"] == 22
+
+
+def test_a_try_times_out_however_it_is_renewed(ask):
+    ask("create", tasks=[{"name": "a", "timeout_ms": 1500, "max_tries": 2}])
+    token = ask.at(0).claim()["token"]
+    assert ask.at(900)("renew", name="a", token=token, lease_ms=1000)["until"] == 1500
+    assert ask.at(1500).claim(lease_ms=9000)["tries"] == 2
+    task = ask.at(3000)("task", name="a")["task"]
+    assert (task["state"], task["result"]) == ("failed", "timed out after 1.5 s")
+
+
+def test_the_backoff_doubles(ask):
+    ask("create", tasks=[{"name": "a", "backoff_ms": 100, "max_tries": 3}])
+    for now, due in ((0, 100), (100, 300), (300, None)):
+        ask("fail", name="a", token=ask.at(now).claim()["token"])
+        assert (ask.board.due, ask("tasks")["delayed"], ask.claim()["code"]) == (
+            due,
+            int(due is not None),
+            20,
+        )
+    assert ask.states() == {"a": "failed"}
+
+
+def test_a_task_fails_when_it_has_killed_enough_workers(ask):
+    ask("create", tasks=[{"name": "poison", "max_deaths": 2}, {"name": "next"}])
+    ask("release", name="poison", token=ask.claim()["token"])
+    assert [ask.at(now).claim(f"w{now}")["name"] for now in (0, 1000, 2000)] == ["poison", "poison", "next"]
+    assert ask("task", name="poison")["task"]["result"] == "workers that died with it: 2, the last was w1000"
+
+
+def test_a_purge_keeps_the_results_that_are_still_needed(ask):
+    create(ask, a="", b="a", c="b", d="", e="d", f="e")
+    finish(ask, "a", "b", "d")
+    ask("cancel", name="e", dependents=True)
+    assert "cancel it first" in ask("purge", names=["a", "c"])["text"]
+    assert ask("purge") == {"type": "purge_ok", "purged": ["a", "f", "e", "d"], "kept": 1}
+    assert ask.states() == {"b": "done", "c": "ready"}
+    assert ask("task", name="b")["task"]["after"] == ()
+
+
+def test_tasks_are_found_by_state_and_prefix_in_pages(ask):
+    ask("create", tasks=[{"name": name} for name in ("b/3", "a", "b/1", "b/2", "c")])
+    finish(ask, "b/2")
+
+    def found(**fields):
+        reply = ask("find", **fields)
+        return [task["name"] for task in reply["tasks"]], reply["total"]
+
+    assert found(prefix="b/", limit=2) == (["b/1", "b/2"], 3)
+    assert found(prefix="b/", after="b/2") == (["b/3"], 3)
+    assert found(states=["done", "failed", "done"]) == (["b/2"], 1)
+
+
+def test_locks_and_tasks_of_one_name_do_not_interfere(ask):
+    create(ask, docs="")
+    lock = ask("lock", name="docs", holder="a", lease_ms=500)
+    assert ask.claim("b")["name"] == "docs"
+    assert [(one["name"], one["holder"]) for one in ask("locks")["locks"]] == [("docs", "a")]
+    assert ask("done", name="docs", token=lock["token"])["code"] == 22
+    assert ask("release", name="docs", token=lock["token"])["type"] == "release_ok"
+    assert ask.states() == {"docs": "claimed"}
+    finish(ask.at(1000), "docs")
+    assert ask("lock", name="docs", holder="a", lease_ms=500)["type"] == "lock_ok"
+
+
+def test_a_lock_from_format_1_is_still_held_after_the_migration(ask):
+    token = ask.claim(name="main")["token"]
+    ask.board = copied(ask.board)
+    assert ask.board.figures[0] == 1
+    assert ask("lock", name="main", holder="b", lease_ms=1)["holder"] == "a"
+    ask.board = copied(ask.board)
+    assert ask.board.figures[0] == 2
+    assert ask("add", name="main")["type"] == "add_ok"
+    assert ask("renew", name="main", token=token, lease_ms=2000)["until"] == 2000
+
+
+def random_request(draws, tokens, *, first_edition=False):
+    """Return a request that changes a board of a few tasks. ``tokens``: the last one of each name."""
+    name, some = draws.choice(NAMES), draws.sample(NAMES, draws.randrange(3))
+    held, lease = {"name": name, "token": tokens.get(name, 0)}, {"lease_ms": draws.choice((20, 200))}
+    limits = {
+        field: draws.choice((0, 0, 1, 30)) for field in ("timeout_ms", "backoff_ms", "max_deaths", "priority")
+    }
+    first = [
+        {
+            "type": "put",
+            "key": name,
+            "value": draws.choice((None, 1)),
+            "if_revision": draws.choice((None, 0)),
+        },
+        {"type": "add", "name": name, "what": draws.choice(("", "x")), "after": some},
+        {"type": "claim", "holder": "w", **lease},
+        {"type": "claim", "holder": "w", "name": name, **lease},
+        {"type": "renew", **held, **lease},
+        {"type": "release", **held},
+        {"type": "done", **held, "result": 1},
+        {"type": "fail", **held, "again": draws.random() < 0.7},
+    ]
+    second = [
+        {"type": "lock", "holder": "w", "name": name, **lease},
+        {
+            "type": "create",
+            "tasks": [{"name": n, "after": draws.sample(NAMES, 1) * (n > "c"), **limits} for n in some],
+        },
+        {"type": "edit", "name": name, "after": some, **limits},
+        {"type": "edit", "name": name, "not_after": some[:1], "retry": not some},
+        {"type": "postpone", **held, "tasks": [{"name": other} for other in some]},
+        {"type": "cancel", "name": name, "dependents": not some},
+        {"type": "purge", "names": some, "limit": 2},
+    ]
+    return draws.choice(first if first_edition else first * 2 + second)
+
+
+@pytest.mark.parametrize("seed", range(sized(4, 200)))
+def test_random_requests_keep_the_invariants_and_a_restored_copy_agrees(seed):
+    draws, tokens, ask, other = Random(seed), {}, Desk(), Desk()
+    for step in range(600):
+        body = random_request(draws, tokens, first_edition=step < 30)
+        before = dict(ask.at(5 * step).board.graph.tasks)
+        kind = body.pop("type")
+        reply = ask(kind, **body)
+        assert other.at(5 * step)(kind, **body) == reply
+        if reply["type"] == "error":
+            assert ask.board.graph.tasks == before
+        elif "token" in reply:
+            tokens[reply["name"]] = reply["token"]
+        assert not ask.board.changes or not inconsistency(ask.board)
+        if step % 97 == 20:
+            other.board = copied(other.board)
+    assert other.board.changes == ask.board.changes
