@@ -37,7 +37,7 @@ FLEET_CLIENTS = (
 
 # what a call may be made in: places below the root; everywhere else it is banned
 BANS: dict[str, tuple[str, ...]] = {
-    "time.time": (),
+    "time.time": ("harness/live/third_party/cluster.py",),
     "time.time_ns": ("nodes/clock.py", "harness/systems/pysyncobj_node.py"),
     "time.monotonic": (
         "harness/live",
