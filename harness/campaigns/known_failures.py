@@ -10,7 +10,7 @@ import shutil
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Literal
+from typing import Any, Literal
 
 import msgspec
 
@@ -18,6 +18,7 @@ from harness.campaigns.campaign import Planned
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.recurrence import Recurrence
 from harness.errors import UsageError, nearest
+from harness.planning.random_settings import drawn_settings
 from harness.planning.spec import RunSpec
 from harness.running.replay import SCHEDULE_FILE, load_spec
 from harness.shrinking.regression import FILE as TEST_FILE
@@ -64,8 +65,15 @@ def _named(system: str, bug: str | None) -> str:
     return f"{Path(system).name} with {bug}" if bug else Path(system).name
 
 
-def _folder(store: Store, spec: RunSpec, sign: str) -> Path:
-    return store.root / PLACE / slug(_title(spec)) / slug(sign)
+def _folder(store: Store, spec: RunSpec, sign: str) -> tuple[Path, Failure | None]:
+    """Return the folder for a failure, and the failure that is in it. Other settings get a folder of their own."""
+    taken = {store.root / PLACE / failure.name: failure for failure in failures(store)}
+    first = store.root / PLACE / slug(_title(spec)) / slug(sign)
+    folders = [first, *(first.with_name(f"{first.name}.{n}") for n in range(2, len(taken) + 2))]
+    for folder, failure in taken.items():
+        if failure.known.sign == sign and _same_subject(spec, failure.spec):
+            return folder, failure
+    return next(folder for folder in folders if folder not in taken), None
 
 
 def failures(store: Store) -> Iterator[Failure]:
@@ -120,20 +128,38 @@ def settings(spec: RunSpec) -> Iterator[str]:
 def of_systems(store: Store, specs: Iterable[RunSpec]) -> list[Failure]:
     """Return the known failures of the systems that ``specs`` test.
 
-    A failure found on a real cluster is included only if the system is tested in the same environment.
+    A failure is included only if some run has its settings and, unless it was simulated, its environment.
     """
     known = list(failures(store))
     if not known:
         return []
-    places = {(s.system, s.bin, tuple(s.args), s.bug, s.env): s for s in specs}.values()
-    return [
-        failure
-        for failure in known
-        if any(
-            same_system(spec, failure.spec) and (failure.spec.simulated or failure.spec.env == spec.env)
-            for spec in places
-        )
-    ]
+    places = {
+        msgspec.json.encode([s.system, s.bin, s.args, s.bug, s.env, _config(s)]): s for s in specs
+    }.values()
+    return [failure for failure in known if any(_replays(spec, failure.spec) for spec in places)]
+
+
+def _replays(spec: RunSpec, failure: RunSpec) -> bool:
+    theirs = _config(failure)
+    return (
+        _same_subject(spec, failure)
+        and (failure.simulated or failure.env == spec.env)
+        and all(theirs.get(name, value) == value for name, value in _config(spec).items())
+    )
+
+
+def _same_subject(one: RunSpec, other: RunSpec) -> bool:
+    """Return whether two runs test the same system with the same settings, apart from those that a hunt draws."""
+    if not same_system(one, other) or one.options.get("image") != other.options.get("image"):
+        return False
+    ours, theirs = _config(one), _config(other)
+    differing = {name for name in {*ours, *theirs} if ours.get(name) != theirs.get(name)}
+    return not differing or differing <= drawn_settings(one)
+
+
+def _config(spec: RunSpec) -> dict[str, Any]:
+    config = spec.options.get("config")
+    return config if isinstance(config, dict) else {}
 
 
 def _attempts(spec: RunSpec) -> int:
@@ -174,6 +200,7 @@ def recurrences(
         shown = kinds.pop((one.known.sign, _title(one.spec)), None)
         outcome = Recurrence(
             state="again",
+            name=one.name,
             sign=one.known.sign,
             system=_title(one.spec),
             workload=one.spec.workload,
@@ -208,9 +235,9 @@ def remember(
     """Save a campaign's new failures (minimised, if available), and record whether each known one still
     reproduces.
     """
-    seen = {(one.sign, one.system): one for one in outcomes if one.state != "new"}
+    seen = {one.name: one for one in outcomes if one.state != "new"}
     for failure in failures(store):
-        one = seen.get((failure.known.sign, _title(failure.spec)))
+        one = seen.get(failure.name)
         if one is not None and one.state != "untried":
             showed = one.state == "again" and one.folder.startswith(f"{PLACE}/")
             failure.known.gone = "" if showed else one.since if one.state == "gone" else now
@@ -224,8 +251,7 @@ def _keep(store: Store, run: Path, sign: str, now: str) -> None:
     shrunk = read_shrunk(run / FOLDER)
     source = run if shrunk is None else run / FOLDER
     spec = as_played(load_spec(source)[0], source)
-    folder = _folder(store, spec, sign)
-    old = next((f for f in failures(store) if store.root / PLACE / f.name == folder), None)
+    folder, old = _folder(store, spec, sign)
     if old is not None and not old.known.gone:
         return
     repeats = _attempts(spec)

@@ -23,6 +23,8 @@ class Recurrence(msgspec.Struct, kw_only=True):
     counts: bool = True
     folder: str = ""
     """the folder of the run that shows the failure, relative to the campaign's folder"""
+    name: str = ""
+    """the name of a known failure in the store"""
 
     @property
     def line(self) -> str:

@@ -125,6 +125,17 @@ def room_s(nemesis: Sequence[str], recovery_s: float) -> float:
     return round(max(needed_s, SUCCESSION * recovery_s if succession else 0.0), 3)
 
 
+def drawn_settings(spec: RunSpec) -> set[str]:
+    """Return the names of the node settings that ``tuned_config`` may draw for this run's system."""
+    system, names = described(spec), set[str]()
+    draws = Streams(0).stream("vary")
+    for _ in range(TUNINGS_MAX if system is not None else 0):
+        assert system is not None
+        drawn = system.tuned(draws, 1, 1)
+        names.update(drawn, system.small(draws, drawn))
+    return names
+
+
 def tuned_config(
     spec: RunSpec, system: System, draws: Stream, trip_us: int, sync_us: int, *, small: bool = False
 ) -> dict[str, Any]:

@@ -157,3 +157,34 @@ def test_the_first_line_announces_every_run_that_is_counted(
     assert "1 run + 1 without faults as a baseline + up to 1 to retry known failures;" in out
     assert " 3/3 " in out
     assert "1 runs" not in out
+
+
+def test_a_failure_is_tried_only_under_its_own_settings(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
+    call("init")
+    with Path("splitbrain/client.py").open("a") as client:
+        client.write("__splitbrain__ = {'settings': {'safe': ''}}\n")
+    own = "system: splitbrain/client.py, env: process, recovery_s: 1, options: {config: {safe: false}}, workload"
+    unsafe = CAMPAIGN.replace("workload", own)
+    safe = unsafe.replace("safe: false", "safe: true")
+    made = judged(monkeypatch, lambda spec: "invalid" if spec.seed == 2 else "valid")
+    run(call, unsafe)
+    assert states(run(call, safe)[2]) == [("new", SIGN)]
+    assert len(made) == 6
+    judged(monkeypatch, lambda _: "valid")
+    assert states(run(call, safe)[2]) == [("gone", SIGN)]
+    kept = known.failures(Store(Path("store")))
+    assert {one.spec.options["config"]["safe"]: bool(one.known.gone) for one in kept} == {
+        False: False,
+        True: True,
+    }
+
+
+@pytest.mark.parametrize(
+    ("stated", "is_tried"), [({}, True), ({"heartbeat_ms": 7}, True), ({"heartbeat_ms": 8}, False)]
+)
+def test_drawn_settings_may_differ_unless_they_are_stated(
+    call: Call, monkeypatch: pytest.MonkeyPatch, stated: dict[str, int], is_tried: bool
+) -> None:
+    judged(monkeypatch, lambda _: "invalid")
+    run(call, CAMPAIGN.replace("workload", "options: {config: {heartbeat_ms: 7}}, workload"), "--seed", "1")
+    assert bool(known.of_systems(Store(Path("store")), [RunSpec(options={"config": stated})])) == is_tried
