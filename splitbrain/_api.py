@@ -50,7 +50,7 @@ with own_packages():
     from harness.shrinking import inspection
     from harness.shrinking.search import report_with_messages
     from harness.shrinking.search import shrink as shrink_run
-    from harness.storage import run_reader
+    from harness.storage import node_data, run_reader
     from harness.storage.messages_file import MESSAGE, MESSAGES_FILE, Activity
     from harness.storage.store import Store, slug
     from nodes.description import Invariant, System
@@ -162,7 +162,8 @@ def run(
         planned = test_command.plan_of(spec_of(system, invariants, {**fields, "seed": _seed(seed)}))
         folder = _store(store).new(planned.spec.name, planned.spec.seed, latest=_test() is None)
         _note(folder, store)
-        outcome = execute(planned, folder, report=False)
+        with node_data.bounded(_store(store), folder):
+            outcome = execute(planned, folder, report=False)
         return _of_run(folder, outcome.verdict, outcome.results, [])
 
 

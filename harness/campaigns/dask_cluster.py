@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import shutil
 from collections.abc import Iterator
 from concurrent.futures import CancelledError, Future
 from contextlib import chdir, contextmanager
@@ -30,8 +29,9 @@ from harness.errors import UsageError, one_line
 from harness.live.leftovers import run_scratch
 from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
+from harness.storage import node_data
 from harness.storage.provenance import made_by, own_files, program_files
-from harness.storage.store import DROPPED, NODE_DATA, RESULTS_FILE, RUN_FILE
+from harness.storage.store import DROPPED, RESULTS_FILE, RUN_FILE
 
 CONNECT_S = 10
 """how long the scheduler may take to answer, and then the first worker to come"""
@@ -114,8 +114,7 @@ def _made(request: RunRequest) -> RunResponse:
         # A run without results was aborted. Its history and trace may be huge, so do not send them back.
         judged = (folder / RESULTS_FILE).is_file()
         left_out = () if judged else DROPPED
-        for data in folder.glob(NODE_DATA):  # it may be far too large to send
-            shutil.rmtree(data, ignore_errors=True)
+        node_data.delete(folder)  # it may be far too large to send
         paths = sorted(path for path in folder.rglob("*") if path.is_file() and path.name not in left_out)
         files = tuple((path.relative_to(folder).as_posix(), path.read_bytes()) for path in paths)
     return RunResponse(outcome, files, build())

@@ -5,7 +5,6 @@
 from __future__ import annotations
 
 import math
-import shutil
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import FIRST_COMPLETED, Future, wait
@@ -28,9 +27,10 @@ from harness.live import cut_off
 from harness.live.cut_off import CutOffError, cut_off_when
 from harness.live.errors import StartError
 from harness.planning.spec import RunSpec
+from harness.storage import node_data
 from harness.storage.history_cache import TWIN
 from harness.storage.messages_file import MESSAGES_FILE
-from harness.storage.store import DROPPED, NODE_DATA, RESULTS_FILE, write_sums
+from harness.storage.store import DROPPED, RESULTS_FILE, write_sums
 
 PATIENCE_S = 60.0
 TRIES = 3
@@ -128,8 +128,7 @@ def make(job: Job, folder: Path) -> Entry:
     entry.kept = not spec.simulated or entry.verdict != "valid" or job.keep == "all"
     if not spec.simulated and entry.verdict == "valid" and job.keep != "all":
         (folder / MESSAGES_FILE).unlink(missing_ok=True)
-        for data in folder.glob(NODE_DATA):  # a database leaves tens of megabytes in each run
-            shutil.rmtree(data, ignore_errors=True)
+        node_data.delete(folder)
     if not entry.kept:
         for name in (*DROPPED, TWIN):
             (folder / name).unlink(missing_ok=True)

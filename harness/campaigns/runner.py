@@ -32,6 +32,7 @@ from harness.campaigns.recurrence import Recurrence
 from harness.campaigns.side_by_side import CLUSTERS_MAX, SideBySide, is_doubtful, most_clusters
 from harness.campaigns.worker_pool import LocalPool
 from harness.planning.spec import RunSpec
+from harness.storage import node_data
 from harness.storage.store import CAMPAIGN_FILE, Store, slug, utc_now, write_atomic
 
 JOURNAL_FILE = "runs.jsonl"
@@ -314,6 +315,7 @@ class Conductor:
             shutil.rmtree(job.folder, ignore_errors=True)
             self._forget(job, f"{job.relative}: {result.message}")
         elif isinstance(result, Failure) and result.at_start and (why := self.excuse(job, result, shared)):
+            node_data.delete(Path(job.folder))
             self._forget(job, why)
         elif isinstance(result, Failure) and result.at_start and shared:
             self._restart(job, result)
@@ -351,6 +353,7 @@ class Conductor:
         shutil.rmtree(job.folder + STARVED, ignore_errors=True)
         Path(job.folder).replace(job.folder + STARVED)
         entry.folder, entry.replay = entry.folder + STARVED, entry.replay + STARVED
+        node_data.keep(self.store, self.folder / entry.folder, spare=True)
         self._doubtful[entry.number] = job, entry
 
     def _is_established(self, sign: str) -> bool:
@@ -441,6 +444,9 @@ class Conductor:
             write_atomic(Path(job.folder) / "error.txt", result.traceback or result.message)
         else:
             entry = result
+        if not job.spec.simulated:
+            is_new = bool(entry.sign) and not self._is_established(entry.sign)
+            node_data.keep(self.store, self.folder / entry.folder, spare=not is_new)
         self.entries[entry.number] = entry
         self._lane_by_number[entry.number].back(entry)
         with (self.folder / JOURNAL_FILE).open("ab") as journal:

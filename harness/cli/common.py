@@ -14,6 +14,7 @@ import typer
 from checkers.result import Result, Verdict
 from harness.errors import UsageError
 from harness.printable import printable
+from harness.storage import node_data
 from harness.storage.store import Store
 
 if TYPE_CHECKING:
@@ -61,6 +62,7 @@ def say_error(line: str) -> None:
 def open_store(path: Path) -> Store:
     if path.exists() and not path.is_dir():
         raise UsageError(f"--store: {path} is a file; expected a folder")
+    node_data.limit_bytes()  # a wrong value is reported before anything runs
     return Store(path)
 
 

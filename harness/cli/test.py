@@ -16,6 +16,7 @@ from harness.cli.common import DEFAULT_STORE, StoreOption, console, open_store, 
 from harness.errors import VERDICT_CODES, UsageError, nearest, one_line
 from harness.planning.random_settings import room_s
 from harness.planning.spec import SECOND, EnvName, RunSpec, known
+from harness.storage import node_data
 from harness.storage.store import slug
 from harness.user_input import decode, in_words, read_text
 from nemeses import strict_yaml
@@ -212,9 +213,10 @@ def make_run(spec: RunSpec, store: Path) -> int:
     from harness.running.run import execute  # noqa: PLC0415 (imports every environment)
 
     planned = plan_of(spec)
-    folder = open_store(store).new(spec.name, spec.seed)
+    where = open_store(store)
+    folder = where.new(spec.name, spec.seed)
     say(f"seed {spec.seed}; again: splitbrain replay {folder}")
-    with progress_reporter(spec) as progress:
+    with node_data.bounded(where, folder), progress_reporter(spec) as progress:
         outcome = execute(planned, folder, on_progress=progress)
     if stop := outcome.summary.get("stopped"):
         say(f"stopped at op {stop['op']}: {stop['checker']} saw a violation")

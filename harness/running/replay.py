@@ -19,7 +19,7 @@ from checkers.result import Verdict
 from harness.diagnosis.run_summary import why
 from harness.errors import UsageError, one_line
 from harness.planning.spec import EnvName, RunSpec, known
-from harness.storage import provenance
+from harness.storage import node_data, provenance
 from harness.storage.store import DROPPED, RESULTS_FILE, RUN_FILE, SUMS_FILE, Store, file_sha256, read_sums
 from harness.user_input import decode, load_yaml
 from nemeses.schedule import Schedule
@@ -120,7 +120,8 @@ def replay(folder: Path, store: Store, env: EnvName | None = None) -> Replayed:
     recorded = recorded_verdict(folder)
     if real:
         live = store.new(spec.name, spec.seed, latest=False)
-        outcome = execute(planned, live)
+        with node_data.bounded(store, live):
+            outcome = execute(planned, live)
         return Replayed(
             spec=spec,
             recorded=recorded,

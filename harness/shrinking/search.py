@@ -30,6 +30,7 @@ from harness.report import run_report
 from harness.running.replay import SCHEDULE_FILE, load_spec
 from harness.shrinking.delta_debugging import FEW_FAULTS, fewer_faults, focused, pinned, reseeded, shrunk
 from harness.shrinking.regression import FILE, regression
+from harness.storage import node_data
 from harness.storage.messages_file import MESSAGES_FILE
 from harness.storage.shrunk import FOLDER, SHRUNK_FILE, Shrunk
 from harness.storage.store import RESULTS_FILE, write_atomic
@@ -75,6 +76,7 @@ def fails(sign: str, kept: Path | None, spec: RunSpec) -> bool:
                 return False
             if kept is not None:
                 shutil.rmtree(kept, ignore_errors=True)
+                node_data.delete(Path(scratch))  # the original run has its own
                 shutil.copytree(scratch, kept)
             return True
     except (UsageError, HarnessError):
