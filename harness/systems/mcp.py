@@ -18,14 +18,15 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
-from harness.systems.mcp_host import INITIALIZE
+from harness.systems.mcp_host import INITIALIZE, rejection
 from harness.systems.port import UNAVAILABLE, Place, RefusedError
 
 PORT = 9000
 CONNECT_S = 2.0
 START_S = 0.5
 """How long a request waits for the server to finish starting, before it fails as unavailable."""
-USAGE_ERROR_CODES = ("-32601", "-32602")
+UNKNOWN_METHOD = -32601
+USAGE_ERROR_CODES = (str(UNKNOWN_METHOD), "-32602")
 """The JSON-RPC error codes for an unknown method and for invalid parameters."""
 
 
@@ -41,6 +42,7 @@ class Agent:
         self._stream = self._connection.makefile("rwb")
         self._initialized = False
         self._request_id = 0
+        self._tools: dict[str, Any] | None = None
         self._stream.write(INITIALIZE)
         self._stream.flush()
 
@@ -48,7 +50,8 @@ class Agent:
         if not self._initialized:
             if not select.select([self._connection], [], [], START_S)[0]:
                 raise RefusedError(UNAVAILABLE, "its MCP server is still starting")
-            self._read_response(0)
+            if why := rejection(self._read_response(0)):
+                raise ConnectionError(why)
             self._send({"method": "notifications/initialized"})
             self._initialized = True
         return self.serve(op, self.call)
@@ -58,15 +61,14 @@ class Agent:
 
         Raises LookupError for an unknown tool or invalid arguments, and ValueError for other errors of the tool.
         """
-        self._request_id += 1
-        params = {"name": tool, "arguments": arguments}
-        self._send({"id": self._request_id, "method": "tools/call", "params": params})
-        answer = self._read_response(self._request_id)
+        answer = self._ask("tools/call", {"name": tool, "arguments": arguments})
         result = answer.get("result", {})
         text = "".join(part.get("text", "") for part in result.get("content", ()))
         if "error" in answer or result.get("isError"):
             error = json.dumps(answer["error"]) if "error" in answer else text
-            is_usage_error = any(code in error for code in USAGE_ERROR_CODES)
+            is_usage_error = any(code in error for code in USAGE_ERROR_CODES) or self._is_misused(
+                tool, arguments
+            )
             raise (LookupError if is_usage_error else ValueError)(f"{tool}: {error}")
         if "structuredContent" in result:
             return result["structuredContent"]
@@ -75,16 +77,40 @@ class Agent:
         except ValueError:
             return text
 
+    def _is_misused(self, tool: str, arguments: Mapping[str, Any]) -> bool:
+        """Return whether the server lists no such tool, or requires other arguments. Some send no code for that."""
+        if self._tools is None:
+            page = self._ask("tools/list", {}).get("result", {})
+            tools, cursors = page.get("tools", []), set()
+            while (cursor := page.get("nextCursor")) and cursor not in cursors:
+                cursors.add(cursor)
+                page = self._ask("tools/list", {"cursor": cursor}).get("result", {})
+                tools += page.get("tools", [])
+            self._tools = {listed["name"]: listed.get("inputSchema", {}) for listed in tools}
+        if tool not in self._tools:
+            return bool(self._tools)
+        return not arguments.keys() >= set(self._tools[tool].get("required", ()))
+
+    def _ask(self, method: str, params: dict[str, Any]) -> dict[str, Any]:
+        self._request_id += 1
+        self._send({"id": self._request_id, "method": method, "params": params})
+        return self._read_response(self._request_id)
+
     def _send(self, message: dict[str, Any]) -> None:
         self._stream.write(json.dumps({"jsonrpc": "2.0", **message}).encode() + b"\n")
         self._stream.flush()
 
     def _read_response(self, request_id: int) -> dict[str, Any]:
-        """Return the response with the given id, skipping notifications and other messages."""
+        """Return the response with the given id. Meanwhile respond to the server's requests, such as ``ping``."""
         while line := self._stream.readline():
             message: dict[str, Any] = json.loads(line)
             if message.get("id") == request_id and "method" not in message:
                 return message
+            if "id" in message and "method" in message:
+                unknown = {"error": {"code": UNKNOWN_METHOD, "message": "Method not found"}}
+                self._send(
+                    {"id": message["id"], **({"result": {}} if message["method"] == "ping" else unknown)}
+                )
         raise EOFError("the MCP server has ended")
 
     def close(self) -> None:

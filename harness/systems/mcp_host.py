@@ -4,11 +4,13 @@ Usage: ``python mcp_host.py ADDRESS PORT COMMAND``. The shell runs COMMAND in ``
 connection as its standard input and output. This script imports nothing from the project.
 """
 
+import json
 import os
 import socketserver
 import subprocess
 import sys
 from contextlib import suppress
+from typing import Any
 
 INITIALIZE = (
     b'{"jsonrpc": "2.0", "id": 0, "method": "initialize", "params": {"protocolVersion": "2025-06-18", '
@@ -17,14 +19,32 @@ INITIALIZE = (
 EXIT_TIMEOUT_S = 5
 
 
+def rejection(response: dict[str, Any]) -> str:
+    """Describe an error response to ``initialize``; return "" for any other response."""
+    if "error" not in response:
+        return ""
+    revision = json.loads(INITIALIZE)["params"]["protocolVersion"]
+    return f"the MCP server rejected initialize: {json.dumps(response['error'])}; expected support for MCP {revision}"
+
+
+def _response(line: bytes) -> dict[str, Any] | None:
+    """Return the message in ``line``; None if it is not a JSON object."""
+    with suppress(ValueError):
+        if isinstance(message := json.loads(line), dict):
+            return message
+    return None
+
+
 def check_server_starts(command: list[str], folder: str) -> None:
-    """Start the server once, and exit this process with an error unless it answers ``initialize``."""
+    """Start the server once, and exit this process with an error unless it accepts ``initialize``."""
     with subprocess.Popen(command, cwd=folder, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server:
         assert server.stdin is not None
         assert server.stdout is not None
         with suppress(BrokenPipeError):  # the server has exited already
             os.write(server.stdin.fileno(), INITIALIZE)
         answer = server.stdout.readline()
+        while "method" in (_response(answer) or ()):  # a notification may come first
+            answer = server.stdout.readline()
         server.stdin.close()
         try:
             server.wait(EXIT_TIMEOUT_S)
@@ -32,8 +52,11 @@ def check_server_starts(command: list[str], folder: str) -> None:
             server.kill()
     if not answer:
         sys.exit(1)  # the server's own error message is in the log
-    if not answer.startswith(b"{"):
+    response = _response(answer)
+    if response is None:
         sys.exit(f"expected an answer to initialize, got {answer[:200]!r}")
+    if why := rejection(response):
+        sys.exit(why)
 
 
 def main() -> None:

@@ -16,6 +16,11 @@ def call(tool: str, arguments: dict) -> dict:
         return {"structuredContent": {"notes": [int(note) for note in notes]}, "content": []}
     elif tool == "fail":
         return {"isError": True, "content": [{"type": "text", "text": "the disk is full"}]}
+    elif tool == "ping":
+        say(id="p", method=arguments.get("method", "ping"))
+        return {"structuredContent": json.loads(sys.stdin.readline()), "content": []}
+    elif tool == "uncoded":
+        return {"isError": True, "content": [{"type": "text", "text": "Unknown tool"}]}
     elif tool == "end":
         sys.exit(0)
     else:
@@ -33,5 +38,9 @@ for line in sys.stdin:
     if "id" in asked:
         say(method="notifications/message", params={})
         params = asked["params"]
-        is_call = asked["method"] == "tools/call"
-        say(id=asked["id"], result=call(params["name"], params["arguments"]) if is_call else {})
+        if asked["method"] == "tools/list":
+            last = {"tools": [{"name": "fail", "inputSchema": {"required": ["how"]}}]}
+            say(id=asked["id"], result=last if params else {"tools": [{"name": "note"}], "nextCursor": "2"})
+        else:
+            is_call = asked["method"] == "tools/call"
+            say(id=asked["id"], result=call(params["name"], params["arguments"]) if is_call else {})

@@ -110,12 +110,25 @@ def test_what_a_tool_answers_and_what_it_raises(tmp_path: Path) -> None:
         assert ask(client, "note", text=7) == "noted"
         assert ask(client, "notes") == {"notes": [7]}
         with pytest.raises(ValueError, match="fail: the disk is full"):
-            ask(client, "fail")
+            ask(client, "fail", how=1)
+        for misused in ("fail", "uncoded"):
+            with pytest.raises(LookupError, match=misused):
+                ask(client, misused)
+        assert ask(client, "ping") == {"jsonrpc": "2.0", "id": "p", "result": {}}
+        assert ask(client, "ping", method="roots/list")["error"]["code"] == -32601
         with pytest.raises(LookupError, match="nothing: MCP error -32602: no tool nothing"):
             ask(client, "nothing")
         with pytest.raises(EOFError, match="the MCP server has ended"):
             ask(client, "end")
         client.close()
+
+
+def test_a_server_that_rejects_initialize_is_not_started(tmp_path: Path) -> None:
+    lines = """echo '{"method": "notifications/message"}'; echo '{"id": 0, "error": {"code": -32022}}'"""
+    with pytest.raises(
+        SystemExit, match=r"rejected initialize: .*-32022.*; expected support for MCP 2025-06-18"
+    ):
+        mcp_host.check_server_starts(["/bin/sh", "-c", lines], str(tmp_path))
 
 
 @pytest.mark.external
