@@ -162,18 +162,27 @@ class DaskCluster:
         self._runs = runs
         self._able: dict[tuple[object, ...], list[str]] = {}
         """what a run on a real cluster needs -> the workers that have it"""
+        self._client: Any = Client.__new__(Client)
         try:
-            self._client: Any = Client(address, timeout=CONNECT_S, set_as_default=False)
-        except (OSError, ValueError) as e:
-            raise UsageError(
-                f"--dask: no Dask scheduler answers at {address}; expected tcp://HOST:PORT of one"
-            ) from e
+            self._client.__init__(address, timeout=CONNECT_S, set_as_default=False)
+        except Exception as e:  # TypeError, if certificates are missing or the scheduler is too old
+            self._client.status = "closed"  # or its finalizer waits 20 s for a connection that never opened
+            why = f"no Dask scheduler answers at {address}; expected tcp://HOST:PORT of one"
+            if not isinstance(e, OSError | ValueError):
+                why = (
+                    f"cannot connect to {address}: {type(e).__name__}: {e}; expected the same version of Dask "
+                    "there as here, and certificates in Dask's configuration for tls://"
+                )
+            raise UsageError(one_line(f"--dask: {why}")) from e
         try:
             self._executor = self._client.get_executor(pure=False)
             self._check()
-        except BaseException:
+        except BaseException as e:
             self._client.close()
-            raise
+            if isinstance(e, UsageError) or not isinstance(e, Exception):
+                raise
+            why = f"{address}: {type(e).__name__}: {e}; expected the same version of Dask there as here"
+            raise UsageError(one_line(f"--dask: {why}")) from e
 
     def _check(self) -> None:
         try:

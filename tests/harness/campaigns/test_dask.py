@@ -136,6 +136,7 @@ def test_what_cannot_be_used_is_refused_before_anything_runs(
     refused(
         call("run", "c.yaml", "--dask", "tcp://127.0.0.1:9"), "no Dask scheduler answers at tcp://127.0.0.1:9"
     )
+    refused(call("run", "c.yaml", "--dask", "tls://127.0.0.1:9"), "cannot connect to tls://", "certificates")
     assert not Path("store").exists()
 
 
