@@ -192,15 +192,22 @@ class Handler(BaseHTTPRequestHandler):
             self._missing()
             return
         title = "".join(c if c.isascii() and (c.isalnum() or c in "._-") else "-" for c in folder.name)
+        # HTTP/1.0 has no chunks: the end of the connection marks the end of the body.
+        chunked = self.request_version >= "HTTP/1.1"
+        framing = {"Transfer-Encoding": "chunked"} if chunked else {"Connection": "close"}
         self._begin(
             HTTPStatus.OK,
             "application/zip",
-            {"Content-Disposition": f'attachment; filename="{title}.zip"', "Transfer-Encoding": "chunked"},
+            {"Content-Disposition": f'attachment; filename="{title}.zip"', **framing},
         )
-        if self.command != "HEAD":
+        if self.command == "HEAD":
+            return
+        if chunked:
             chunks = _Chunks(self.wfile.write)
             files.archive(self._root, folder, chunks)
             chunks.close()
+        else:
+            files.archive(self._root, folder, self.wfile)
 
     def _compare(self, values: dict[str, str]) -> None:
         from harness.comparing.comparison import compare  # noqa: PLC0415 (it imports numpy)

@@ -200,6 +200,17 @@ def test_no_path_leads_out_of_the_store(browser, store, tmp_path) -> None:
     )
 
 
+def test_an_http_1_0_client_gets_a_zip_without_chunks(browser) -> None:
+    with socket.create_connection(("127.0.0.1", browser.port), timeout=30) as connection:
+        connection.sendall(
+            b"GET /zip/nightly.zip HTTP/1.0\r\nHost: 127.0.0.1\r\nConnection: keep-alive\r\n\r\n"
+        )
+        head, _, body = connection.makefile("rb").read().partition(b"\r\n\r\n")
+    assert b"chunked" not in head
+    assert body.startswith(b"PK")
+    assert zipfile.ZipFile(io.BytesIO(body)).testzip() is None
+
+
 def test_a_run_is_one_download(browser, store) -> None:
     place = store / "nightly/20261122T174500Z-1/runs/3"
     (place / "history.jsonl").write_bytes(os.urandom(300_000))
