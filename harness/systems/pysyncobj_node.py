@@ -66,6 +66,8 @@ class Node:
         self.local_reads = settings["local_reads"]
         conf = SyncObjConf(
             journalFile=settings["journal"],
+            # Without this file a snapshot stays in memory, and a restart after a compaction loses the state.
+            fullDumpFile=settings["journal"] + ".dump",
             appendEntriesUseBatch=False,
             commandsWaitLeader=False,
             connectionRetryTime=0.5,
