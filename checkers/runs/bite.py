@@ -22,6 +22,9 @@ from checkers.words import listing, plural, seconds
 BIT, MISSED, HIDDEN = "bit", "did_not_bite", "hidden"
 UNFIRED, UNHEALED = "unfired", "unhealed"
 OUTCOMES = (BIT, MISSED, HIDDEN, UNFIRED, UNHEALED)
+ON_LINKS = ("partition", "link")
+"""families whose faults have an effect only if a message is sent meanwhile"""
+REMEDY = "; faults must outlast the pauses between messages: raise interval (--interval) or recovery_s (--recovery-s)"
 
 
 def outcome(fault: Fault) -> str:
@@ -93,12 +96,13 @@ class Bite:
 
 def _complaints(family: str, row: dict[str, int], planned: list[str], idle: str) -> list[str]:
     applied = row[BIT] + row[MISSED]
+    remedy = REMEDY if family in ON_LINKS and row[MISSED] else ""
     if family in planned and not row[BIT]:
         rest = ", ".join(f"{row[k]} {k.replace('_', ' ')}" for k in OUTCOMES[1:] if row[k])
         rest = rest or "none was applied; to make room for one, raise time_limit or lower interval"
-        return [f"no {family} fault bit ({rest}){idle and f': {idle}'}"]
+        return [f"no {family} fault bit ({rest}){idle and f': {idle}'}{remedy}"]
     if row[MISSED] * 2 > applied:
-        return [f"{row[MISSED]} of {plural(applied, f'{family} fault')} did not bite"]
+        return [f"{row[MISSED]} of {plural(applied, f'{family} fault')} did not bite{remedy}"]
     return []
 
 

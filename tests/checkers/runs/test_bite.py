@@ -190,7 +190,8 @@ def test_a_partition_of_nodes_that_never_speak_says_so() -> None:
     why = h.judge(Bite(), nemesis=["partition"]).why
     assert (
         why
-        == "no partition fault bit (1 did not bite): no node sent another anything over the links that were cut"
+        == "no partition fault bit (1 did not bite): no node sent another anything over the links that were cut; "
+        "faults must outlast the pauses between messages: raise interval (--interval) or recovery_s (--recovery-s)"
     )
 
 
