@@ -7,7 +7,7 @@ The harness controls the links between nodes in one of two ways (``options.links
 | needs | root and a local Docker engine | containers that can connect to this machine |
 | nodes connect to | their peers, or proxies on the node's loopback interface | proxies on this machine |
 | partitions | packet filters in the nodes' networks | proxies |
-| link faults | netem in the nodes' networks, or proxies with sockets in the nodes' networks | proxies |
+| link faults | proxies with sockets in the nodes' networks, or netem there | proxies |
 
 The engine runs on this machine, or shares its folders and ports as Docker Desktop does. For other engines there is
 ``harness/live/containers/hosts.py``.
@@ -142,18 +142,16 @@ class Containers:
 
         Raises UsageError if the run asks for netem and this machine cannot do it.
         """
-        asked = self._spec.options.get("link_faults")
-        # The base latency of links (``options.latency``) is implemented only by the proxies.
-        if asked == "proxies" or (asked is None and self._spec.options.get("latency")):
+        if self._spec.options.get("link_faults") != "netem":
             return False
         here = LocalRemote("this machine")
         try:
             why_not = netem_trouble(here)
         finally:
             here.close()
-        if why_not and asked == "netem":
+        if why_not:
             raise UsageError(f"options.link_faults: netem cannot be had on this machine: {why_not}")
-        return not why_not
+        return True
 
     def close(self) -> None:
         """Release everything; blocking. Deletes the members' private keys and keeps the public ones."""
