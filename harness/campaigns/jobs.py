@@ -103,7 +103,9 @@ def make(job: Job, folder: Path) -> Entry:
     entry.why = why(outcome.results, outcome.verdict)
     if entry.verdict == "valid":
         entry.reason = next((result.reason for result in warned(outcome.results)), "")
-    entry.anomalies = sorted({f"{r.checker}:{a.type}" for r in outcome.results for a in r.anomalies})
+    # What left another checker undecided, such as a fault without effect, is not part of a failure.
+    counted = [r for r in outcome.results if (r.verdict, entry.verdict) != ("unknown", "invalid")]
+    entry.anomalies = sorted({f"{r.checker}:{a.type}" for r in counted for a in r.anomalies})
     if entry.verdict == "invalid":
         entry.sign = next(iter(signs(outcome.results)), "")
         entry.caught_by = [sign for sign in entry.anomalies if not entry.wanted or sign in entry.wanted]
