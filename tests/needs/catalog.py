@@ -9,6 +9,7 @@ import subprocess
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import closing
 from dataclasses import dataclass, field
+from importlib.util import find_spec
 from pathlib import Path
 
 from tests.needs import privileges
@@ -78,6 +79,10 @@ def _file(path: str) -> Callable[[], str]:
     return lambda: "" if Path(path).exists() else f"{path} does not exist"
 
 
+def _module(name: str) -> Callable[[], str]:
+    return lambda: "" if find_spec(name) else f"the Python package {name} is not installed"
+
+
 def _variable(name: str) -> Need:
     return Need(hidden={name: None}, missing=lambda: "" if os.environ.get(name) else f"{name} is not set")
 
@@ -124,7 +129,15 @@ NEEDS = {
     "etcd": Need(("etcd",), ("etcd-server",)),
     "maelstrom": _variable("MAELSTROM_DIR"),
     "mcp-server-memory": Need(("mcp-server-memory",), own_path=True),
+    "mongodb": Need(("mongod",), includes=("namespaces",), missing=_module("pymongo")),
     "nats": Need(("nats-server",)),
+    "patroni": Need(
+        ("patroni", "postgres", "pg_basebackup", "pg_rewind"),
+        ("postgresql",),
+        includes=("etcd", "namespaces"),
+        own_path=True,
+        missing=_module("psycopg"),
+    ),
     "pysyncobj": _variable("SPLITBRAIN_PYSYNCOBJ"),
     "redis": Need(("redis-server",), ("redis-server",)),
     "zookeeper": Need(
