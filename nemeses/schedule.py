@@ -41,7 +41,8 @@ SOON_MS = 100
 
 OUTLAST_PPM = 800_000
 """on a real cluster, the share of the later faults that outlast a failover; the first of each family always does"""
-NO_SUCCESSOR = frozenset({"all", "majority", "follower", "followers"})
+NO_QUORUM = frozenset({"all", "majority", "followers"})
+NO_SUCCESSOR = NO_QUORUM | {"follower"}
 """targets that spare the leader, or leave no quorum to replace it"""
 SUCCESSION = 5
 """recovery times that a fault on a new leader needs: for the election, for the fault, and before both"""
@@ -74,7 +75,7 @@ class Schedule(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 def outlasting_ms(recovery_ms: int) -> int:
     """Return how long a fault must last for a failover, even a slow one, and for some writes after it."""
-    return recovery_ms * 3 // 2 + 1_000
+    return 2 * recovery_ms + 1_000
 
 
 def plan(
@@ -226,6 +227,8 @@ def _bouts(
         length = length or max(LENGTH_MS_MIN, interval_ms * stream.between(*shape.percent) // 100)
         if least_ms and _may_depose(planned.family, shape):
             length = max(length, least_ms)
+        elif least_ms and LIFE in planned.family.takes and all(way in NO_QUORUM for way, _ in shape.targets):
+            length = min(length, least_ms // 4)  # nothing is served meanwhile, and the restart needs the time
         length = min(length, time_limit_ms - start)
         if length < LENGTH_MS_MIN:
             break

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import math
+from collections.abc import Sequence
 from typing import Any
 
+from checkers.faults import LIFE, faults
 from checkers.history import Op
 from checkers.operations import Operation, operations
 from checkers.record import Record
@@ -15,7 +18,8 @@ MIN_OK_FRACTION = 0.1
 ANSWERS = frozenset({20, 21, 22})
 """error codes with which the system answered the request: no such key, key exists, precondition failed"""
 
-SILENCE = frozenset({None, 0, 1, 13})
+NO_NODE = 1
+SILENCE = frozenset({None, 0, NO_NODE, 13})
 """error codes that do not come from the node: no answer, no node, or a failure on the way"""
 REJECTED_FIRST = "rejected at first"
 """how the error of a timeout begins if the node that was asked first had rejected the request"""
@@ -80,7 +84,7 @@ class Stats:
         }
         least = record.options.get("min_ok_fraction", MIN_OK_FRACTION)
         silent = [o for f, row in rows.items() if not row["ok"] for o in by_f[f]]
-        served = _served(found)
+        served = _served(_at_running_nodes(found, record.history))
         done = sum(1 for operation in served if answered(operation))
         why = self._complaint(rows, done, len(served), int(least * PPM), _reason(silent))
         if not why:
@@ -115,6 +119,28 @@ def _reason(found: list[Operation]) -> str:
             case Op(error=str() as text) if text:
                 return f" ({operation.invoke.node}: {text})"
     return ""
+
+
+def _at_running_nodes(found: list[Operation], history: Sequence[Op]) -> list[Operation]:
+    """Drop the requests that found no node because a fault had taken it down."""
+    if not any(map(_found_no_node, found)):
+        return found
+    down: dict[str | None, list[tuple[int, float]]] = {}
+    for fault in faults(history):
+        if fault.start is not None and LIFE in fault.takes:
+            for node in fault.targets:
+                down.setdefault(node, []).append(
+                    (fault.start.time, fault.stop.time if fault.stop else math.inf)
+                )
+    return [
+        o
+        for o in found
+        if not (_found_no_node(o) and any(a <= o.invoke.time <= b for a, b in down.get(o.invoke.node, ())))
+    ]
+
+
+def _found_no_node(operation: Operation) -> bool:
+    return operation.completion is not None and error_code(operation.completion.error) == NO_NODE
 
 
 def _served(found: list[Operation]) -> list[Operation]:

@@ -7,10 +7,12 @@ from pathlib import Path
 
 from checkers.columns import History
 from checkers.result import Result
+from harness.diagnosis import words
 from harness.diagnosis.case import Case, of_history, of_run
-from harness.diagnosis.findings import findings, of_smallest
+from harness.diagnosis.findings import Findings, findings, of_smallest
 from harness.diagnosis.headline import headline, missed_target_warnings
 from harness.diagnosis.run_summary import warned
+from harness.diagnosis.suspected_faults import targeted_leader
 from harness.diagnosis.verdict_summary import judged
 from harness.storage import run_reader
 
@@ -32,5 +34,17 @@ def _lines(case: Case) -> list[str]:
     untested = [f"warning: {result.why}" for result in warned(case.results)]
     lines = [] if summary is None else summary.lines()
     if case.verdict == "valid" and case.is_run:
-        lines = [judged(case, found.faults)]
+        lines = [judged(case, found.faults), *([] if case.is_led else _failover(found))]
     return [*untested, *lines, *warnings]
+
+
+def _failover(found: Findings) -> list[str]:
+    """Return a line with the longest failover during a fault, which suggests a value for ``--recovery-s``."""
+    taken = []
+    for fault in found.faults:
+        if (old := targeted_leader(fault, found.roles)) is not None:
+            elected = [time for time, node, _ in found.roles.leaders if node != old and not fault.gap(time)]
+            taken += [time - (fault.start or 0) for time in elected[:1]]
+    return (
+        [f"longest failover: {words.duration(max(taken))} from the fault to the next leader"] if taken else []
+    )

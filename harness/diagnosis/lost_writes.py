@@ -10,10 +10,13 @@ from collections.abc import Sequence
 from checkers.faults import MESSAGES
 from checkers.requests import deed
 from harness.diagnosis import words
+from harness.diagnosis.faults import Fault
 from harness.diagnosis.operations import Operation, end_time, responding_node
 from harness.diagnosis.suspicion import Evidence, Suspicion
 from harness.storage import run_reader
 
+REPORTED_NS = 15_000_000_000
+"""A third-party system may serve from its new leader for this long before it reports the election."""
 UNREPLICATED = "A write is acknowledged before a majority of the members has it."
 UNCOMMITTED = "A write can be read before it is committed, and is undone later (dirty read)."
 
@@ -58,7 +61,7 @@ def from_failover(write: Operation, reader: str, seen: int, what: str, run: Evid
     writer, known = responding_node(write), end_time(write)
     if not is_replaced(writer, known, reader, seen, run):
         return None
-    cuts = [f for f in run.faults if MESSAGES in f.takes and writer in f.targets and not f.gap(known)]
+    cuts = _cuts(writer, known, run)
     if run.case.is_led and not cuts:
         return None  # the successor may have the write, and read too early
     return Suspicion(
@@ -93,6 +96,14 @@ def from_uncommitted(
 def is_replaced(old: str, then: int, new: str, now: int, run: Evidence) -> bool:
     """Return whether ``old`` acted as leader at ``then``, and ``new``, which was elected after it, at ``now``."""
     before, after = run.leading(old, then), run.leading(new, now)
+    if after is None and not run.case.is_led and _cuts(old, then, run):
+        soon = (time for time, node, _ in run.roles.leaders if node == new and 0 <= time - now <= REPORTED_NS)
+        after = run.leading(new, next(soon, now))
     if old == new or before is None or after is None:
         return False
     return (before.term, before.start) < (after.term, after.start)
+
+
+def _cuts(node: str, time: int, run: Evidence) -> list[Fault]:
+    """Return the partitions that hit the node at ``time``."""
+    return [f for f in run.faults if MESSAGES in f.takes and node in f.targets and not f.gap(time)]

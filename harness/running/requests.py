@@ -141,6 +141,7 @@ async def await_set_up(subject: Subject, runtime: Runtime, call: Call, nodes: Se
 
 def _agree_by(subject: Subject, runtime: Runtime) -> int:
     usual_s = max((AGREEING.get(name, AGREE_S) for name in subject.workload.checkers), default=AGREE_S)
+    usual_s = max(usual_s, 2 * (subject.spec.recovery_s or 0.0))  # a deposed leader may have to be rebuilt
     return runtime.now() + int(subject.spec.options.get("agree_s", usual_s) * SECOND)
 
 

@@ -90,3 +90,13 @@ def test_rejections_count_only_at_the_node_that_serves(rejecting: str, verdict: 
         h.invoke(2, "write", i, node=rejecting)
         h.op(2, "fail", "write", i, error=[11, "ask the primary"])
     assert h.judge(Stats()).verdict == verdict
+
+
+@pytest.mark.parametrize(("killed", "verdict"), [("n0", "valid"), ("n1", "unknown")])
+def test_requests_to_a_killed_node_do_not_count(killed: str, verdict: str) -> None:
+    h = history(1)
+    h.nemesis("kill", {"fault": 0, "phase": "start", "targets": [killed], "takes": ["life"]})
+    for i in range(99):
+        h.invoke(2, "write", i, node="n0")
+        h.op(2, "fail", "write", i, error=[1, "n0 is down"])
+    assert h.judge(Stats()).verdict == verdict

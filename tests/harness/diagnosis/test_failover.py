@@ -51,11 +51,15 @@ def test_lost_data_come_before_a_slow_failover(tmp_path, successor, words):
 @pytest.mark.parametrize(
     ("outcome", "defect"), [("ok", "acknowledged before a majority"), ("info", "dirty read")]
 )
-def test_a_new_leader_is_not_blamed_for_a_write_that_never_left_the_old_one(tmp_path, outcome, defect):
+@pytest.mark.parametrize("read_s", [38, 41], ids=["before its election is reported", "after it"])
+def test_a_new_leader_is_not_blamed_for_a_write_that_never_left_the_old_one(
+    tmp_path, outcome, defect, read_s
+):
     run, _ = failed_over()
     cited = run.does(2 * S, 3 * S, "n0", "write", 2, type_=outcome)
     cited += run.does(4 * S, 4 * S + MS, "n0", "read", None, 2)
-    wrong = run.does(41 * S, 42 * S, "n1", "read", None, 1)
+    wrong = run.does(read_s * S, read_s * S + MS, "n1", "read", None, 1)
+    run.does(50 * S, 50 * S, "n1", "read", None, 1)
     run.write(
         tmp_path, invalid("linearizability", Anomaly("nonlinearizable", cited + wrong, data={"op": wrong[0]}))
     )
@@ -143,3 +147,11 @@ def test_the_run_without_the_fault_is_said_to_pass_only_if_it_was_valid(tmp_path
         tmp_path, invalid("mine", Anomaly("odd", run.does(2 * S, 3 * S, "n2", "read", None, 1)))
     )
     assert any(line.endswith(f"Without it, {words}") for line in lines)
+
+
+def test_a_valid_run_of_a_third_party_system_states_its_longest_failover(tmp_path):
+    run, _ = failed_over()
+    run.does(50 * S, 50 * S, "n1", "read", None, 1)
+    run.write(tmp_path)
+    (tmp_path / "results.json").write_text('{"verdict": "valid", "seed": 1, "results": []}')
+    assert as_third_party(tmp_path)[-1] == "longest failover: 39 s from the fault to the next leader"

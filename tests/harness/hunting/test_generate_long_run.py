@@ -41,8 +41,14 @@ def test_faults_on_the_leader_of_a_real_cluster_outlast_its_failover(recovery_s:
     for seed in range(10):
         spec = drawn(space, seed, {"recovery_s"})
         first = make_plan(spec).schedule.faults[0]
-        assert first.stop_ms - first.start_ms >= 1500 * recovery_s
+        assert first.stop_ms - first.start_ms >= 2000 * recovery_s
         assert 200 * recovery_s <= first.start_ms < first.stop_ms <= 1000 * spec.time_limit
+
+
+def test_a_crash_of_a_whole_real_cluster_leaves_time_for_the_restart() -> None:
+    for seed in range(10):
+        spec = RunSpec(env="process", recovery_s=30.0, time_limit=76.0, nemesis=["kill:all"], seed=seed)
+        assert make_plan(spec).schedule.faults[0].stop_ms <= 40_000
 
 
 def test_a_stated_rate_holds_for_all_long_runs() -> None:
