@@ -73,18 +73,28 @@ def refusal(binary: str) -> str:
     if not binary:
         return "name the programs whose clocks are to be set: write programs = [...] in the client file or adapter"
     try:
-        with Path(shutil.which(binary) or binary).open("rb") as file:
-            head, whole = file.read(HEAD_BYTES), mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ)
+        path = Path(shutil.which(binary) or binary).absolute()
+        why, is_python = _inspected(binary, path, path.stat().st_mtime_ns)
     except (OSError, ValueError) as e:  # mmap raises ValueError for an empty file
         return f"{binary}: {getattr(e, 'strerror', '') or e}"
+    return _python_refusal() if is_python else why
+
+
+@cache
+def _inspected(binary: str, path: Path, _modified_ns: int) -> tuple[str, bool]:
+    """Return why a program cannot load libfaketime, and whether it is Python's. A hunt asks this hundreds of times,
+    and a database's file is large.
+    """
+    with path.open("rb") as file:
+        head, whole = file.read(HEAD_BYTES), mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ)
     with whole:
         if head.startswith(ELF) and not any(loader in head for loader in LOADERS):
-            return f"{binary} is statically linked: it loads no libfaketime"
+            return f"{binary} is statically linked: it loads no libfaketime", False
         # Go's build-info marker can be far into the file (at 21 MB in etcd), so search the whole file.
         if whole.find(GO) >= 0:
-            return f"{binary} is written in Go: it asks the kernel for the time, not the C library"
+            return f"{binary} is written in Go: it asks the kernel for the time, not the C library", False
     script = head.partition(b"\n")[0] if head.startswith(b"#!") else b""
-    return _python_refusal() if "python" in Path(binary).name or b"python" in script else ""
+    return "", "python" in Path(binary).name or b"python" in script
 
 
 def _python_refusal() -> str:
