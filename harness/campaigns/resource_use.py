@@ -6,6 +6,7 @@ import os
 import resource
 import time
 from contextlib import suppress
+from operator import sub
 from pathlib import Path
 from threading import Event, Thread
 from types import TracebackType
@@ -24,12 +25,14 @@ class Use(msgspec.Struct, frozen=True):
     """The resources that a run used, harness and nodes together.
 
     ``starved`` is the greatest share of a second that one of its processes spent waiting for a CPU.
+    ``contention`` is how long the harness waited for a CPU, as a multiple of how long it ran.
     """
 
     elapsed_s: float
     cpu_s: float
     memory_mb: int
     starved: float = 0.0
+    contention: float = 0.0
 
     @property
     def load(self) -> float:
@@ -64,6 +67,7 @@ class Meter:
     def __enter__(self) -> Self:
         self._last = self._readings()
         self._began, self._reaped_s = time.monotonic(), _reaped_cpu_s()
+        self._scheduled = _scheduled_s("thread-self")
         self._thread.start()
         return self
 
@@ -75,7 +79,9 @@ class Meter:
         # Samples miss short-lived processes, and the kernel's account misses those that others wait for.
         cpu_s = max(self._cpu_s, _reaped_cpu_s() - self._reaped_s)
         elapsed_s, memory_mb = time.monotonic() - self._began, self._pages * resource.getpagesize() >> 20
-        self.use = Use(round(elapsed_s, 3), round(cpu_s, 3), memory_mb, round(min(1.0, self._starved), 3))
+        ran_s, waited_s = map(sub, _scheduled_s("thread-self"), self._scheduled)
+        starved, contention = round(min(1.0, self._starved), 3), round(waited_s / max(ran_s, 0.001), 3)
+        self.use = Use(round(elapsed_s, 3), round(cpu_s, 3), memory_mb, starved, contention)
 
     def _watch(self) -> None:
         sampled = time.monotonic()
@@ -95,7 +101,7 @@ class Meter:
         pids = [int(path.name) for path in PROC.iterdir() if path.name.isdecimal()]
         found = {}
         for pid in pids:
-            with suppress(OSError, IndexError):  # the process has just exited
+            with suppress(OSError, IndexError, ValueError):  # the process has just exited
                 if self._belongs(pid):
                     found[pid] = _read(pid)
         self._is_ours = {pid: self._is_ours[pid] for pid in pids if pid in self._is_ours}
@@ -123,12 +129,18 @@ def _stat(pid: int) -> list[bytes]:
 
 
 def _read(pid: int) -> _Reading:
-    stat, waited_ns = _stat(pid), 0
+    stat = _stat(pid)
     resident, shared = map(int, (PROC / f"{pid}/statm").read_bytes().split()[1:3])
-    with suppress(FileNotFoundError):  # not every kernel keeps this account
-        waited_ns = int((PROC / f"{pid}/schedstat").read_bytes().split()[1])
     ticks = int(stat[USER_TICKS]) + int(stat[SYSTEM_TICKS])
-    return _Reading(ticks / os.sysconf("SC_CLK_TCK"), waited_ns / 1e9, resident - shared, shared)
+    return _Reading(ticks / os.sysconf("SC_CLK_TCK"), _scheduled_s(pid)[1], resident - shared, shared)
+
+
+def _scheduled_s(task: int | str) -> tuple[float, float]:
+    """Return how long a thread has run, and how long it has waited for a CPU. Not every kernel counts that."""
+    with suppress(FileNotFoundError):
+        ran_ns, waited_ns, _ = map(int, (PROC / f"{task}/schedstat").read_bytes().split())
+        return ran_ns / 1e9, waited_ns / 1e9
+    return 0.0, 0.0
 
 
 def _reaped_cpu_s() -> float:

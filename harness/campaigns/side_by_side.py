@@ -20,6 +20,8 @@ CPU_SHARE, MEMORY_SHARE = 0.75, 0.5
 """the shares of the machine's CPUs and available memory that the clusters may use together"""
 PER_CORE = 4
 """the most clusters for each CPU, however little they use, because starts and restarts come in bursts"""
+BUSY = 3.0
+"""with more ``contention`` than this the machine has much other work, and the number of clusters is halved"""
 RECENT = 8
 """the number of clusters follows the use of this many recent runs"""
 GAP_S = (0.5, 5.0)
@@ -76,6 +78,8 @@ class SideBySide:
             int(MEMORY_SHARE * self._memory_mb / memory_mb),
             int(PER_CORE * self._cores),
         )
+        if fmean(use.contention for use in self._uses) > BUSY:
+            fitting = -(-fitting // 2)
         return min(self._ceiling, max(1, min(fitting, self._most)) * self.machines)
 
     def in_words(self) -> str:

@@ -132,11 +132,12 @@ def hunt(
         say(hunter.clusters.in_words())
     processes = jobs or os.cpu_count() or 1
     judgement = hunter.run(place or processes)
-    if no_shrink or hunter.interrupted:
+    left_s = min(max(0.0, until - time.monotonic()), max(CAMPAIGN_S, shrink_s))
+    is_late = not base.simulated and all(run.elapsed_s > left_s for run in hunter.state.runs if run.sign)
+    if no_shrink or hunter.interrupted or is_late:
         say_failures(hunter.folder, hunter.state.runs)
     else:
-        left_s = max(0.0, until - time.monotonic())
-        shrink_failures(hunter.folder, hunter.state.runs, processes, min(left_s, max(CAMPAIGN_S, shrink_s)))
+        shrink_failures(hunter.folder, hunter.state.runs, processes, left_s)
     remember(where, hunter.folder, hunter.state.runs, hunter.state.known, utc_now())
     page = campaign_report(hunter.folder)
     for line in lines(hunter.state.runs, hunter.tried()):

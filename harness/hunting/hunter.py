@@ -51,7 +51,7 @@ MEASURED = 20
 """code coverage is measured in one of this many batches"""
 KEPT = 3
 """how many failed short runs of each kind are repeated with files; the others are only counted"""
-GRACE = 0.05
+GRACE = 0.02
 """runs on real clusters are cut off when the hunt is overdue by this share of its time"""
 AT_START = frozenset({"clock", "power-loss"})
 """Fault families that change how a third-party node starts: under libfaketime, and on a FUSE mount."""

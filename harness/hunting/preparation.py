@@ -50,6 +50,7 @@ def prepare(
 
     ``on_step`` is told what is being done, and ``say`` what was found.
     """
+    on_step("finding the workloads and faults that the system can have")
     space, protocol = search_space(base), described(base)
     if base.simulated:
         return Prepared(measured(space) if protocol is not None and protocol.recovery_s is None else space)

@@ -61,7 +61,13 @@ def test_campaigns_keep_one_at_a_time_and_a_client_file_can_insist(
 
 @pytest.mark.parametrize(
     ("use", "limit"),
-    [(Use(10, 5, 100), 6), (Use(10, 5, 2000), 2), (Use(10, 0.1, 100), 16), (Use(10, 90, 90_000), 1)],
+    [
+        (Use(10, 5, 100), 6),
+        (Use(10, 5, 100, contention=5), 3),
+        (Use(10, 5, 2000), 2),
+        (Use(10, 0.1, 100), 16),
+        (Use(10, 90, 90_000), 1),
+    ],
 )
 def test_the_number_follows_from_cpu_and_memory(
     monkeypatch: pytest.MonkeyPatch, use: Use, limit: int

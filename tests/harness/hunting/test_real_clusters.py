@@ -90,7 +90,7 @@ def test_trials_share_a_cluster_that_other_users_can_reach(monkeypatch: pytest.M
     assert Path("starts").read_text().split() == ["1-0o711", "2-0o711"], "one start, and its restart"
     assert prepared.space.workloads == ["register", "g-set"]
     assert prepared.space.base.recovery_s
-    assert steps[:2] == ["starting a cluster", "trying g-set without faults"]
+    assert steps[1:3] == ["starting a cluster", "trying g-set without faults"]
     assert prepared.trials.pending == ["g-counter", "pn-counter", "lww-register"]
     later = trials.try_pending(base, prepared.trials, 600)
     assert (later.pending, later.served[-1]) == ([], "lww-register")
