@@ -18,6 +18,7 @@ from harness.campaigns.failure_rate import said
 from harness.campaigns.hunt_coverage import SHORT, CodeCoverage, ShortRuns
 from harness.campaigns.recurrence import Recurrence
 from harness.diagnosis import words
+from harness.diagnosis.severity import is_late
 from harness.errors import UsageError
 from harness.report import assets
 from harness.storage.shrunk import FOLDER as SHRUNK
@@ -245,7 +246,7 @@ def _failures(
             sign = run.get("sign") or next(iter(_list(run.get("anomalies"))), "")
             kinds.setdefault(str(sign), []).append(run)
     found = []
-    for sign, alike in kinds.items():
+    for sign, alike in sorted(kinds.items(), key=lambda kind: is_late(kind[0])):
         first = alike[0]
         row, smallest = _row(first, folder, caught), f"{first.get('folder')}/{SHRUNK}"
         found.append(

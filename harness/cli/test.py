@@ -210,13 +210,14 @@ def plan_of(spec: RunSpec) -> Plan:
 def make_run(spec: RunSpec, store: Path) -> int:
     """Execute a run in a new folder under ``store``, print the outcome, and return the exit code."""
     from harness.diagnosis.console import run_headline  # noqa: PLC0415 (imported lazily)
+    from harness.running.phases import quiet_s  # noqa: PLC0415
     from harness.running.run import execute  # noqa: PLC0415 (imports every environment)
 
     planned = plan_of(spec)
     where = open_store(store)
     folder = where.new(spec.name, spec.seed)
     say(f"seed {spec.seed}; again: splitbrain replay {folder}")
-    with node_data.bounded(where, folder), progress_reporter(spec) as progress:
+    with node_data.bounded(where, folder), progress_reporter(spec, quiet_s(planned)) as progress:
         outcome = execute(planned, folder, on_progress=progress)
     if stop := outcome.summary.get("stopped"):
         say(f"stopped at op {stop['op']}: {stop['checker']} saw a violation")
@@ -251,7 +252,7 @@ def load_schedule(path: Path, spec: RunSpec) -> Schedule:
 
 
 @contextmanager
-def progress_reporter(spec: RunSpec) -> Iterator[Callable[[int, int], None] | None]:
+def progress_reporter(spec: RunSpec, quiet_s: float = 0.0) -> Iterator[Callable[[int, int], None] | None]:
     """Yield a callback that shows a run's progress: a status line on a terminal, else periodic lines.
 
     Yields None for simulated runs, which finish too quickly to need it.
@@ -261,10 +262,10 @@ def progress_reporter(spec: RunSpec) -> Iterator[Callable[[int, int], None] | No
         yield None
         return
     if not screen.is_terminal:
-        yield _periodic_progress(spec.time_limit + spec.quiet)
+        yield _periodic_progress(spec.time_limit + max(spec.quiet, quiet_s))
         return
     with screen.status("starting the nodes") as status:
-        end = spec.time_limit + spec.quiet
+        end = spec.time_limit + max(spec.quiet, quiet_s)
         yield lambda now_ns, ops: status.update(
             f"{now_ns / SECOND:.1f} of about {end:.0f} s, {_operations(ops)}"
         )
@@ -282,7 +283,8 @@ def _periodic_progress(end_s: float) -> Callable[[int, int], None]:
         nonlocal last_s
         if now_ns // SECOND >= last_s + PROGRESS_INTERVAL_S:
             last_s = now_ns // SECOND
-            say(f"{last_s} of about {end_s:.0f} s, {_operations(ops)}")
+            late = "; waiting for the final reads" if last_s > end_s else ""
+            say(f"{last_s} of about {end_s:.0f} s, {_operations(ops)}{late}")
 
     return report
 

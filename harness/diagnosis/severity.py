@@ -63,6 +63,11 @@ def _rank(result: Result, anomaly: Anomaly) -> tuple[bool, bool, bool, bool]:
     return result.checker in _LATE, traced, anomaly.type in _MILDER, anomaly.type in _STEPS
 
 
+def is_late(sign: str) -> bool:
+    """Return whether a sign says only that something came late or never. Such failures are listed last."""
+    return sign.partition(":")[0] in _LATE and sign != "startup:exception"
+
+
 def signs(results: Sequence[Result]) -> list[str]:
     """Return the distinct ``checker:anomaly`` signatures of an invalid run, most severe first."""
     return list(dict.fromkeys(f"{result.checker}:{a.type}" for result, a in worst_first(results)))

@@ -19,6 +19,7 @@ from harness.campaigns.failure_rate import said
 from harness.campaigns.hunt_coverage import SHORT, CodeCoverage, Reason, ShortRuns, Tried, ranges
 from harness.campaigns.journal_entry import BRIEF_MAX, Entry, figures, warnings
 from harness.diagnosis.run_summary import MORE
+from harness.diagnosis.severity import is_late
 from harness.hunting.space import SearchSpace, tried
 from harness.printable import printable
 from nemeses.words import count
@@ -72,7 +73,10 @@ def _kinds(long: Sequence[Entry], short: ShortRuns) -> list[str]:
         both.count_unknown(checker, Reason(reason.runs, reason.seed, f"{checker}: {reason.why}"))
     reasons = sorted(both.unknowns.values(), key=lambda reason: -reason.runs)
     return [
-        *(f"  {runs:,} invalid: {sign}" for sign, runs in failures.most_common()),
+        *(
+            f"  {runs:,} invalid: {sign}"
+            for sign, runs in sorted(failures.most_common(), key=lambda kind: is_late(kind[0]))
+        ),
         *(f"  {r.runs:,} unknown, such as {shorten(r.why, BRIEF_MAX, placeholder=MORE)}" for r in reasons),
     ]
 

@@ -30,6 +30,7 @@ CHAR, TICK = 6.6, 90
 """approximate width of a letter, and of a time that is written at the axis"""
 BEFORE_NS, AFTER_NS = 1_500_000_000, 250_000_000
 AFTERMATH_NS = 10_000_000_000
+FAILOVER_NS = 120_000_000_000
 CAUSES_NS = 30_000_000_000
 """The picture reaches back at most this far for the events and operations that the diagnosis names."""
 NODES_MAX, ARROWS_MAX, OPERATIONS_MAX = 9, 24, 12
@@ -247,6 +248,10 @@ def _time_window(incident: Incident, faults: Sequence[Fault], roles: Roles) -> t
     else:  # observed much later: extend the window to the end of the faults that may have caused the anomaly
         ends = [fault.stop or incident.seen for fault in faults if fault.active(moment, stop)]
         stop = min(max([stop, *ends]) + AFTER_NS, incident.seen, moment + AFTERMATH_NS)
+        # A slow failover belongs to the picture: without it the other nodes would look idle.
+        elected = next((time for time, _, _ in roles.leaders if time > moment), 0)
+        if stop < elected <= min(max(ends, default=0), moment + FAILOVER_NS):
+            stop = elected + (elected - start) // 5
     return start, min(stop, roles.end)
 
 

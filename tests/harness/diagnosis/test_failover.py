@@ -8,11 +8,15 @@ from pathlib import Path
 import pytest
 
 from checkers.result import Anomaly
+from harness.campaigns.hunt_coverage import Tried
 from harness.diagnosis.case import of_run
 from harness.diagnosis.console import run_headline
 from harness.diagnosis.findings import findings
 from harness.diagnosis.roles import LOOKS
+from harness.hunting.display import lines as summary
 from harness.storage import run_reader
+from tests.harness.campaigns.entries import entry
+from tests.harness.diagnosis.test_diagnosis import picture
 from tests.harness.diagnosis.test_headline import CUT, MS, NODES, Run, S, invalid
 
 
@@ -43,6 +47,7 @@ def test_lost_data_come_before_a_slow_failover(tmp_path, successor, words):
     )
     assert lines[1] == "1 of 2 acknowledged elements is lost."
     assert "before a majority" in lines[-2]
+    assert "leader, term 2" in picture(tmp_path)["n1"]
     assert (
         lines[-1] == f"Also: no client was served for 21 s after the leader was gone (allowed: 5 s), {words}."
     )
@@ -155,3 +160,13 @@ def test_a_valid_run_of_a_third_party_system_states_its_longest_failover(tmp_pat
     run.write(tmp_path)
     (tmp_path / "results.json").write_text('{"verdict": "valid", "seed": 1, "results": []}')
     assert as_third_party(tmp_path)[-1] == "longest failover: 39 s from the fault to the next leader"
+
+
+def test_a_hunt_lists_lost_data_before_more_frequent_outages():
+    signs = ["takeover:standstill", "takeover:standstill", "set-full:lost"]
+    entries = [entry(number, verdict="invalid", sign=sign) for number, sign in enumerate(signs)]
+    lines = summary(entries, Tried(workloads={}, shapes={}, leader_changes=0, unreached=[]))
+    assert [line.split()[-1] for line in lines if " invalid: " in line] == [
+        "set-full:lost",
+        "takeover:standstill",
+    ]
