@@ -3,7 +3,7 @@
     python benchmarks/hunts.py [--minutes 5] [--commit c7ec365] [--systems service,etcd]
     python benchmarks/hunts.py --false-alarms 200
 
-The service is that of ``splitbrain init``, repaired. Each hunt has default settings and the machine to itself. Its
+The service is that of ``splitbrain init``, repaired. The hunts have default settings and follow one another. A hunt's
 time is that of the whole command, and only runs with a verdict count. Partitions need root.
 
 ``--false-alarms`` hunts the service for that many runs, and fails if one is invalid.
@@ -19,6 +19,7 @@ import sys
 import tempfile
 import time
 from collections import Counter
+from contextlib import nullcontext
 from pathlib import Path
 
 from benchmarks.earlier import ROOT, checkout
@@ -68,6 +69,7 @@ def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("--minutes", default="5", help="of each hunt")
     parser.add_argument("--commit", default="c7ec365")
+    parser.add_argument("--built", type=Path, help="a directory in which that commit is built already")
     parser.add_argument("--systems", default=",".join(SYSTEMS))
     parser.add_argument("--false-alarms", metavar="RUNS")
     args = parser.parse_args()
@@ -75,7 +77,7 @@ def main() -> None:
         verdicts, minutes = hunt(ROOT, "service", "--runs", args.false_alarms, "--minutes", "600")
         shown("service", verdicts, minutes)
         sys.exit(bool(verdicts["invalid"]))
-    with checkout(args.commit, compiled=True) as earlier:
+    with nullcontext(args.built) if args.built else checkout(args.commit, compiled=True) as earlier:
         for system in args.systems.split(","):
             before = shown(f"{system} at {args.commit}", *hunt(earlier, system, "--minutes", args.minutes))
             now = shown(system, *hunt(ROOT, system, "--minutes", args.minutes))
