@@ -160,8 +160,8 @@ class DaskCluster:
         logging.getLogger("distributed.client").setLevel(logging.CRITICAL)
         self._address = address
         self._runs = runs
-        self._able: dict[tuple[object, ...], list[str]] = {}
-        """what a run on a real cluster needs -> the workers that have it"""
+        self._able: dict[tuple[object, ...], dict[str, bool]] = {}
+        """what a run on a real cluster needs -> whether each worker has it"""
         self._client: Any = Client.__new__(Client)
         try:
             self._client.__init__(address, timeout=CONNECT_S, set_as_default=False)
@@ -233,10 +233,10 @@ class DaskCluster:
         return min(threads + threads // AHEAD + 1, self._runs or threads + AHEAD)
 
     def machines_for(self, spec: RunSpec) -> int:
-        return len({urlsplit(worker).hostname for worker in self._workers_for(spec)})
+        return len({urlsplit(worker).hostname for worker, able in self._abilities(spec).items() if able})
 
-    def _workers_for(self, spec: RunSpec) -> list[str]:
-        """Return the workers that have the programs and privileges for this run on a real cluster."""
+    def _abilities(self, spec: RunSpec) -> dict[str, bool]:
+        """Return for each worker whether it has the programs and privileges for this run on a real cluster."""
         needs = (spec.system, spec.bin, spec.env, *sorted(families(spec)))
         if needs not in self._able:
             try:
@@ -246,8 +246,17 @@ class DaskCluster:
             else:
                 with self._connected():
                     answers = self._client.run(obstacle, request, on_error="return")
-            self._able[needs] = [worker for worker, answer in answers.items() if answer == ""]
+            self._able[needs] = {worker: answer == "" for worker, answer in answers.items()}
         return self._able[needs]
+
+    def _workers_for(self, spec: RunSpec) -> list[str]:
+        """Name the workers for a run, by their hosts where all are able: a restarted worker has a new address."""
+        abilities = self._abilities(spec)
+        hosts = {worker: urlsplit(worker).hostname or worker for worker in abilities}
+        mixed = {hosts[worker] for worker, able in abilities.items() if not able}
+        return [
+            worker if hosts[worker] in mixed else hosts[worker] for worker, able in abilities.items() if able
+        ]
 
     def begin(self, job: Job | Batch) -> Future[RunResponse]:
         executor = self._executor

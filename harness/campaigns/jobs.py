@@ -96,7 +96,7 @@ def make(job: Job, folder: Path) -> Entry:
         outcome = execute(spec, folder, report=False)
     else:
         cut_off.sleep(job.delay_s)
-        with Meter("/".join(folder.absolute().parts[-3:])) as meter:
+        with Meter("/".join(folder.absolute().parts[1:][-3:])) as meter:
             outcome = execute(spec, folder, report=False)
         entry.use = meter.use
     entry.verdict = outcome.verdict

@@ -272,7 +272,7 @@ class Conductor:
             return None
         machines = 0 if remote is None else remote.machines_for(spec)
         self.clusters.machines = max(1, machines)
-        most = most_clusters(spec) * max(1, machines)
+        most = most_clusters(spec)
         if not self.clusters.has_room(most) or (min(self.clusters.limit, most) == 1 and not machines):
             return None
         if self._restarts and self._failed_starts[self._restarts[0].number] > 1:

@@ -36,7 +36,7 @@ TIMING = frozenset(
 
 
 def most_clusters(spec: RunSpec) -> int:
-    """Return how many clusters of this system can run on one machine. Runs over SSH would share the hosts."""
+    """Return how many clusters of this system can run at once. Runs over SSH would share the hosts."""
     system = adapter(spec)
     return 1 if spec.env == "ssh" else (system and system.max_clusters) or CLUSTERS_MAX
 
@@ -51,14 +51,14 @@ class SideBySide:
     """The clusters that are running, and the limit on their number.
 
     ``clusters`` is the number that the user asked for. If it is None, the number follows from what runs use,
-    beginning with ``use``. Either way it is at most ``most`` for each machine.
+    beginning with ``use``. Either way it is at most ``most``.
     """
 
     def __init__(self, clusters: int | None = 1, use: Use | None = None, most: int = CLUSTERS_MAX) -> None:
         self.machines = 1
         """how many machines share the runs"""
         self._stated = clusters
-        self._most, self._ceiling = most, CLUSTERS_MAX
+        self._most = most
         self._uses = deque([use] if use is not None else [], RECENT)
         self._cores, self._memory_mb = (cores(), free_memory_mb()) if clusters is None else (1.0, 0)
         self._running: dict[str, bool] = {}
@@ -70,7 +70,7 @@ class SideBySide:
     @property
     def limit(self) -> int:
         if self._stated is not None or not self._uses:
-            return min(self._ceiling, self._most * self.machines, self._stated or 1)
+            return min(self._most, self._stated or 1)
         load = fmean(use.load for use in self._uses)
         memory_mb = max(1, *(use.memory_mb for use in self._uses))
         fitting = min(
@@ -80,7 +80,7 @@ class SideBySide:
         )
         if fmean(use.contention for use in self._uses) > BUSY:
             fitting = -(-fitting // 2)
-        return min(self._ceiling, max(1, min(fitting, self._most)) * self.machines)
+        return min(self._most, max(1, fitting) * self.machines)
 
     def in_words(self) -> str:
         """Say how many clusters run at once, and what one uses."""
@@ -118,6 +118,6 @@ class SideBySide:
         if name in self._before_cut:
             self._before_cut.remove(name)
             return False
-        before, self._ceiling = self.limit, max(1, self.limit // 2)
+        before, self._most = self.limit, max(1, self.limit // 2)
         self._before_cut = set(self._running)
         return self.limit < before

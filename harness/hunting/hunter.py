@@ -187,7 +187,8 @@ class Hunter(Conductor):
             return None
         run = self._planned("", spec)
         self._long, self._drawn = self._long + 1, number + 1
-        self._on_trial[run.number] = families(spec) & self._unproven
+        if unproven := families(spec) & self._unproven:
+            self._on_trial[run.number] = unproven
         # Keep only the first and the latest run: ``campaign.json`` records just the range of seeds.
         self.planned = [self.planned[0], run]
         return run

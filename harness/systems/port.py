@@ -164,7 +164,7 @@ class Adapter:
     helpers: int = 0
     """The number of auxiliary nodes at the end of the node list. They get faults but no client requests."""
     max_clusters: int | None = None
-    """The most clusters of this system that may run at once on a machine; 1 if its nodes use a fixed path or port."""
+    """The most clusters of this system that may run at once; 1 if its nodes use a fixed path or port."""
     settings: Mapping[str, str] = {}
 
     def check(self, config: Mapping[str, Any]) -> None:
