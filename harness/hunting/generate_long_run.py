@@ -16,6 +16,7 @@ from harness.planning.system_registry import described
 from nemeses import registry as nemeses
 from nemeses.draws import weighted
 from nemeses.family import LIFE, MESSAGES, MOTION
+from nodes.description import minority
 from workloads import registry as workloads
 
 FAMILIES = ((1, 3), (2, 5), (3, 2), (9, 1))
@@ -81,6 +82,8 @@ def drawn(space: SearchSpace, seed: int, stated: Container[str] = (), number: in
         if system.snapshot_entries and (spec.recovery_s or 0.0) <= LATE_RECOVERY_S and draws.below(3):
             return _always_late(spec, system.snapshot_entries(spec.options["config"]), stated)
         spec = _slowed(spec, times)
+    if space.may_lose is not None and space.may_lose < minority(spec.nodes):
+        return spec
     unhealed = msgspec.structs.replace(spec, heal="quorum")
     if system is not None and system.timeouts_grow:
         unhealed.op_timeout = min(600.0, max(spec.op_timeout, ROUNDS * (spec.recovery_s or 0.0)))

@@ -10,11 +10,11 @@ from contextlib import suppress
 import msgspec
 
 from harness.campaigns.failover_trial import FailoverTrial
-from harness.campaigns.recovery_calibration import in_words, planned_s, trial_plan
+from harness.campaigns.recovery_calibration import planned_s, trial_plan
 from harness.campaigns.resource_use import Meter, Use
 from harness.errors import UsageError, one_line
 from harness.hunting.first_runs import telling
-from harness.hunting.space import SearchSpace, measured, search_space
+from harness.hunting.space import SearchSpace, calibrated, measured, search_space
 from harness.hunting.trials import Trials, contained, try_on_one_cluster
 from harness.live.cluster import LiveCluster
 from harness.live.cut_off import CutOffError, cut_off_when
@@ -115,13 +115,11 @@ def _tried(
         raise UsageError(one_line(f"hunt: {tested} serves no workload, even without faults: {reason}"))
     for line in trial_lines(trials):
         say(line)
-    if measurements and (found_s := planned_s(measurements[0].found)) is not None:
-        base = msgspec.structs.replace(base, recovery_s=found_s)
-        for line in in_words(measurements[0].found):
-            say(line)
+    if measurements and planned_s(measurements[0].found) is not None:
+        space = calibrated(space, measurements[0].found, say)
     served = [name for name in space.workloads if name in trials.served]
     faults = {family: shapes if trials.led else _unled(shapes) for family, shapes in space.faults.items()}
-    return msgspec.structs.replace(space, base=base, workloads=served, faults=faults), trials
+    return msgspec.structs.replace(space, workloads=served, faults=faults), trials
 
 
 def _unled(shapes: list[str]) -> list[str]:

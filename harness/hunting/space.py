@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable
 
 import msgspec
 
+from harness.campaigns.failover_trial import Recovery
 from harness.campaigns.hunt_coverage import SHORT, ShortRuns, Tried, add_counts
 from harness.campaigns.journal_entry import Entry
 from harness.campaigns.recovery_calibration import in_words, measure, measured_s, planned_s, recovery_s
@@ -23,12 +24,14 @@ LIVE_NODES = 3
 class SearchSpace(msgspec.Struct, frozen=True):
     """The search space of ``splitbrain hunt``.
 
-    ``base`` holds the settings shared by all runs. ``faults`` maps each fault family to its variants.
+    ``base`` holds the settings shared by all runs. ``faults`` maps each fault family to its variants. ``may_lose``
+    is how many nodes a system was seen to do without, if it does not say how many may fail.
     """
 
     base: RunSpec
     workloads: list[str]
     faults: dict[str, list[str]]
+    may_lose: int | None = None
 
     @property
     def gravest(self) -> list[str]:
@@ -63,7 +66,10 @@ def search_space(base: RunSpec) -> SearchSpace:
     if not served:
         checked(base)
         raise UsageError(f"hunt: no workload fits system {base.system!r}")
-    return SearchSpace(base, served, _faults(msgspec.structs.replace(base, workload=served[0])))
+    one = msgspec.structs.replace(base, workload=served[0])
+    foreign = looked_up(one).adapter
+    is_stated = system is not None or (foreign is not None and foreign.may_fail is not None)
+    return SearchSpace(base, served, _faults(one), None if is_stated else 0)
 
 
 def _faults(one: RunSpec) -> dict[str, list[str]]:
@@ -106,11 +112,20 @@ def measured(space: SearchSpace, say: Callable[[str], None] = lambda _: None) ->
     elif subject.spec.simulated:
         found_s = measured_s(subject)
     else:
-        found = measure(subject)
-        for line in in_words(found):
-            say(line)
-        found_s = planned_s(found)
+        return calibrated(space, measure(subject), say)
     return msgspec.structs.replace(space, base=msgspec.structs.replace(space.base, recovery_s=found_s))
+
+
+def calibrated(space: SearchSpace, found: Recovery, say: Callable[[str], None]) -> SearchSpace:
+    """Return ``space`` with what was measured on a real cluster, and ``say`` that."""
+    for line in in_words(found):
+        say(line)
+    fails_over = found.failover_s is not None and not found.waited_s
+    return msgspec.structs.replace(
+        space,
+        base=msgspec.structs.replace(space.base, recovery_s=planned_s(found)),
+        may_lose=None if space.may_lose is None else int(fails_over),
+    )
 
 
 def runnable(spec: RunSpec, **fields: object) -> bool:

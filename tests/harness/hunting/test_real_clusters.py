@@ -9,12 +9,13 @@ import msgspec
 import pytest
 
 from checkers.result import Verdict
+from harness.campaigns.failover_trial import Recovery
 from harness.campaigns.resource_use import Use
 from harness.errors import UsageError
 from harness.hunting import preparation, trials
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.preparation import Prepared, prepare
-from harness.hunting.space import SearchSpace
+from harness.hunting.space import SearchSpace, calibrated, search_space
 from harness.hunting.trials import Trials
 from harness.live.cut_off import CutOffError
 from harness.live.errors import StartError
@@ -81,6 +82,15 @@ def test_the_most_telling_runs_come_first() -> None:
     assert {run.nodes for run in runs} == {3}
     without = msgspec.structs.replace(SPACE, workloads=SPACE.workloads[:3])
     assert drawn(without, 0).workload == "txn-list-append"
+
+
+@pytest.mark.parametrize(
+    ("found", "sizes"), [(Recovery(restart_s=1.0, waited_s=10.0), set()), (Recovery(failover_s=1.0), {3})]
+)
+def test_only_a_system_that_fails_over_loses_a_node_for_good(found: Recovery, sizes: set[int]) -> None:
+    space = calibrated(search_space(BASE), found, lambda _: None)
+    runs = [drawn(space, seed, (), 99) for seed in range(30)]
+    assert {run.nodes for run in runs if run.heal == "quorum"} == sizes
 
 
 def test_trials_share_a_cluster_that_other_users_can_reach(monkeypatch: pytest.MonkeyPatch) -> None:
