@@ -2,16 +2,18 @@
 
 | module | what |
 |---|---|
-| `client` | the client, blocking and asyncio |
-| `mcp`, `agent` | `splitbrain-mcp`: the board as tools for one agent |
+| `client`, `settings` | the client, blocking and asyncio; the settings of a task as users give them |
+| `mcp`, `tools`, `agent` | `splitbrain-mcp`: the protocol, the tools' schemas, and what they do for one agent |
 | `keeper` | renews the claims of a running process |
 | `session` | retries and failover |
 | `wire` | authenticated connections to members |
-| `folder` | finds a running fleet: its members and their key |
-| `local` | the members that run on this machine |
+| `folder`, `home` | finds a running fleet; tells its directory from a copy |
+| `local`, `ports` | the members that run on this machine, and their addresses |
 | `worker` | runs a command for each task |
 | `overview` | the data for `splitbrain fleet status` |
 | `board`, `requests`, `records` | the state machine, the requests that it executes, the records that it stores |
+| `graph`, `planning`, `claims` | its tasks; the requests that change the plan; leases and the end of a try |
+| `changes`, `index` | its log of changes; sorted indexes |
 | `member`, `bugs`, `invariants` | a member of the cluster, planted bugs, and what the simulator checks |
 | `notes` | notes without a leader, by gossip |
 | `dialect` | translates the requests of the harness's workloads into requests to the board |

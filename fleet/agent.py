@@ -1,37 +1,30 @@
-"""The tools that ``splitbrain-mcp`` offers to an agent: their schemas and implementations."""
+"""What the tools of ``splitbrain-mcp`` do for one agent. fleet/tools.py has their schemas."""
 
 from __future__ import annotations
 
-import json
 import os
 import socket
 import threading
-from collections.abc import Callable
-from typing import Any, NamedTuple
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from typing import Any
 
 from fleet.client import Claim, Fleet
 from fleet.errors import MALFORMED, PRECONDITION_FAILED, Refused
 from fleet.keeper import Keeper
+from fleet.settings import TRIES, may_try_again
 
 PATIENCE_S = 5.0
 WAIT_S = 20
 WAIT_MAX_S = 50
-"""Longest time that ``task_claim`` may block. Many MCP clients time a call out after a minute."""
+"""Longest time that a call may block. Many MCP clients time a call out after a minute."""
 LIST_LIMIT = 100
+LIST_MAX = 100_000
+SHOWN = ("what", "after", "result", "tries")
+"""the fields of a task that are shown even if they are empty"""
 AGENT_VARIABLE = "SPLITBRAIN_AGENT"
 
 Json = dict[str, Any]
-TEXT = {"type": "string"}
-NUMBER = {"type": "number"}
-INTEGER = {"type": "integer"}
-
-
-class Tool(NamedTuple):
-    description: str
-    arguments: Json
-    """name of an argument -> its JSON schema"""
-    required: tuple[str, ...]
-    call: Callable[..., Json]
 
 
 class Agent:
@@ -46,6 +39,8 @@ class Agent:
         self._lock = threading.Lock()
         self._fleet: Fleet | None = None
         self._keeper: Keeper
+        self._waiting: dict[threading.Thread, Fleet] = {}
+        """thread of a call that waits -> the client that it has to itself"""
 
     def set_name(self, client: str) -> None:
         """Set the agent's name to ``$SPLITBRAIN_AGENT``, or derive it from the MCP client's name, host and pid."""
@@ -54,9 +49,29 @@ class Agent:
 
     def close(self) -> None:
         """Cancel pending calls so that they acquire nothing more, then release the agent's locks and tasks."""
+        for waiting in list(self._waiting.values()):
+            waiting.close()
         if self._fleet is not None:
             self._fleet.close()
             self._keeper.close()
+
+    def withdraw(self, thread: threading.Thread) -> None:
+        """End the wait of the call that runs in ``thread``, if it waits."""
+        if (waiting := self._waiting.get(thread)) is not None:
+            waiting.withdraw()
+
+    @contextmanager
+    def _own_client(self, wait_s: float) -> Iterator[Fleet]:
+        """Yield a client whose wait can be ended without disturbing other calls."""
+        shared, thread = self.fleet, threading.current_thread()
+        if wait_s <= 0:
+            yield shared
+            return
+        with Fleet(patience_s=PATIENCE_S) as self._waiting[thread]:
+            try:
+                yield self._waiting[thread]
+            finally:
+                del self._waiting[thread]
 
     @property
     def fleet(self) -> Fleet:
@@ -76,22 +91,62 @@ class Agent:
 
     def retrieve(self, key: str, namespace: str = "default") -> Json:
         note = self.fleet.get(_full_key(namespace, key))
-        found = {"found": note.revision > 0, "value": note.value, "revision": note.revision}
+        found = {"found": note.value is not None, "value": note.value, "revision": note.revision}
         return {"key": key, "namespace": namespace, **found}
 
-    def list(self, namespace: str = "default", prefix: str = "", limit: int = LIST_LIMIT) -> Json:
+    def list_keys(self, namespace: str = "default", prefix: str = "", limit: int = LIST_LIMIT) -> Json:
         if limit < 0:
             raise Refused(MALFORMED, f"memory_list: 'limit' must not be negative, got {limit}")
-        keys = sorted(self.fleet.keys(_full_key(namespace, prefix)))
+        page = self.fleet.find_keys(_full_key(namespace, prefix), limit=min(limit, LIST_MAX))
         skip = len(_full_key(namespace, ""))
-        return {"entries": [{"key": key[skip:]} for key in keys[:limit]], "total": len(keys)}
+        return {"entries": [{"key": key[skip:]} for key in page.items], "total": page.total}
 
-    def create(self, name: str, what: str = "", after: tuple[str, ...] = ()) -> Json:
-        self.fleet.add(name, what, after=after)
+    def create(self, tasks: Sequence[Json] = (), postpone: str | None = None, **task: Any) -> Json:
+        if "name" not in task and (task or not tasks):
+            raise Refused(MALFORMED, "task_create needs 'name', or 'tasks' alone; nothing was done")
+        new = [task, *tasks] if task else tasks
+        if postpone is not None:
+            with self._giving_up(postpone) as claim:
+                return {
+                    "success": True,
+                    "postponed": postpone,
+                    "state": self.fleet.postpone(claim, tasks=new),
+                }
+        if tasks:
+            return {"success": True, **self.fleet.add_all(new)}
+        self.fleet.add(**task)
         return {"success": True}
 
+    def update(self, name: str | None = None, action: str = "edit", **fields: Any) -> Json:
+        cancelling = fields.keys() & {"reason", "dependents"}
+        misplaced = {"cancel": fields.keys() - cancelling, "purge": fields.keys()}.get(action, cancelling)
+        if misplaced:
+            raise Refused(MALFORMED, f"task_update: {action} takes no {min(misplaced)!r}; nothing was done")
+        if action == "purge":
+            return {"success": True, **self.fleet.purge(() if name is None else name)}
+        if name is None or (action == "edit" and not fields):
+            raise Refused(MALFORMED, "task_update needs 'name', and something to change; nothing was done")
+        if action == "cancel":
+            lists = self.fleet.cancel(name, **fields)
+            return {"success": True, **{kind: names[:LIST_LIMIT] for kind, names in lists.items()}}
+        return {"success": True, "state": self.fleet.edit(name, retry=action == "retry", **fields)}
+
+    def list_tasks(self, name: str | None = None, **query: Any) -> Json:
+        if name is not None and query:
+            raise Refused(MALFORMED, f"task_list: expected 'name' alone, or {min(query)!r} without it")
+        if name is not None:
+            return {field: value for field, value in self.fleet.task(name).items() if field in SHOWN or value}
+        if (limit := query.get("limit", LIST_LIMIT)) < 1:
+            raise Refused(MALFORMED, f"task_list: 'limit' must be positive, got {limit}")
+        state, prefix, cursor = query.get("state", ()), query.get("prefix", ""), query.get("cursor", "")
+        page = self.fleet.find(state, prefix, after=cursor, limit=min(limit + 1, LIST_MAX))
+        tasks = [{field: value for field, value in task.items() if value} for task in page.items[:limit]]
+        more = {"cursor": tasks[-1]["name"]} if len(page.items) > limit else {}
+        return {"tasks": tasks, "total": page.total, **more}
+
     def claim(self, wait_s: float = WAIT_S) -> Json:
-        task = self.fleet.claim(holder=self.name, wait_s=min(max(wait_s, 0), WAIT_MAX_S))
+        with self._own_client(wait_s) as fleet:
+            task = fleet.claim(holder=self.name, wait_s=min(max(wait_s, 0), WAIT_MAX_S))
         if task is None:
             counts = self.fleet.tasks("claimed").counts
             return {"success": False, "error": "no task is ready", "tasks": counts}
@@ -104,28 +159,30 @@ class Agent:
             "name": task.name,
             "what": task.what,
             "token": task.token,
+            "try": task.tries,
             "results": results,
         }
 
     def complete(self, name: str, result: Any = None, token: int | None = None) -> Json:
-        task = self._find_claim(name, token)
-        try:
+        with self._giving_up(name, token) as task:
             self.fleet.done(task, result)
-        except Refused as e:
-            if e.code == PRECONDITION_FAILED:
-                self._keeper.drop(task)
-            raise
-        self._keeper.drop(task)
         return {"success": True}
 
-    def lock(self, name: str) -> Json:
-        claim = self.fleet.claim(name, holder=self.name)
-        assert claim is not None, "only a claim without a name finds nothing"
+    def fail(self, name: str, reason: str, *, final: bool = False) -> Json:
+        with self._giving_up(name) as task:
+            self.fleet.fail(task, reason, again=not final and may_try_again(self.fleet.task(name), TRIES))
+        return {"success": True, "state": self.fleet.task(name)["state"]}
+
+    def lock(self, name: str, wait_s: float = 0) -> Json:
+        with self._own_client(wait_s) as fleet:
+            claim = fleet.lock(name, holder=self.name, wait_s=min(max(wait_s, 0), WAIT_MAX_S))
         self._keeper.keep(claim)
         return {"success": True, "name": name, "token": claim.token}
 
-    def unlock(self, name: str) -> Json:
-        claim = self._find_claim(name)
+    def unlock(self, name: str, token: int | None = None) -> Json:
+        claim = self._find_claim(name, task=False)
+        if token not in (None, claim.token):
+            claim = self._find_claim(name, token)
         self._keeper.drop(claim)
         self.fleet.release(claim)
         return {"success": True}
@@ -145,8 +202,20 @@ class Agent:
             "members": self.fleet.members(),
         }
 
-    def _find_claim(self, name: str, token: int | None = None) -> Claim:
-        claim = self._keeper.get(name) if self.fleet else None
+    @contextmanager
+    def _giving_up(self, name: str, token: int | None = None) -> Iterator[Claim]:
+        """Yield the claim on a task for a request that ends it. Stop renewing it unless it is still held."""
+        task = self._find_claim(name, token)
+        try:
+            yield task
+        except Refused as e:
+            if "holder" in e.body:  # the token is stale
+                self._keeper.drop(task)
+            raise
+        self._keeper.drop(task)
+
+    def _find_claim(self, name: str, token: int | None = None, *, task: bool = True) -> Claim:
+        claim = self._keeper.get(name, task=task) if self.fleet else None
         if token is not None and (claim is None or claim.token != token):
             return Claim(name, token, until=0)  # another process's claim; the server checks the token
         if claim is None:
@@ -157,79 +226,3 @@ class Agent:
 def _full_key(namespace: str, key: str) -> str:
     """Return ``namespace/key``, or just ``key`` in the default namespace."""
     return key if namespace == "default" else f"{namespace}/{key}"
-
-
-TOOLS = {
-    "memory_store": Tool(
-        "Write a shared note; null removes it. With if_revision only if it still has that revision (0: is new).",
-        {"key": TEXT, "value": {}, "namespace": TEXT, "if_revision": INTEGER},
-        ("key", "value"),
-        Agent.store,
-    ),
-    "memory_retrieve": Tool(
-        "Read a shared note.", {"key": TEXT, "namespace": TEXT}, ("key",), Agent.retrieve
-    ),
-    "memory_list": Tool(
-        f"List the keys of shared notes, at most limit ({LIST_LIMIT}).",
-        {"namespace": TEXT, "prefix": TEXT, "limit": INTEGER},
-        (),
-        Agent.list,
-    ),
-    "task_create": Tool(
-        "Add a task for any agent. It is ready once all tasks in after are done. "
-        "A failed one that is added again is tried again.",
-        {"name": TEXT, "what": TEXT, "after": {"type": "array", "items": TEXT}},
-        ("name",),
-        Agent.create,
-    ),
-    "task_claim": Tool(
-        f"Take the next ready task, waiting for one up to wait_s seconds ({WAIT_S}; at most {WAIT_MAX_S}). "
-        "Includes the results of the tasks that it depends on.",
-        {"wait_s": NUMBER},
-        (),
-        Agent.claim,
-    ),
-    "task_complete": Tool(
-        "Finish a task that you claimed.",
-        {"name": TEXT, "result": {}, "token": INTEGER},
-        ("name",),
-        Agent.complete,
-    ),
-    "lock": Tool(
-        "Lock a name (a file, a branch, a role) against all other agents. token grows with each holder.",
-        {"name": TEXT},
-        ("name",),
-        Agent.lock,
-    ),
-    "unlock": Tool(
-        "Give back a lock, or a task that you will not finish.", {"name": TEXT}, ("name",), Agent.unlock
-    ),
-    "status": Tool(
-        "Show tasks by state, who works on what, locks, what you hold, members.", {}, (), Agent.status
-    ),
-}
-
-TYPES: dict[str, tuple[type, ...]] = {
-    "string": (str,),
-    "integer": (int,),
-    "number": (int, float),
-    "array": (list,),
-}
-
-
-def check_arguments(name: str, tool: Tool, arguments: Json) -> None:
-    """Raise Refused if a required argument of the tool is missing or an argument has the wrong type."""
-    for argument, schema in tool.arguments.items():
-        if argument not in arguments:
-            if argument in tool.required:
-                raise Refused(MALFORMED, f"{name} needs {argument!r}; nothing was done")
-        elif "type" in schema and not _matches_schema(arguments[argument], schema):
-            got = json.dumps(arguments[argument])[:80]
-            expected = f"array of {schema['items']['type']}" if "items" in schema else schema["type"]
-            raise Refused(MALFORMED, f"{name}: {argument!r} must be {expected}, got {got}; nothing was done")
-
-
-def _matches_schema(value: object, schema: Json) -> bool:
-    if not isinstance(value, TYPES[schema["type"]]) or isinstance(value, bool):
-        return False
-    return not isinstance(value, list) or all(_matches_schema(item, schema["items"]) for item in value)

@@ -11,11 +11,10 @@ from fleet import planning, requests
 from fleet.graph import Graph, rank
 from fleet.records import Claim, Leases, Task
 from fleet.requests import RejectedError
+from fleet.settings import TRIES
 from nodes import kernel
 from nodes.machine import Body
 
-TRIES = 3
-"""how many tries of a task without ``max_tries`` may time out"""
 DOUBLINGS_MAX = 5
 """how often a task's backoff doubles"""
 
@@ -82,17 +81,7 @@ class Claims:
         token = graph.set(name, task, "claimed", holder=request.holder)
         claim = Claim(request.holder, token, 0, self.now, task.timeout_ms and self.now + task.timeout_ms)
         until = self._extend(self.on_tasks, name, claim, request.lease_ms)
-        limits = {
-            field: getattr(task, field) for field in ("timeout_ms", "max_tries") if getattr(task, field)
-        }
-        return {
-            "name": name,
-            "token": token,
-            "until": until,
-            "tries": task.tries,
-            "what": task.what,
-            **limits,
-        }
+        return {"name": name, "token": token, "until": until, "tries": task.tries, "what": task.what}
 
     def lock(self, request: requests.Lock) -> Body:
         name = request.name

@@ -14,22 +14,25 @@ Requests are retried automatically and executed at most once. ``Refused`` means 
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Coroutine, Iterable
+from collections.abc import Callable, Coroutine, Iterable, Mapping
 from functools import wraps
-from typing import Any, Concatenate, NamedTuple, ParamSpec, Self, TypeVar
+from typing import Any, Concatenate, NamedTuple, ParamSpec, Self, TypeVar, Unpack
 
-from fleet.errors import NOTHING_READY, Refused, Unknown
+from fleet.errors import NOT_SUPPORTED, NOTHING_READY, Refused, Unknown
 from fleet.folder import locate
 from fleet.session import Body, Sessions
+from fleet.settings import Settings, as_list, new_task, on_the_wire
 from fleet.wire import Blocking, NonBlocking, Transport
 
-__all__ = ["AsyncFleet", "Changes", "Claim", "Fleet", "Note", "Refused", "Tasks", "Unknown"]
+__all__ = ["AsyncFleet", "Changes", "Claim", "Fleet", "Note", "Page", "Refused", "Tasks", "Unknown"]
 
 LEASE_S = 30.0
 PATIENCE_S = 10.0
 WAIT_MAX_S = 20.0
 """Longest time that one request blocks on the server. Longer waits are split, to detect dead connections."""
 PAGE_SIZE = 1000
+UPGRADE_S = 2.0
+"""How long a request waits for members that have just started to agree on their version."""
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -60,6 +63,12 @@ class Tasks(NamedTuple):
     """the number of tasks in each state"""
 
 
+class Page(NamedTuple):
+    items: list[Any]
+    total: int
+    """the number of matches on all pages"""
+
+
 class Changes(NamedTuple):
     revision: int
     """Revision of the last entry in ``changes``. Pass it to ``since`` to get the changes that follow."""
@@ -80,6 +89,7 @@ class AsyncFleet:
         self, address: str | None = None, key_file: str | None = None, *, patience_s: float = PATIENCE_S
     ) -> None:
         self._sessions = Sessions(locate(address, key_file), self._transport, patience_s)
+        self._is_upgraded = False
 
     async def put(self, key: str, value: Any, *, if_revision: int | None = None) -> int:
         """Store ``value`` under ``key`` and return the new revision. A value of None deletes the key.
@@ -104,14 +114,40 @@ class AsyncFleet:
                 return found
             after = page[-1][0]
 
+    async def find_keys(self, prefix: str = "", *, after: str = "", limit: int = 100) -> Page:
+        """Return a page of the keys that begin with ``prefix``. ``after`` is the last key of the previous page."""
+        reply = await self._send("list", prefix=prefix, after=after, limit=max(limit, 1))
+        return Page([key for key, _ in reply["keys"][:limit]], reply["total"])
+
     async def claim(
         self, name: str | None = None, *, holder: str, wait_s: float = 0.0, lease_s: float = LEASE_S
     ) -> Claim | None:
-        """Acquire the lock or task ``name``. Without a name, claim the next ready task, or return None if there is
-        none.
+        """Claim the next ready task, or return None if there is none. With a ``name``, claim that task or, if no
+        task has the name, acquire it as a lock.
 
         Raises Refused if somebody holds that lock or task; the exception's ``body`` names the holder.
         """
+        try:
+            return await self._acquire("claim", name, holder, wait_s, lease_s)
+        except Refused as e:
+            if name is None and e.code == NOTHING_READY:
+                return None
+            raise
+
+    async def lock(self, name: str, *, holder: str, wait_s: float = 0.0, lease_s: float = LEASE_S) -> Claim:
+        """Acquire a lock, which is unrelated to any task. Raises Refused if it is still held after ``wait_s``."""
+        if not await self._outdated():
+            return await self._acquire("lock", name, holder, wait_s, lease_s)
+        try:
+            await self.task(name)
+        except Refused:
+            return await self._acquire("claim", name, holder, wait_s, lease_s)
+        await self._require_upgrade("a lock with the name of a task")
+        return await self._acquire("lock", name, holder, wait_s, lease_s)
+
+    async def _acquire(
+        self, kind: str, name: str | None, holder: str, wait_s: float, lease_s: float
+    ) -> Claim:
         end = time.monotonic() + wait_s
         while True:
             begun = time.monotonic()
@@ -119,13 +155,11 @@ class AsyncFleet:
             wait_ms, lease_ms = int(poll_s * 1000), int(lease_s * 1000)
             fields = {"name": name, "holder": holder, "lease_ms": lease_ms, "wait_ms": wait_ms}
             try:
-                reply = await self._send("claim", poll_s, **fields)
-            except Refused as e:
+                reply = await self._send(kind, poll_s, **fields)
+            except Refused:
                 now = time.monotonic()
                 if poll_s == WAIT_MAX_S and now >= begun + poll_s and now < end:
                     continue
-                if name is None and e.code == NOTHING_READY:
-                    return None
                 raise
             return Claim(
                 reply["name"], reply["token"], reply["until"], reply.get("tries", 0), reply.get("what")
@@ -141,13 +175,82 @@ class AsyncFleet:
         """Release a lock or an unfinished task. Raises Refused if it is no longer held."""
         await self._send("release", name=claim.name, token=claim.token)
 
-    async def add(self, name: str, what: str = "", *, after: str | Iterable[str] = ()) -> int:
+    async def add(
+        self, name: str, what: str = "", *, after: str | Iterable[str] = (), **settings: Unpack[Settings]
+    ) -> int:
         """Add a task, which becomes ready once all tasks in ``after`` are done, and return its revision.
 
         Adding a failed task again retries it; a non-empty ``what`` then replaces its description.
         """
-        before = [after] if isinstance(after, str) else list(after)
-        return int((await self._send("add", name=name, what=what, after=before))["revision"])
+        if on_the_wire(settings):
+            reply = await self.add_all([{"name": name, "what": what, "after": after, **settings}])
+        else:
+            reply = await self._send("add", name=name, what=what, after=as_list(after))
+        return int(reply["revision"])
+
+    async def add_all(self, tasks: Iterable[Mapping[str, Any]]) -> dict[str, int]:
+        """Add all of these tasks or none. Each has the arguments of ``add``, and may depend on any of the others.
+
+        Return the ``revision``, and how many tasks were ``added`` and ``retried``.
+        """
+        reply = await self._send_new("create", tasks=[new_task(task) for task in tasks])
+        return {field: reply[field] for field in ("revision", "added", "retried")}
+
+    async def edit(
+        self,
+        name: str,
+        what: str | None = None,
+        *,
+        after: str | Iterable[str] = (),
+        not_after: str | Iterable[str] = (),
+        retry: bool = False,
+        **settings: Unpack[Settings],
+    ) -> str:
+        """Change a task that is not done, and return its state.
+
+        ``after`` adds dependencies and ``not_after`` removes some. ``retry`` revives a failed or cancelled task.
+        """
+        fields = {"after": as_list(after), "not_after": as_list(not_after), **on_the_wire(settings)}
+        return str((await self._send_new("edit", name=name, what=what, retry=retry, **fields))["state"])
+
+    async def cancel(self, name: str, reason: str = "", *, dependents: bool = False) -> dict[str, list[str]]:
+        """Cancel a task and, with ``dependents``, all that depend on it. Its holder's result will be rejected.
+
+        Return the tasks that this ``cancelled``, and those that are ``blocked`` because they wait for this one.
+        """
+        reply = await self._send_new("cancel", name=name, reason=reason, dependents=dependents)
+        return {field: reply[field] for field in ("cancelled", "blocked")}
+
+    async def postpone(
+        self, claim: Claim, *, after: str | Iterable[str] = (), tasks: Iterable[Mapping[str, Any]] = ()
+    ) -> str:
+        """In one step, give a task back and make it wait for ``after`` and ``tasks``. Return its state.
+
+        ``tasks`` are as in ``add_all``; those that exist stay as they are. The try does not count.
+        """
+        fields = {"after": as_list(after), "tasks": [new_task(task) for task in tasks]}
+        return str((await self._send_new("postpone", name=claim.name, token=claim.token, **fields))["state"])
+
+    async def purge(self, names: str | Iterable[str] = (), *, failed: bool = False) -> dict[str, int]:
+        """Remove the finished tasks ``names`` or else all that are done or cancelled, or with ``failed`` failed.
+
+        Return how many were ``purged``, and how many were ``kept`` because a task that may still run needs them.
+        """
+        states, left, count = ["done", "cancelled", *["failed"] * failed], as_list(names), 0
+        while True:
+            reply = await self._send_new("purge", names=left, states=states, limit=PAGE_SIZE)
+            purged = set(reply["purged"])
+            count, left = count + len(purged), [name for name in left if name not in purged]
+            if len(purged) < PAGE_SIZE or not reply["kept"]:
+                return {"purged": count, "kept": reply["kept"]}
+
+    async def find(
+        self, states: str | Iterable[str] = (), prefix: str = "", *, after: str = "", limit: int = 100
+    ) -> Page:
+        """Return a page of task summaries, sorted by name. ``after`` is the last name of the previous page."""
+        fields = {"states": as_list(states), "prefix": prefix, "after": after, "limit": max(limit, 1)}
+        reply = await self._send_new("find", **fields)
+        return Page(reply["tasks"][:limit], reply["total"])
 
     async def done(self, claim: Claim, result: Any = None) -> int:
         """Mark a claimed task as done. Raises Refused, without storing ``result``, if the claim is no longer held."""
@@ -160,7 +263,7 @@ class AsyncFleet:
         return int(reply["revision"])
 
     async def tasks(self, state: str | None = None) -> Tasks:
-        """List the tasks, or those in one state: waiting, ready, claimed, done or failed."""
+        """List the tasks, or those in one state: waiting, ready, claimed, done, failed or cancelled."""
         found: list[dict[str, Any]] = []
         after = None
         while True:
@@ -171,7 +274,7 @@ class AsyncFleet:
             after = reply["tasks"][-1]["name"]
 
     async def task(self, name: str) -> dict[str, Any]:
-        """Return one task, with the same fields as in ``tasks``. Raises Refused if it does not exist."""
+        """Return one task, as in ``tasks``, with ``waits_for`` and ``needed_by``. Raises Refused if there is none."""
         return dict((await self._send("task", name=name))["task"])
 
     async def dependency_results(self, name: str) -> dict[str, Any]:
@@ -197,6 +300,10 @@ class AsyncFleet:
         """Send a raw request of type ``kind``, such as a membership change, and return the reply."""
         return await self._send(kind, **fields)
 
+    def withdraw(self) -> None:
+        """Make the calls that wait raise Unknown. One that has just succeeded still returns its result."""
+        self._sessions.withdraw()
+
     def close(self) -> None:
         """Close all connections and cancel pending requests."""
         self._sessions.close()
@@ -206,6 +313,32 @@ class AsyncFleet:
 
     async def __aexit__(self, *_: object) -> None:
         self.close()
+
+    async def _outdated(self) -> str:
+        """Return who may not know the later request types; "" if all members do."""
+        if self._is_upgraded:
+            return ""
+        try:
+            names = (await self._send("outdated"))["members"]
+        except Refused as e:
+            if e.code != NOT_SUPPORTED:
+                raise
+            names = ["a member"]
+        self._is_upgraded = not names
+        return ", ".join(names)
+
+    async def _require_upgrade(self, what: str) -> None:
+        end = time.monotonic() + UPGRADE_S
+        while who := await self._outdated():
+            if time.monotonic() > end:
+                how = "upgrade it, then run `splitbrain fleet up --restart` on its machine"
+                raise Refused(NOT_SUPPORTED, f"{what}: {who} runs an earlier release, or is down; {how}")
+            await self._sessions.sleep(UPGRADE_S / 20)
+
+    async def _send_new(self, kind: str, /, **fields: Any) -> Body:
+        """Send a request that the first release does not know."""
+        await self._require_upgrade(kind)
+        return await self._send(kind, **fields)
 
     async def _send(self, kind: str, wait_s: float = 0.0, /, **fields: Any) -> Body:
         """Send a request. Fields that are None are left out, except ``value`` and ``result``."""
@@ -249,10 +382,18 @@ class Fleet:
     put = _blocking_method(AsyncFleet.put)
     get = _blocking_method(AsyncFleet.get)
     keys = _blocking_method(AsyncFleet.keys)
+    find_keys = _blocking_method(AsyncFleet.find_keys)
+    lock = _blocking_method(AsyncFleet.lock)
     claim = _blocking_method(AsyncFleet.claim)
     renew = _blocking_method(AsyncFleet.renew)
     release = _blocking_method(AsyncFleet.release)
     add = _blocking_method(AsyncFleet.add)
+    add_all = _blocking_method(AsyncFleet.add_all)
+    edit = _blocking_method(AsyncFleet.edit)
+    cancel = _blocking_method(AsyncFleet.cancel)
+    postpone = _blocking_method(AsyncFleet.postpone)
+    purge = _blocking_method(AsyncFleet.purge)
+    find = _blocking_method(AsyncFleet.find)
     done = _blocking_method(AsyncFleet.done)
     fail = _blocking_method(AsyncFleet.fail)
     tasks = _blocking_method(AsyncFleet.tasks)
@@ -262,6 +403,9 @@ class Fleet:
     since = _blocking_method(AsyncFleet.since)
     members = _blocking_method(AsyncFleet.members)
     request = _blocking_method(AsyncFleet.request)
+
+    def withdraw(self) -> None:
+        self._fleet.withdraw()
 
     def close(self) -> None:
         self._fleet.close()

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from typing import Any
 
+NOT_SUPPORTED = 10
+"""the fleet does not know the request: it uses gossip, or a member runs an earlier release"""
 UNREACHABLE = 11
 """no member could serve the request (Maelstrom's temporarily-unavailable)"""
 MALFORMED = 12
 NOT_ALLOWED = 14
 """Authentication failed: the client's key is missing or differs from the server's (Maelstrom's abort)."""
-NOTHING_READY = 20
+NOTHING_READY = NO_SUCH_TASK = 20
 PRECONDITION_FAILED = 22
 """somebody else holds the lock or task, or the note has another revision than the request expects"""
 

@@ -10,6 +10,7 @@ import os
 from collections.abc import Callable
 
 from fleet.errors import MALFORMED, UNREACHABLE, Refused
+from fleet.home import original_of
 
 FOLDER = ".fleet"
 FORMAT = 1
@@ -64,6 +65,10 @@ def _data_dir(folder: str) -> str:
 
 
 def _read_addresses(folder: str) -> list[Address]:
+    if original := original_of(folder):
+        raise Refused(
+            MALFORMED, f"{folder} is a copy of {original}; run `splitbrain fleet up` in the copy first"
+        )
     path = os.path.join(folder, "fleet.json")  # noqa: PTH118
     try:
         described = json.loads(_read(path))

@@ -24,6 +24,9 @@ class Index(list[K]):
         """Remove a key, which must be there."""
         del self[bisect_left(self, key)]
 
+    def has(self, key: K) -> bool:
+        return bisect_left(self, key) < bisect_right(self, key)
+
     def page(self, after: K | None, limit: int) -> list[K]:
         start = 0 if after is None else bisect_right(self, after)
         return self[start : start + limit]

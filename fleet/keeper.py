@@ -19,21 +19,23 @@ class Keeper:
     def __init__(self, fleet: Fleet, lease_s: float = LEASE_S) -> None:
         self._fleet = fleet
         self._lease_s = lease_s
-        self._held: dict[str, Claim] = {}
+        self._held: dict[tuple[str, bool], Claim] = {}
+        """by name, and whether the claim is on a task"""
         self._lost: set[int] = set()
         self._closed = threading.Event()
         threading.Thread(target=self._renew_loop, name="keeper", daemon=True).start()
 
     def keep(self, claim: Claim) -> None:
-        self._held[claim.name] = claim
+        self._held[_key(claim)] = claim
 
-    def get(self, name: str) -> Claim | None:
-        return self._held.get(name)
+    def get(self, name: str, *, task: bool = False) -> Claim | None:
+        """Return the claim on the lock or, if there is none or with ``task``, on the task of this name."""
+        return self._held.get((name, task)) or self._held.get((name, True))
 
     def drop(self, claim: Claim) -> None:
         """Stop renewing a claim, without releasing it."""
-        if self._held.get(claim.name) == claim:
-            del self._held[claim.name]
+        if self._held.get(_key(claim)) == claim:
+            del self._held[_key(claim)]
 
     @property
     def held(self) -> list[Claim]:
@@ -57,3 +59,7 @@ class Keeper:
                         self._lost.add(claim.token)
                 except Unknown:
                     pass  # retried in the next iteration
+
+
+def _key(claim: Claim) -> tuple[str, bool]:
+    return claim.name, claim.what is not None

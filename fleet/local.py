@@ -3,20 +3,18 @@
 | file | what |
 |---|---|
 | `fleet.json` | all members with their addresses; clients read it |
+| `home.json` | which directory this is, to tell it from a copy (fleet/home.py) |
 | `key` | the shared secret with which members and clients authenticate |
 | `n1/` | one local member's write-ahead log, console output and `process.json` |
 | `workers/` | one file for each running `fleet work`, so that `fleet down --all` can stop it |
-
-A member listens on three consecutive ports: for its peers, for clients and for metrics. Its peer address therefore
-determines the other two.
 """
 
 from __future__ import annotations
 
+import fcntl
 import os
 import secrets
 import shutil
-import socket
 import sys
 import time
 from collections.abc import Iterable, Iterator, Mapping
@@ -25,19 +23,30 @@ from pathlib import Path
 from typing import TypeVar
 
 import msgspec
+from msgspec.structs import replace
 
+from fleet import home
 from fleet.client import Fleet
 from fleet.errors import MALFORMED, UNREACHABLE, Refused, Unknown
 from fleet.folder import FOLDER, FORMAT
-from nodes.daemon import Daemon, end, start, start_time
+from fleet.ports import LOOPBACK, PORT, Addresses, free_port, host_port, is_free, listens
+from nodes.daemon import POLL_S, Daemon, end, start, start_time
+from nodes.files import write_atomically
 from nodes.tcp.settings import address
 
-LOOPBACK = "127.0.0.1"
-PORT = 7400
-"""Preferred first port of a member that other machines connect to. Each member uses three consecutive ports."""
-PORTS = range(10_000, 32_768, 3)
-"""Candidates for a randomly chosen first port, all below Linux's range of ephemeral ports."""
-PORT_ATTEMPTS = 100
+__all__ = [
+    "LOOPBACK",
+    "PORT",
+    "Addresses",
+    "Local",
+    "free_name",
+    "free_port",
+    "host_port",
+    "is_free",
+    "members",
+]
+
+PROCESS = "process.json"
 READY_TIMEOUT_S = 30.0
 PROBE_TIMEOUT_S = 1.0
 
@@ -45,25 +54,12 @@ PROBE_TIMEOUT_S = 1.0
 S = TypeVar("S", bound=msgspec.Struct)
 
 
-class Addresses(msgspec.Struct, frozen=True):
-    """Where a member listens."""
-
-    client: str
-    peer: str
-    metrics: str
-
-    @classmethod
-    def of(cls, peer: str) -> Addresses:
-        """Derive a member's client and metrics addresses from its peer-to-peer address."""
-        host, port = address(peer)
-        return cls(host_port(host, port + 1), peer, host_port(host, port + 2))
-
-
 class Description(msgspec.Struct):
     """The content of ``fleet.json``."""
 
     format: int
     members: dict[str, Addresses]
+    system: str = "fleet"
 
 
 class Process(Daemon, kw_only=True):
@@ -83,20 +79,59 @@ class Local:
 
     @property
     def exists(self) -> bool:
-        return (self.root / "fleet.json").exists()
+        return (self.root / "fleet.json").exists() or any(self.root.glob("*/wal"))
+
+    @property
+    def original(self) -> str:
+        """The directory of which this one is a copy; "" if it is no copy."""
+        return home.original_of(str(self.root))
+
+    @contextmanager
+    def locked(self) -> Iterator[None]:
+        """Create the directory if need be, and keep other commands from starting or stopping its members."""
+        while True:
+            self.root.mkdir(mode=0o700, exist_ok=True)
+            directory = os.open(self.root, os.O_RDONLY | os.O_DIRECTORY)
+            try:
+                fcntl.flock(directory, fcntl.LOCK_EX)
+                # The command before this one may have failed to create a fleet, and removed the directory.
+                if self.root.exists() and os.path.samestat(os.fstat(directory), self.root.stat()):
+                    yield
+                    return
+            finally:
+                os.close(directory)
 
     @property
     def processes(self) -> dict[str, Process]:
         """The member processes started on this machine, by name, including those that have exited."""
-        found = sorted(self.root.glob("*/process.json"))
-        return {path.parent.name: _read(path, Process) for path in found}
+        found = {}
+        for folder in sorted(
+            {path.parent for name in (PROCESS, "wal") for path in self.root.glob(f"*/{name}")}
+        ):
+            record = folder / PROCESS
+            intact = record.exists() and record.stat().st_size
+            found[folder.name] = _read(record, Process) if intact else self._reconstruct(folder)
+        return found
+
+    def _reconstruct(self, folder: Path) -> Process:
+        """Describe a member that has lost its ``process.json``, from ``fleet.json`` and the running processes."""
+        description = _read(self.root / "fleet.json", Description)
+        first = {name: member.peer for name, member in description.members.items()}
+        if folder.name not in first:
+            raise Refused(MALFORMED, f"{folder} has a log, but neither {PROCESS} nor an entry in fleet.json")
+        process = Process(0, "", address=first[folder.name], first=first, system=description.system)
+        for pid in (int(path.name) for path in Path("/proc").glob("[0-9]*")):
+            with suppress(OSError, ValueError):
+                if home.data_directory(pid) and home.uses(pid, str(folder)):
+                    return replace(process, pid=pid, started=start_time(pid))
+        return process
 
     @property
     def workers(self) -> list[Daemon]:
         """The registered worker processes that are still running."""
         names = (path.name.partition("-") for path in self.root.glob("workers/*"))
         registered = (Daemon(int(pid), started) for pid, _, started in names if pid.isdecimal())
-        return [worker for worker in registered if worker.up]
+        return [worker for worker in registered if worker.up and not self.original]
 
     @contextmanager
     def register_worker(self) -> Iterator[None]:
@@ -124,16 +159,53 @@ class Local:
         """Create the ``.fleet`` directory, with a ``.gitignore`` that keeps the secret key out of version control."""
         self.root.mkdir(mode=0o700, exist_ok=True)
         (self.root / ".gitignore").write_text("*\n")
-        key = self.root / "key"
-        key.touch(mode=0o600)
-        key.write_text((secret or secrets.token_hex(32)) + "\n")
+        self._write_key(secret)
+        self.settle_here()
 
-    def save_members(self, members: Mapping[str, str]) -> None:
+    def settle_here(self) -> None:
+        """Record that the fleet belongs to this directory."""
+        described = msgspec.json.encode(home.describe(str(self.root))) + b"\n"
+        path = self.root / home.HOME
+        if not path.exists() or path.read_bytes() != described:
+            write_atomically(path, described)
+
+    @property
+    def is_separable(self) -> bool:
+        """Whether all members listen on loopback here, and have one another's addresses from their settings."""
+        names, processes = self.saved_members.keys(), self.processes
+        return names == processes.keys() and all(
+            address(process.address)[0] == LOOPBACK and names <= {name, *process.first}
+            for name, process in processes.items()
+        )
+
+    def separate(self) -> None:
+        """Turn a copy into a fleet of its own, with the same data but a new key and new ports."""
+        processes = self.processes
+        moved = {name: host_port(LOOPBACK, free_port(LOOPBACK)) for name in processes}
+        self._write_key()
+        for name, process in processes.items():
+            first = {other: moved.get(other, where) for other, where in process.first.items()}
+            self._save_process(name, replace(process, pid=0, started="", address=moved[name], first=first))
+        self.save_members(moved)
+        shutil.rmtree(self.root / "workers", ignore_errors=True)
+        self.settle_here()
+
+    def _write_key(self, secret: str = "") -> None:
+        write_atomically(self.root / "key", f"{secret or secrets.token_hex(32)}\n".encode(), 0o600)
+
+    def _save_process(self, name: str, process: Process) -> None:
+        write_atomically(self.root / name / PROCESS, msgspec.json.encode(process))
+
+    def current_members(self, fleet: Fleet) -> dict[str, str]:
+        """Query the members' addresses. For local members the settings count, since ``separate`` changes those."""
+        here = self.processes
+        return {name: here[name].address if name in here else peer for name, peer in members(fleet).items()}
+
+    def save_members(self, members: Mapping[str, str], system: str = "fleet") -> None:
         """Write ``fleet.json`` from a mapping of member names to peer addresses."""
         known = {name: Addresses.of(peer) for name, peer in members.items()}
-        temporary = self.root / "fleet.json.tmp"
-        temporary.write_bytes(msgspec.json.format(msgspec.json.encode(Description(FORMAT, known))) + b"\n")
-        temporary.replace(self.root / "fleet.json")
+        described = msgspec.json.format(msgspec.json.encode(Description(FORMAT, known, system)))
+        write_atomically(self.root / "fleet.json", described + b"\n")
 
     def start(self, name: str, where: str, first: Mapping[str, str], system: str = "fleet") -> None:
         """Start a member whose peer address is ``where``. ``first`` maps the initial members to their addresses.
@@ -148,18 +220,25 @@ class Local:
             *(sys.executable, "-P", "-m", "nodes", system, "--tcp", "--guarded", "--node", name),
             *("--peers", peers, "--members", ",".join(first), "--bind", host),
             *("--client-port", str(port + 1), "--metrics-port", str(port + 2)),
-            *("--key-file", str(self.root / "key"), "--data", str(folder)),
+            *("--key-file", str(self.root / "key"), "--data", "."),
         ]
         # Drop SPLITBRAIN_* variables, which the child process would interpret as its own options.
         environment = {k: value for k, value in os.environ.items() if not k.startswith("SPLITBRAIN_")}
         environment["PYTHONPATH"] = str(Path(__file__).parents[1])
-        daemon = start(command, folder / "stderr.log", environment)
+        # The member works in its directory, and so follows it if the project is moved.
+        daemon = start(command, folder / "stderr.log", environment, folder)
         process = Process(daemon.pid, daemon.started, address=where, first=dict(first), system=system)
-        (folder / "process.json").write_bytes(msgspec.json.encode(process))
+        self._save_process(name, process)
 
     def restart(self) -> list[str]:
         """Start this machine's members that are down, with the same settings as before. Returns their names."""
-        down = {name: process for name, process in self.processes.items() if not process.up}
+        processes = self.processes
+        if processes and not (self.root / "fleet.json").exists():
+            first = next(iter(processes.values()))
+            self.save_members(
+                first.first | {name: each.address for name, each in processes.items()}, first.system
+            )
+        down = {name: process for name, process in processes.items() if not process.up}
         for name, process in down.items():
             self.start(name, process.address, process.first, process.system)
         return list(down)
@@ -167,7 +246,7 @@ class Local:
     def join(self, name: str, host: str, *, port: int = 0, instead_of: str = "") -> None:
         """Start a new member and add it to the cluster. ``instead_of`` optionally names a member to replace."""
         with self.client() as fleet:
-            present = members(fleet)
+            present = self.current_members(fleet)
             where = host_port(host, port or free_port(host))
             self.start(name, where, present)
             # Publish the new address before changing the membership, or clients might know only a removed member.
@@ -181,7 +260,7 @@ class Local:
                 self.remove(name)
                 self.save_members(present)
                 raise
-            self.save_members(members(fleet))
+            self.save_members(self.current_members(fleet))
 
     def remove(self, name: str) -> None:
         """Stop the member ``name`` and delete its data. Do nothing if it is not on this machine."""
@@ -192,12 +271,12 @@ class Local:
 
     def stop(self) -> list[str]:
         """Stop all local members, keeping their data, and return the names of those that were running."""
-        up = {name: process for name, process in self.processes.items() if process.up}
+        up = {name: process for name, process in self.processes.items() if process.up and not self.original}
         end(up.values())
         return list(up)
 
     def await_ready(self) -> None:
-        """Wait until the fleet answers requests. Raises Refused on timeout or if a local member exits."""
+        """Wait until the local members listen and the fleet serves. Raises Refused on a timeout or an exit."""
         deadline = time.monotonic() + READY_TIMEOUT_S
         while True:
             for name, process in self.processes.items():
@@ -210,7 +289,11 @@ class Local:
                 if time.monotonic() > deadline or (isinstance(e, Refused) and e.code != UNREACHABLE):
                     raise
             else:
-                return
+                if time.monotonic() > deadline or all(
+                    listens(each.address) for each in self.processes.values()
+                ):
+                    return
+                time.sleep(POLL_S)
 
     def _exit_reason(self, name: str) -> str:
         """Return why a member exited, according to the last line of its log."""
@@ -244,26 +327,3 @@ def free_name(taken: Iterable[str]) -> str:
     """Return a member name like ``n4`` whose number is higher than any in ``taken``."""
     numbers = [int(name[1:]) for name in taken if name[:1] == "n" and name[1:].isdecimal()]
     return f"n{max(numbers, default=0) + 1}"
-
-
-def free_port(host: str) -> int:
-    """Return the first of three consecutive free ports. Raises Refused if ``host`` is not a local address."""
-    usual = [] if host == LOOPBACK else [PORT]
-    for port in (*usual, *secrets.SystemRandom().sample(PORTS, PORT_ATTEMPTS)):
-        if is_free(host, port):
-            return port
-    raise Refused(MALFORMED, f"cannot listen at {host}: expected an address of this machine")
-
-
-def is_free(host: str, port: int) -> bool:
-    """Return whether ``port`` and the next two ports can be bound on ``host``."""
-    try:
-        for each in range(port, port + 3):
-            socket.create_server((host, each)).close()
-    except OSError:
-        return False
-    return True
-
-
-def host_port(host: str, port: int) -> str:
-    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

@@ -11,13 +11,25 @@ import os
 import signal
 import sys
 import threading
+from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, BinaryIO
 
-from fleet.agent import TOOLS, Agent, Json, Tool, check_arguments
+from fleet import tools
+from fleet.agent import Agent, Json
 from fleet.errors import Refused, Unknown
 from fleet.folder import FORMAT
 
 VERSIONS = ("2025-11-25", "2025-06-18", "2025-03-26", "2024-11-05")
+"""the revisions that begin with ``initialize``, the latest first"""
+STATELESS = "2026-07-28"
+"""the revision in which each request names its version and its client"""
+META = "io.modelcontextprotocol/"
+SERVER = {"name": "splitbrain", "version": str(FORMAT)}
+CACHEABLE = {"cacheScope": "public", "ttlMs": 0}
+WITHDRAW_S, WITHDRAW_STEPS = 0.01, 200
+"""how long a cancellation waits for its call to end: so many steps of this length"""
+UNSUPPORTED_VERSION = -32022
 PARSE_ERROR, INVALID_REQUEST, NO_METHOD, INVALID_PARAMS, INTERNAL_ERROR = (
     -32700,
     -32600,
@@ -27,120 +39,178 @@ PARSE_ERROR, INVALID_REQUEST, NO_METHOD, INVALID_PARAMS, INTERNAL_ERROR = (
 )
 
 INSTRUCTIONS = (
-    "A board that all agents of this project share. Take work with task_claim, and report it with task_complete. "
-    "What you claim or lock is yours until you finish it, unlock it or exit. If a result is refused, another agent "
-    "has taken over: drop that work. Notes (memory_*) are there for all agents."
+    "A board that all agents of this project share. Take work with task_claim, and report it with task_complete "
+    "or task_fail. If your task needs other work first, add that with task_create and name your task in postpone. "
+    "What you claim or lock is yours until you finish it, unlock it or exit. If a result is rejected, the task "
+    "was cancelled or taken over: drop that work. Notes (memory_*) are there for all agents."
 )
 
 
+Respond = Callable[[Json | None], None]
+"""takes the response to one message; None if it gets none"""
+
+
 class RpcError(Exception):
-    def __init__(self, code: int, message: str) -> None:
+    def __init__(self, code: int, message: str, **data: Any) -> None:
         super().__init__(message)
-        self.code = code
+        self.error = {"code": code, "message": message, **({"data": data} if data else {})}
+
+
+class Call(threading.Thread):
+    """A tool call. Each runs in its own thread, because it may block."""
+
+    cancelled = False
 
 
 class Server:
-    """A JSON-RPC server for one MCP client. Each tool call runs in its own thread, because it may block."""
+    """A JSON-RPC server for one MCP client."""
 
     def __init__(self, output: BinaryIO) -> None:
         self.agent = Agent()
         self._output = output
-        self._lock = threading.Lock()
-        self._cancelled: set[Any] = set()
+        self._lock = threading.RLock()
+        self._calls: dict[str, Call] = {}
+        """the calls in progress, by the ``repr`` of their id"""
 
     def handle(self, line: bytes) -> None:
-        """Parse and dispatch one JSON-RPC message."""
+        """Parse and dispatch a message, or a batch of them."""
         try:
-            message = json.loads(line)
+            parsed = json.loads(line)
         except (ValueError, RecursionError) as e:
-            self._send_error(None, RpcError(PARSE_ERROR, f"not JSON: {e}"))
+            self._send(_response(None, RpcError(PARSE_ERROR, f"not JSON: {e}")))
             return
+        if not isinstance(parsed, list) or not parsed:
+            self._dispatch(parsed, self._send)
+            return
+        responses: list[Json | None] = []
+
+        def collect(response: Json | None) -> None:
+            with self._lock:
+                responses.append(response)
+                if len(responses) == len(parsed):
+                    self._send([each for each in responses if each is not None] or None)
+
+        for message in parsed:
+            self._dispatch(message, collect)
+
+    def _dispatch(self, message: Any, respond: Respond) -> None:
         if not isinstance(message, dict) or not isinstance(message.get("method"), str):
-            if not isinstance(message, dict) or not message.keys() & {"result", "error"}:
-                self._send_error(None, RpcError(INVALID_REQUEST, "expected an object with a method"))
+            is_response = isinstance(message, dict) and message.keys() & {"result", "error"}
+            invalid = RpcError(INVALID_REQUEST, "expected an object with a method")
+            respond(None if is_response else _response(None, invalid))
             return
         method, params = message["method"], message.get("params") or {}
         if "id" not in message:
             if method == "notifications/cancelled" and isinstance(params, dict):
-                self._cancelled.add(str(params.get("requestId")))
+                self._cancel(params.get("requestId"))
+            respond(None)
             return
         try:
-            if not isinstance(params, dict):
-                raise RpcError(INVALID_PARAMS, "expected params: an object")  # noqa: TRY301
+            envelope = self._envelope(method, params)
             if method == "tools/call":
-                self._start_tool(message["id"], params)
+                self._start_tool(message["id"], params, envelope, respond)
             else:
-                self._send(message["id"], {"result": self._handle_method(method, params)})
+                respond(_response(message["id"], self._handle_method(method, params, envelope) | envelope))
         except RpcError as e:
-            self._send_error(message["id"], e)
+            respond(_response(message["id"], e))
 
-    def _handle_method(self, method: str, params: Json) -> Json:
+    def _envelope(self, method: str, params: Any) -> Json:
+        """Check a request's version, and return the fields that this version adds to the result."""
+        if not isinstance(params, dict):
+            raise RpcError(INVALID_PARAMS, "expected params: an object")
+        meta = params["_meta"] if isinstance(params.get("_meta"), dict) else {}
+        version = meta.get(
+            f"{META}protocolVersion", STATELESS if method == "server/discover" else VERSIONS[0]
+        )
+        if method == "initialize" or version in VERSIONS:
+            return {}
+        if version != STATELESS:
+            supported = [STATELESS, *VERSIONS]
+            raise RpcError(
+                UNSUPPORTED_VERSION, "unsupported protocol version", supported=supported, requested=version
+            )
+        if isinstance(client := meta.get(f"{META}clientInfo"), dict):
+            self.agent.set_name(str(client.get("name")))
+        return {"resultType": "complete", "_meta": {f"{META}serverInfo": SERVER}}
+
+    def _handle_method(self, method: str, params: Json, envelope: Json) -> Json:
+        about = {"capabilities": {"tools": {}}, "instructions": INSTRUCTIONS}
         if method == "initialize":
-            client = params.get("clientInfo")
+            client, version = params.get("clientInfo"), params.get("protocolVersion")
             self.agent.set_name(str(client.get("name")) if isinstance(client, dict) else "agent")
-            version = params.get("protocolVersion")
             return {
                 "protocolVersion": version if version in VERSIONS else VERSIONS[0],
-                "capabilities": {"tools": {}},
-                "serverInfo": {"name": "splitbrain", "version": str(FORMAT)},
-                "instructions": INSTRUCTIONS,
+                "serverInfo": SERVER,
+                **about,
             }
+        if method == "server/discover":
+            return {"supportedVersions": [STATELESS, *VERSIONS], **about, **CACHEABLE}
         if method == "tools/list":
-            return {"tools": [describe(name, tool) for name, tool in TOOLS.items()]}
+            listed = [tools.describe(name, tool) for name, tool in tools.TOOLS.items()]
+            return {"tools": listed, **(CACHEABLE if envelope else {})}
         if method == "ping":
             return {}
         raise RpcError(NO_METHOD, f"no method {method!r}: this server has tools only")
 
-    def _start_tool(self, request_id: Any, params: Json) -> None:
+    def _start_tool(self, request_id: Any, params: Json, envelope: Json, respond: Respond) -> None:
         name, arguments = params.get("name"), params.get("arguments") or {}
-        tool = TOOLS.get(name) if isinstance(name, str) else None
-        if tool is None:
-            raise RpcError(INVALID_PARAMS, f"unknown tool {name!r:.80}; there are {', '.join(TOOLS)}")
+        if not isinstance(name, str) or name not in tools.TOOLS:
+            raise RpcError(INVALID_PARAMS, f"unknown tool {name!r:.80}; there are {', '.join(tools.TOOLS)}")
         if not isinstance(arguments, dict):
             raise RpcError(INVALID_PARAMS, "expected arguments: an object")
-        threading.Thread(target=self._run_tool, args=(request_id, name, tool, arguments), daemon=True).start()
 
-    def _run_tool(self, request_id: Any, name: str, tool: Tool, arguments: Json) -> None:
-        failed = True
+        def run() -> None:
+            try:
+                result, failed = self._run_tool(name, arguments)
+                content = [{"type": "text", "text": json.dumps(result, ensure_ascii=False)}]
+                response = _response(request_id, {"content": content, "isError": failed, **envelope})
+            except Exception as e:  # noqa: BLE001  every request must get a response
+                result, response = (
+                    {},
+                    _response(request_id, RpcError(INTERNAL_ERROR, f"{type(e).__name__}: {e}")),
+                )
+            with self._lock:
+                self._calls.pop(repr(request_id), None)
+            if call.cancelled and name in ("task_claim", "lock") and "token" in result:
+                with suppress(Refused, Unknown):
+                    self.agent.unlock(result["name"], result["token"])
+            respond(None if call.cancelled else response)
+
+        self._calls[repr(request_id)] = call = Call(target=run, daemon=True)
+        call.start()
+
+    def _run_tool(self, name: str, arguments: Json) -> tuple[Json, bool]:
+        """Return a tool's result, and whether that is an error."""
         try:
-            check_arguments(name, tool, arguments)
-            known = {argument: value for argument, value in arguments.items() if argument in tool.arguments}
-            result = tool.call(self.agent, **known)
-            if len(known) < len(arguments):
-                result["ignored"] = sorted(arguments.keys() - known)
-            failed = False
+            return tools.run(self.agent, name, arguments), False
         except Refused as e:
-            result = {"success": False, "error": e.text}
-            result.update((field, e.body[field]) for field in ("holder", "revision") if field in e.body)
+            more: Json = {field: e.body[field] for field in ("holder", "revision") if field in e.body}
+            return {"success": False, "error": e.text, **more}, True
         except Unknown as e:
-            result = {"success": False, "error": str(e), "unknown": True}
-        except Exception as e:  # noqa: BLE001  every request must get a response
-            self._send_error(request_id, RpcError(INTERNAL_ERROR, f"{type(e).__name__}: {e}"))
-            return
-        if str(request_id) in self._cancelled:
-            if "token" in result:  # the call was cancelled, so release the lock that it got
-                self.agent.unlock(result["name"])
-            return
-        text = json.dumps(result, ensure_ascii=False)
-        self._send(request_id, {"result": {"content": [{"type": "text", "text": text}], "isError": failed}})
+            return {"success": False, "error": str(e), "unknown": True}, True
 
-    def _send_error(self, request_id: Any, error: RpcError) -> None:
-        self._send(request_id, {"error": {"code": error.code, "message": str(error)}})
-
-    def _send(self, request_id: Any, answer: Json) -> None:
-        data = (
-            json.dumps({"jsonrpc": "2.0", "id": request_id, **answer}, separators=(",", ":")).encode() + b"\n"
-        )
+    def _cancel(self, request_id: Any) -> None:
+        """Stop a call before the next message is read, so that it cannot take a task that is added later."""
         with self._lock:
-            self._output.write(data)
-            self._output.flush()
+            if (call := self._calls.get(repr(request_id))) is None:
+                return
+            call.cancelled = True
+        for _ in range(WITHDRAW_STEPS):  # the call may not have begun to wait yet
+            if call.is_alive():
+                self.agent.withdraw(call)
+                call.join(WITHDRAW_S)
+
+    def _send(self, response: Json | list[Json] | None) -> None:
+        if response is not None:
+            data = json.dumps(response, separators=(",", ":")).encode() + b"\n"
+            with self._lock:
+                self._output.write(data)
+                self._output.flush()
 
 
-def describe(name: str, tool: Tool) -> Json:
-    schema: Json = {"type": "object", "properties": tool.arguments}
-    if tool.required:
-        schema["required"] = list(tool.required)
-    return {"name": name, "description": tool.description, "inputSchema": schema}
+def _response(request_id: Any, outcome: Json | RpcError) -> Json:
+    content = {"error": outcome.error} if isinstance(outcome, RpcError) else {"result": outcome}
+    return {"jsonrpc": "2.0", "id": request_id, **content}
 
 
 def main() -> None:

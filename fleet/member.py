@@ -14,15 +14,13 @@ from typing import Any
 import msgspec
 
 from fleet.board import Board
-from fleet.requests import SECOND_EDITION, TYPES
+from fleet.requests import OUTDATED, SECOND_EDITION, TYPES
 from nodes import kernel
 from nodes.kernel import Effect, Now
 from nodes.raft.config import LONG_AGO
 from nodes.raft.core import LEADER, MS, Raft, RaftConfig
 from nodes.raft.messages import HeartbeatReply
 
-OUTDATED = "outdated"
-"""type of the request for the nodes that keep the leader from accepting the later request types"""
 ACQUIRING = ("claim", "lock")
 
 

@@ -13,11 +13,13 @@ from typing import Any
 import msgspec
 
 from fleet.dialect import translate
-from fleet.requests import TYPES, Get, List, Put, parse
+from fleet.index import Index, with_prefix
+from fleet.requests import OUTDATED, TYPES, Get, List, Put, parse
 from nodes import kernel
 from nodes.description import System, builder
 from nodes.gossip.config import GossipConfig
 from nodes.gossip.core import Gossip
+from nodes.gossip.crdt import Data, Key
 from nodes.gossip.messages import GossipMessage, GossipRecord, Update
 from nodes.gossip.overlay import places
 from nodes.gossip.replica import Replica
@@ -34,7 +36,32 @@ def _revision(update: Update) -> int:
     return max(1, update.stamp // 1000)
 
 
+class IndexedData(Data):
+    """Replicated data with an ``index`` of the keys whose note exists."""
+
+    __slots__ = ("index",)
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.index: Index[str] = Index()
+
+    def _prune(self, place: tuple[str, Key], name: Any) -> None:
+        """Update the index too. Every change of a key ends here."""
+        super()._prune(place, name)
+        crdt, key = place
+        if crdt == REGISTER and isinstance(key, str):
+            exists = self.read(crdt, key) is not None
+            if exists != self.index.has(key):
+                (self.index.add if exists else self.index.drop)(key)
+
+
 class NotesReplica(Replica):
+    data: IndexedData
+
+    def begin(self, origin: str, *, young: bool = False) -> None:
+        super().begin(origin, young=young)
+        self.data = IndexedData()
+
     def _stamp(self, time_ns: int, seen: Sequence[Update]) -> int:
         """Return the next microsecond that is this node's turn and later than the revisions of ``seen``."""
         names = self._members.names
@@ -46,9 +73,16 @@ class Notes(Gossip):
     """A gossip node that serves the board's ``put``, ``get`` and ``list`` requests."""
 
     replica_type = NotesReplica
+    replica: NotesReplica
+
+    def _time(self) -> int:
+        """Trust the own clock while no other is known. Else a node that restarts alone would lose every conflict."""
+        return super()._time() or self._now.wall_ns
 
     def _answer(self, body: Body) -> Body:
         kind = body.get("type")
+        if kind == OUTDATED:  # no request depends on the peers' release
+            return {"type": "outdated_ok", "members": []}
         if not isinstance(kind, str) or kind not in TYPES:
             return super()._answer(body)
         why = unstorable(body, NESTED_MAX)
@@ -59,7 +93,7 @@ class Notes(Gossip):
                 case Put(if_revision=None) as put:
                     return self._put(put)
                 case Get(key):
-                    return self._read(key, lambda: {"type": "get_ok", **self._note(key)})
+                    return self._read(key, lambda: self._get(key))
                 case List() as listed:
                     return self._read(None, lambda: self._list(listed))
                 case Put():
@@ -75,7 +109,7 @@ class Notes(Gossip):
 
     @property
     def counts(self) -> dict[str, int]:
-        return {"notes": len(self._keys())}
+        return {"notes": len(self.replica.data.index)}
 
     def _put(self, request: Put) -> Body:
         reply = super()._answer({"type": "write", "key": request.key, "value": request.value})
@@ -88,6 +122,10 @@ class Notes(Gossip):
         reply = super()._answer({"type": "read", "key": key, "crdt": REGISTER})
         return reply if reply.get("code") == kernel.TEMPORARILY_UNAVAILABLE else answer()
 
+    def _get(self, key: str) -> Body:
+        note = self._note(key)
+        return {"type": "get_ok", **note, **({"revision": 0} if note["value"] is None else {})}
+
     def _note(self, key: str) -> Body:
         last = self.replica.data.last(REGISTER, key)
         if last is None:
@@ -95,17 +133,12 @@ class Notes(Gossip):
         return {"value": last.value, "revision": _revision(last)}
 
     def _list(self, request: List) -> Body:
-        keys = [key for key in self._keys() if key.startswith(request.prefix)]
-        rest = [key for key in keys if key > request.after][: request.limit]
+        keys, total = with_prefix(self.replica.data.index, request.prefix, request.after, request.limit)
         return {
             "type": "list_ok",
-            "keys": [[key, self._note(key)["revision"]] for key in rest],
-            "total": len(keys),
+            "keys": [[key, self._note(key)["revision"]] for key in keys],
+            "total": total,
         }
-
-    def _keys(self) -> list[str]:
-        data = self.replica.data
-        return sorted(str(key) for key in data.keys(REGISTER) if data.read(REGISTER, key) is not None)
 
 
 SYSTEM = System(

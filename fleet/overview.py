@@ -12,7 +12,8 @@ import msgspec
 
 from fleet.client import Fleet
 from fleet.errors import UNREACHABLE, Refused, Unknown
-from fleet.local import Addresses, members
+from fleet.local import members
+from fleet.ports import Addresses
 from nodes.tcp.settings import address
 
 HEALTH_TIMEOUT_S = 1.0
@@ -129,7 +130,7 @@ def _query_board(fleet: Fleet, known: Mapping[str, str]) -> Overview:
         ready=_task_names(fleet, "ready"),
         failed=_task_names(fleet, "failed"),
         late=[Late(c["name"], c["holder"], c["revision"]) for c in changes if c["kind"] == "late"],
-        members=_member_statuses(present),
+        members=_member_statuses({name: known.get(name, peer) for name, peer in present.items()}),
         locks=msgspec.convert(fleet.locks(), list[Lock]),
     )
 

@@ -232,6 +232,8 @@ Second: TypeAlias = Lock | Create | Edit | Cancel | Postpone | Purge | Find
 AnyRequest: TypeAlias = First | Second
 SECOND_EDITION = frozenset(kind.__name__.lower() for kind in get_args(Second))
 """the requests that nodes of the first release do not know"""
+OUTDATED = "outdated"
+"""type of the request for the nodes that keep the leader from accepting those; the board never sees it"""
 READS = frozenset(kind.__name__.lower() for kind in (Get, List, Tasks, Task, Locks, Since, Find))
 TYPES: dict[str, type[AnyRequest]] = {kind.__name__.lower(): kind for kind in get_args(AnyRequest)}
 

@@ -38,7 +38,7 @@ class Session:
         self._wire = Wire(transport, cluster.secret)
         self._name = f"f-{os.urandom(8).hex()}"
         self._msg_id = 0
-        self._connected = self._cancelled = False
+        self._connected = self._cancelled = self._in_flight = False
         self._received = b""
         self.member = first
         """index of the member that the session asks, in the list of addresses (modulo its length)"""
@@ -51,7 +51,7 @@ class Session:
         """
         self._cancelled = False
         self._msg_id += 1
-        data = self._encode(body)
+        asked, data = self._msg_id, self._encode(body)
         deadline = time.monotonic() + wait_s + patience_s
         backoff_s, reply_timeout_s = BACKOFF_S, REPLY_TIMEOUT_S
         may_have_happened = False
@@ -62,9 +62,10 @@ class Session:
                     await self._connect()
                 sent = True
                 await self._wire.write(data)
-                reply = await self._read_reply(
-                    min(wait_s + reply_timeout_s, max(deadline - time.monotonic(), 0.1))
-                )
+                self._in_flight = True
+                left_s = max(deadline - time.monotonic(), 0.1)
+                reply = await self._read_reply(asked, min(wait_s + reply_timeout_s, left_s))
+                self._in_flight = False
             except OSError as e:
                 self.close()
                 may_have_happened |= sent
@@ -106,22 +107,26 @@ class Session:
         raise Refused(UNREACHABLE, text)
 
     def cancel(self) -> None:
-        """Cancel the request in flight and close the connection.
+        """Withdraw the request in flight and close the connection."""
+        self.withdraw()
+        self.close()
 
-        Closing alone would leave a blocked request pending on the server. So a no-op request is sent first, which
-        invalidates all earlier requests of the session.
+    def withdraw(self) -> None:
+        """End the wait of the request in flight. If it was executed meanwhile, ``ask`` still returns its reply.
+
+        This sends a no-op request, which invalidates all earlier requests of the session.
         """
         self._cancelled = True
-        if self._connected:
+        if self._in_flight:
+            self._in_flight = False
             self._msg_id += 1
             writing = self._wire.write(self._encode({"type": "release", "name": "-", "token": 0}))
             with suppress(StopIteration, OSError):
                 writing.send(None)
             writing.close()
-        self.close()
 
     def close(self) -> None:
-        self._connected = False
+        self._connected = self._in_flight = False
         self._wire.close()
 
     def _encode(self, body: Body) -> bytes:
@@ -140,15 +145,15 @@ class Session:
         await self._wire.open(self._name, *addresses[self.member % len(addresses)])
         self._connected = True
 
-    async def _read_reply(self, timeout_s: float) -> Body:
-        """Read the answer to the last request. Raises OSError."""
+    async def _read_reply(self, msg_id: int, timeout_s: float) -> Body:
+        """Read the response to a request. Raises OSError."""
         deadline = time.monotonic() + timeout_s
         while True:
             line, newline, rest = self._received.partition(b"\n")
             if newline:
                 self._received = rest
                 body = _decode_reply(line)
-                if body.get("in_reply_to") in (self._msg_id, None):
+                if body.get("in_reply_to") in (msg_id, None):
                     return body
                 continue
             left = deadline - time.monotonic()
@@ -202,6 +207,15 @@ class Sessions:
             self._member = session.member
             self._busy.discard(session)
             self._idle.append(session)
+
+    async def sleep(self, seconds: float) -> None:
+        transport = self._connect()
+        transport.close()
+        await transport.sleep(seconds)
+
+    def withdraw(self) -> None:
+        for session in list(self._busy):
+            session.withdraw()
 
     def close(self) -> None:
         """Close all connections and cancel the requests in flight."""

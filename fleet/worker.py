@@ -17,14 +17,18 @@ import json
 import os
 import signal
 import subprocess
+import sys
 import tempfile
+import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from math import inf
 from pathlib import Path
-from typing import IO
+from typing import IO, Any
 
 from fleet.client import LEASE_S, Claim, Fleet
-from fleet.errors import PRECONDITION_FAILED, Refused, Unknown
+from fleet.errors import NO_SUCH_TASK, PRECONDITION_FAILED, Refused, Unknown
+from fleet.settings import TRIES, may_try_again
 
 WAIT_S = 20.0
 """how long one ``claim`` request of a worker waits for a ready task"""
@@ -34,6 +38,11 @@ RELEASE_TIMEOUT_S = 2.0
 """How long a worker that is shutting down tries to release its task."""
 KILL_AFTER_S = 3.0
 """Time between SIGTERM and SIGKILL for a command. It is shorter than the 5 s that ``fleet down`` gives a worker."""
+RENEW_S = 2.0
+"""The longest time between two renewals, and so until a cancelled task's command is stopped."""
+POLL_S = 0.1
+"""How often the command's standard error is passed on."""
+HISTORY_MAX = 10_000
 RESULT_MAX = 4000
 """Number of characters at the end of the command's output that are stored as the task's result."""
 SHOWN_MAX = 80
@@ -55,7 +64,7 @@ class Worker:
         *,
         name: str,
         lease_s: float = LEASE_S,
-        tries: int = 3,
+        tries: int = TRIES,
     ) -> None:
         self.name = name
         self._connect = connect
@@ -69,7 +78,8 @@ class Worker:
     def run(self, *, until_done: bool) -> dict[str, int]:
         """Claim and execute tasks until interrupted.
 
-        With ``until_done``, stop once no task is ready or in progress, and return the number of tasks in each state.
+        With ``until_done``, stop once no task is ready, in progress or in its backoff. Return the number of tasks in
+        each state.
         """
         while True:
             task = self._fleet.claim(
@@ -78,12 +88,18 @@ class Worker:
             if task is not None:
                 try:
                     self.work(task)
+                except Refused as e:
+                    if e.code != NO_SUCH_TASK:
+                        self._release(task)
+                        raise
+                    self._log(f"{task.name}: stopped, it was cancelled and purged")
                 except BaseException:
                     self._release(task)
                     raise
                 continue
-            counts = self._fleet.tasks("claimed").counts
-            if until_done and not counts["ready"] + counts["claimed"]:
+            board = self._fleet.request("tasks", limit=1)
+            counts: dict[str, int] = board["counts"]
+            if until_done and not counts["ready"] + counts["claimed"] + board.get("delayed", 0):
                 return counts
 
     def work(self, task: Claim) -> None:
@@ -94,13 +110,20 @@ class Worker:
             **self._environment,
             **{f"FLEET_{key}": str(value) for key, value in variables.items()},
         }
-        with tempfile.TemporaryFile() as output, self._results_file(task) as results:
+        details, begun = self._fleet.task(task.name), time.monotonic()
+        deadline = begun + (details.get("timeout_ms") or inf) / 1000
+        with (
+            tempfile.TemporaryFile() as output,
+            tempfile.TemporaryFile() as errors,
+            self._results_file(task) as results,
+        ):
             environment["FLEET_RESULTS"] = results
             try:
                 process = subprocess.Popen(
                     self._command,
                     stdin=subprocess.DEVNULL,
                     stdout=output,
+                    stderr=errors,
                     env=environment,
                     start_new_session=True,
                 )
@@ -111,12 +134,12 @@ class Worker:
                 self._log(f"{task.name}: failed, it cannot be told to a command: {e}")
                 return
             try:
-                status = self._wait_and_renew(process, task)
+                status = self._wait_and_renew(process, task, errors, deadline)
             except BaseException:
                 terminate(process)
                 raise
-            if status is not None:
-                self._report(task, status, tail(output))
+            if status is not None and not self._was_given_up(task):
+                self._report(task, details, status, tail(output), tail(errors))
 
     @contextmanager
     def _results_file(self, task: Claim) -> Iterator[str]:
@@ -127,34 +150,63 @@ class Worker:
             path.write_text(json.dumps(results, ensure_ascii=False) + "\n", encoding="utf-8")
             yield str(path)
 
-    def _wait_and_renew(self, process: subprocess.Popen[bytes], task: Claim) -> int | None:
-        """Wait for ``process`` while renewing the task's lease, and return the exit status.
+    def _wait_and_renew(
+        self, process: subprocess.Popen[bytes], task: Claim, errors: IO[bytes], deadline: float
+    ) -> int | None:
+        """Wait for ``process`` while renewing the task's lease and passing on ``errors``. Return the exit status.
 
-        If the lease is lost, terminate the process and return None.
+        If the lease is lost or the ``deadline`` passes, terminate the process and return None.
         """
-        while True:
-            try:
-                return process.wait(self._lease_s / 3)
-            except subprocess.TimeoutExpired:
-                pass
-            try:
-                self._fleet.renew(task, lease_s=self._lease_s)
-            except Refused as e:
-                if e.code != PRECONDITION_FAILED:
-                    raise
-                self._log(f"{task.name}: stopped, {e.text}")
-                terminate(process)
-                return None
+        shown, renewed, why = 0, time.monotonic(), ""
+        while not why:
+            with suppress(subprocess.TimeoutExpired):
+                process.wait(min(POLL_S, self._lease_s / 6))
+            while written := os.pread(errors.fileno(), 1 << 16, shown):
+                shown += sys.stderr.buffer.write(written)
+                sys.stderr.flush()
+            if process.returncode is not None:
+                return process.returncode
+            if (now := time.monotonic()) >= deadline:
+                why = "it timed out"
+            elif now >= renewed + min(RENEW_S, self._lease_s / 3):
+                renewed, why = now, self._renew(task)
+        self._log(f"{task.name}: stopped, {why}")
+        terminate(process)
+        return None
 
-    def _report(self, task: Claim, status: int, result: str) -> None:
+    def _renew(self, task: Claim) -> str:
+        """Renew a task's lease. Return why it is lost, or "" if it is not."""
+        try:
+            self._fleet.renew(task, lease_s=self._lease_s)
+        except Refused as e:
+            if e.code != PRECONDITION_FAILED:
+                raise
+            return e.text
+        return ""
+
+    def _was_given_up(self, task: Claim) -> bool:
+        """Return whether the command has itself postponed or failed its task, or the task was cancelled."""
+        if self._fleet.task(task.name)["token"] == task.token:
+            return False
+        with suppress(Refused):  # the changes may be forgotten
+            for change in self._fleet.since(task.token, limit=HISTORY_MAX).changes:
+                if (change["kind"], change["name"]) == ("task", task.name) and change["state"] != "claimed":
+                    if change.get("why") in ("expired", "timeout"):
+                        break
+                    self._log(f"{task.name}: {change.get('why') or change['state']}")
+                    return True
+        return False
+
+    def _report(self, task: Claim, details: dict[str, Any], status: int, result: str, errors: str) -> None:
         try:
             if status == 0:
                 self._fleet.done(task, result)
                 last = result.rpartition("\n")[2][:SHOWN_MAX]
                 self._log(f"{task.name}: done{', ' if last else ''}{last}")
             else:
-                again = task.tries < self._tries
-                self._fleet.fail(task, f"exit status {status}\n{result}", again=again)
+                again = may_try_again(details, self._tries)
+                reason = "\n".join(filter(None, (f"exit status {status}", result, errors)))
+                self._fleet.fail(task, reason, again=again)
                 self._log(f"{task.name}: exit status {status}, {'to be tried again' if again else 'failed'}")
         except Refused as e:
             if e.code != PRECONDITION_FAILED:
@@ -177,6 +229,5 @@ def terminate(process: subprocess.Popen[bytes]) -> None:
 
 def tail(output: IO[bytes]) -> str:
     """Return the last characters of a file."""
-    size = output.seek(0, os.SEEK_END)
-    output.seek(max(0, size - 4 * RESULT_MAX))
-    return output.read().decode(errors="replace").strip()[-RESULT_MAX:]
+    start = max(0, os.fstat(output.fileno()).st_size - 4 * RESULT_MAX)
+    return os.pread(output.fileno(), 4 * RESULT_MAX, start).decode(errors="replace").strip()[-RESULT_MAX:]

@@ -37,7 +37,9 @@ def start_time(pid: int) -> str:
     return "" if fields[0] == "Z" else fields[19]
 
 
-def start(command: Sequence[str], log: Path, environment: Mapping[str, str]) -> Daemon:
+def start(
+    command: Sequence[str], log: Path, environment: Mapping[str, str], cwd: Path | None = None
+) -> Daemon:
     """Start a detached process in a new session, appending its output to ``log``."""
     with log.open("ab") as output:
         process = subprocess.Popen(
@@ -46,6 +48,7 @@ def start(command: Sequence[str], log: Path, environment: Mapping[str, str]) -> 
             stdout=output,
             stderr=output,
             env=environment,
+            cwd=cwd,
             start_new_session=True,
         )
     return Daemon(process.pid, start_time(process.pid))

@@ -7,6 +7,7 @@ become durable with ``fdatasync``. Creations, renames and removals become durabl
 
 from __future__ import annotations
 
+import errno
 import fcntl
 import os
 from pathlib import Path
@@ -97,7 +98,10 @@ class RealFiles:
         os.lseek(fd, length, os.SEEK_SET)
 
     def fdatasync(self, name: str) -> None:
-        os.fdatasync(self._files.get(name) or self._open(name, create=False))
+        fd = self._files.get(name) or self._open(name, create=False)
+        os.fdatasync(fd)
+        if not os.fstat(fd).st_nlink:  # the sync succeeds, but no restart would find the data
+            raise FileNotFoundError(errno.ENOENT, "it was deleted while in use", str(self.path / name))
 
     def rename(self, old: str, new: str) -> None:
         (self.path / old).replace(self.path / new)

@@ -32,6 +32,7 @@ FLEET_CLIENTS = (
     "fleet/overview.py",
     "fleet/session.py",
     "fleet/wire.py",
+    "fleet/worker.py",
 )
 """modules of the board that are no part of its members"""
 
@@ -73,6 +74,7 @@ BANS: dict[str, tuple[str, ...]] = {
         "harness/systems/mcp_host.py",
         "nodes/daemon.py",
         "fleet/worker.py",
+        "harness/cli/fleet_lock.py",
     ),
 }
 

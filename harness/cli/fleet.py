@@ -15,11 +15,13 @@ import typer
 from fleet.agent import AGENT_VARIABLE
 from fleet.client import Fleet
 from fleet.folder import FLEET_VARIABLE, FOLDER, KEY_VARIABLE, find_project_dir
-from fleet.local import LOOPBACK, Local, free_name, members
+from fleet.local import LOOPBACK, Local, free_name
 from fleet.overview import fetch_overview
 from fleet.worker import Worker
+from harness.cli import fleet_tasks
 from harness.cli.common import say
-from harness.cli.fleet_status import as_text, show, status, usage_errors
+from harness.cli.fleet_lock import lock, unlock
+from harness.cli.fleet_status import as_text, show, similar, status, usage_errors
 from harness.cli.fleet_up import up
 from harness.errors import INVALID, OK, UsageError, nearest
 from harness.printable import printable
@@ -31,8 +33,10 @@ def register(app: typer.Typer) -> None:
     group = typer.Typer(help="A board for a fleet of agents: notes, locks and tasks.", rich_markup_mode=None)
     group.command("up", help="Start the members of this folder, or one more machine's.")(up)
     group.command("down", help="End this folder's members, with --all its workers too. Data stay.")(down)
-    group.command("add", help="Add a task, or have a failed one tried again.")(add)
+    fleet_tasks.register(group)
     group.command("note", help="List the shared notes, or read, write or remove one.")(note)
+    group.command("lock", help="Run a command under a lock, or acquire one and print its token.")(lock)
+    group.command("unlock", help="Release a lock.")(unlock)
     group.command("work", help="Take tasks, and run a command for each.")(work)
     group.command("status", help="Show tasks, locks, refused results and members.")(status)
     group.command("replace", help="Have a new member, on this machine, take the place of another.")(replace)
@@ -46,11 +50,12 @@ def down(
 ) -> int:
     with usage_errors("down"):
         local = Local(Path(find_project_dir()))
-        workers = local.workers
-        if everything:
-            # Stop the workers first: they need the cluster in order to release their tasks.
-            end(workers)
-        stopped = local.stop()
+        with local.locked():
+            workers = local.workers
+            if everything:
+                # Stop the workers first: they need the cluster in order to release their tasks.
+                end(workers)
+            stopped = local.stop()
     say(
         f"ended: {', '.join(stopped)}; splitbrain fleet up starts them again"
         if stopped
@@ -84,16 +89,17 @@ def note(
         result: object
         if key is None:
             result = keys = fleet.keys()
-            lines = list(keys)
+            lines = [printable(each).replace("\n", "\\n") for each in keys]
         elif writes:
             revision = fleet.put(key, _read_stdin() if value == "-" else value, if_revision=if_revision)
             result, lines = {"key": key, "revision": revision}, []
         else:
             found = fleet.get(key)
             if found.value is None and not json:
-                raise UsageError(f"fleet note: no note is called {key!r}{nearest(key, fleet.keys())}")
+                hint = similar(key, lambda prefix, limit: fleet.find_keys(prefix, limit=limit).items)
+                raise UsageError(f"fleet note: no note is called {key!r:.200}{hint}")
             result, lines = found._asdict(), [as_text(found.value)]
-    for line in [as_text(result)] if json else lines:
+    for line in [printable(as_text(result))] if json else lines:
         # A note that goes to a pipe or file is data, and must arrive unchanged.
         sys.stdout.write(f"{printable(line) if sys.stdout.isatty() else line}\n")
     return OK
@@ -107,25 +113,18 @@ def _read_stdin() -> str:
         raise UsageError(f"fleet note: standard input: expected text in UTF-8: {e.reason}") from e
 
 
-def add(
-    name: Annotated[str, typer.Argument(help="What the task is called.", metavar="NAME")],
-    what: Annotated[str, typer.Argument(help="What is to be done.", metavar="[WHAT]")] = "",
-    after: Annotated[str, typer.Option(help="Tasks that must be done before.", metavar="NAME,...")] = "",
-) -> int:
-    with usage_errors("add"), Fleet() as fleet:
-        fleet.add(name, what, after=[each.strip() for each in after.split(",") if each.strip()])
-    return OK
-
-
 def work(
     command: Annotated[
         list[str], typer.Argument(help="Run for each task; see docs/fleet.md.", metavar="-- CMD...")
     ],
     name: Annotated[str, typer.Option(help="The worker's name. Default: HOST-PID.", metavar="NAME")] = "",
     lease: Annotated[
-        float, typer.Option(help="Seconds after which a dead worker's task is free.", min=0.3, metavar="S")
+        float,
+        typer.Option(
+            help="Seconds after which a dead worker's task is free.", min=0.3, max=86_400, metavar="S"
+        ),
     ] = 30.0,
-    tries: Annotated[int, typer.Option(help="How often a task may fail.", min=1, metavar="N")] = 3,
+    tries: Annotated[int, typer.Option(help="Tries of a task without --max-tries.", min=1, metavar="N")] = 3,
     until_done: Annotated[bool, typer.Option("--until-done", help="End when no task is left.")] = False,
 ) -> int:
     """Run a worker until it receives a signal, then release its current task.
@@ -144,7 +143,7 @@ def work(
     with usage_errors("work"):
         with Fleet() as fleet:
             # Fail early if the fleet is unreachable; once running, the worker retries for minutes.
-            fleet.tasks("claimed")
+            fleet.request("tasks", limit=1)
         environment = {**os.environ, **_fleet_environment(), AGENT_VARIABLE: worker_name}
         worker = Worker(
             lambda patience_s: Fleet(patience_s=patience_s),
@@ -194,22 +193,23 @@ def replace(
         str, typer.Option(help="The new member's address. Default: that of the others here.", metavar="HOST")
     ] = "",
 ) -> int:
-    with usage_errors("replace"):
-        local = Local(Path(find_project_dir()))
+    with usage_errors("replace"), (local := Local(Path(find_project_dir()))).locked():
         with local.client() as fleet:
-            present = members(fleet)
+            present = local.current_members(fleet)
             if node not in present:
                 raise UsageError(f"fleet replace: {node} is no member{nearest(node, present)}")
+            if by in present and host:
+                raise UsageError(f"fleet replace: --host: {by} is a member already, at {present[by]}")
             if by in present:
                 # Refresh the saved member list, which may lack members that joined from other machines.
                 local.save_members(present)
                 fleet.request("remove_member", member=node)
-                local.save_members(members(fleet))
+                local.save_members(local.current_members(fleet))
         if by not in present:
             here = [process.address for process in local.processes.values()]
             where = host or (address(here[0])[0] if here else LOOPBACK)
             local.join(by or free_name((*present, *local.processes)), where, instead_of=node)
         local.remove(node)
         with local.client() as fleet:
-            show(fetch_overview(fleet, {}))
+            show(fetch_overview(fleet, local.saved_members))
     return OK

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from difflib import get_close_matches
 from math import inf
 from pathlib import Path
 from typing import Annotated
@@ -13,20 +14,23 @@ from typing import Annotated
 import msgspec
 import typer
 
+from fleet.client import PATIENCE_S as USUAL_PATIENCE_S
 from fleet.client import Fleet
-from fleet.errors import Refused, Unknown
+from fleet.errors import NO_SUCH_TASK, Refused, Unknown
 from fleet.folder import FLEET_VARIABLE, find_project_dir
 from fleet.local import Local
 from fleet.overview import Overview, fetch_overview, follow, poll_overviews
 from fleet.worker import PATIENCE_S
 from harness.cli.common import console, say
-from harness.errors import OK, UsageError, nearest, one_line
+from harness.errors import INVALID, OK, UsageError, one_line
 
 ROWS_MAX = 20
 LISTED_MAX = 8
 """Maximum number of names on one line; the rest appear as "and N more"."""
 WHAT_MAX = 60
 TIMEOUT_S = 2.0
+CANDIDATES_MAX = 200
+"""how many names with each of a few prefixes are compared with a mistyped one"""
 
 
 def status(
@@ -39,7 +43,11 @@ def status(
         float, typer.Option(help="With --watch: stop after so long.", min=0, metavar="S", show_default=False)
     ] = inf,
 ) -> int:
-    with usage_errors("status"), Fleet(patience_s=TIMEOUT_S) as fleet:
+    """Return 1 if the fleet does not serve."""
+    if (watch and task) or (seconds != inf and not watch):
+        raise UsageError("fleet status: --watch takes no TASK, and --seconds needs --watch")
+    overview = None
+    with board("status", task, TIMEOUT_S) as fleet:
         if task:
             _show_task(fleet, task, json=json)
             return OK
@@ -60,15 +68,12 @@ def status(
                 say()
                 sys.stdout.flush()
         else:
-            _watch(fleet, known, seconds)
-    return OK
+            overview = _watch(fleet, known, seconds)
+    return INVALID if overview is not None and overview.trouble else OK
 
 
 def _show_task(fleet: Fleet, name: str, *, json: bool) -> None:
-    tasks = {task["name"]: task for task in fleet.tasks().tasks}
-    if name not in tasks:
-        raise UsageError(f"fleet status: no task is called {name!r}{nearest(name, tasks)}")
-    task = tasks[name]
+    task = fleet.task(name)
     if json:
         say(msgspec.json.encode(task).decode())
         return
@@ -77,6 +82,21 @@ def _show_task(fleet: Fleet, name: str, *, json: bool) -> None:
     for field, value in (
         ("what", task["what"]),
         ("after", ", ".join(task["after"])),
+        (
+            "waits for",
+            ", ".join(task.get("waits_for", ())) or ("its backoff" if task.get("not_before") else ""),
+        ),
+        ("needed by", join_names(needed_by := task.get("needed_by", []), len(needed_by))),
+        ("priority", task.get("priority") or None),
+        *(
+            (limit, f"{task[f'{limit}_ms'] / 1000:g} s")
+            for limit in ("timeout", "backoff")
+            if task.get(f"{limit}_ms")
+        ),
+        *(
+            (count.replace("_", " "), task.get(count) or None)
+            for count in ("max_tries", "max_deaths", "deaths")
+        ),
         ("result", task["result"]),
     ):
         if value not in (None, ""):
@@ -92,9 +112,34 @@ def _saved_members() -> dict[str, str]:
     """Return the members listed in ``.fleet/fleet.json``, a fallback for when the fleet is unavailable."""
     with suppress(Refused):
         local = Local(Path(find_project_dir()))
-        if local.exists and FLEET_VARIABLE not in os.environ:
+        if (local.root / "fleet.json").exists() and FLEET_VARIABLE not in os.environ:
             return local.saved_members
     return {}
+
+
+def similar(name: str, page: Callable[[str, int], list[str]]) -> str:
+    """Return the suffix of an error that suggests a few names. ``page(prefix, limit)`` lists some that exist."""
+    candidates: set[str] = set()
+    with suppress(Refused, Unknown):
+        for length in {0, len(name) // 2, max(0, len(name) - 2), len(name) - 1}:
+            candidates.update(page(name[:length], CANDIDATES_MAX))
+    close = get_close_matches(name, sorted(candidates), n=3)
+    return f"; did you mean {' or '.join(map(repr, close))}?" if close else ""
+
+
+@contextmanager
+def board(command: str, task: str = "", patience_s: float = USUAL_PATIENCE_S) -> Iterator[Fleet]:
+    """Yield a client for a command. If it finds that there is no ``task``, the error suggests other names."""
+    with usage_errors(command), Fleet(patience_s=patience_s) as fleet:
+        try:
+            yield fleet
+        except Refused as e:
+            if e.code != NO_SUCH_TASK or not e.text.startswith(repr(task)):
+                raise
+            hint = similar(
+                task, lambda prefix, limit: [t["name"] for t in fleet.find((), prefix, limit=limit).items]
+            )
+            raise UsageError(f"fleet {command}: no task is called {task!r}{hint}") from e
 
 
 @contextmanager
@@ -110,13 +155,16 @@ def usage_errors(command: str) -> Iterator[None]:
         raise UsageError(one_line(f"fleet {command}: {e.filename}: {e.strerror or e}")) from e
 
 
-def _watch(fleet: Fleet, known: dict[str, str], seconds: float) -> None:
+def _watch(fleet: Fleet, known: dict[str, str], seconds: float) -> Overview | None:
+    """Show the overview on the whole screen, and return the last one."""
     from rich.live import Live  # noqa: PLC0415
     from rich.text import Text  # noqa: PLC0415
 
+    overview = None
     with suppress(KeyboardInterrupt), Live(console=console(), auto_refresh=False, screen=True) as live:
         for overview in poll_overviews(fleet, known, seconds):
             live.update(Text("\n".join(lines(overview)), no_wrap=True, overflow="ellipsis"), refresh=True)
+    return overview
 
 
 def show(overview: Overview) -> None:
@@ -128,7 +176,7 @@ def lines(overview: Overview) -> list[str]:
     """Format an overview as lines of text."""
     output = [f"NOT SERVING: {overview.trouble}"] if overview.trouble else _board_lines(overview)
     rows = [(m.name, m.role, "-" if m.lag is None else str(m.lag), m.client) for m in overview.members]
-    return [*output, "", *_columns(("member", "role", "behind", "clients"), rows)]
+    return [*output, "", *columns(("member", "role", "behind", "clients"), rows)]
 
 
 def _board_lines(overview: Overview) -> list[str]:
@@ -138,29 +186,29 @@ def _board_lines(overview: Overview) -> list[str]:
     output = [f"tasks: {counts}"]
     if overview.work:
         rows = [
-            (work.name, work.holder, f"{work.seconds:.0f} s", str(work.tries), _summary(work.what))
+            (work.name, work.holder, f"{work.seconds:.0f} s", str(work.tries), summary(work.what))
             for work in overview.work[:ROWS_MAX]
         ]
-        output += ["", *_columns(("task", "worked on by", "for", "try", "what"), rows)]
+        output += ["", *columns(("task", "worked on by", "for", "try", "what"), rows)]
         if len(overview.work) > ROWS_MAX:
             output.append(f"and {len(overview.work) - ROWS_MAX} more")
     if overview.locks:
         locks = [(lock.name, lock.holder, f"{lock.seconds:.0f} s") for lock in overview.locks[:ROWS_MAX]]
-        output += ["", *_columns(("lock", "held by", "for"), locks)]
+        output += ["", *columns(("lock", "held by", "for"), locks)]
         if len(overview.locks) > ROWS_MAX:
             output.append(f"and {len(overview.locks) - ROWS_MAX} more")
     if overview.ready:
-        output += ["", f"ready: {_join_names(overview.ready, overview.tasks['ready'])}"]
+        output += ["", f"ready: {join_names(overview.ready, overview.tasks['ready'])}"]
     if overview.failed:
         again = "splitbrain fleet add NAME has one tried again"
-        output += ["", f"failed: {_join_names(overview.failed, overview.tasks['failed'])}; {again}"]
+        output += ["", f"failed: {join_names(overview.failed, overview.tasks['failed'])}; {again}"]
     if overview.late:
         late = [f"{one.name} by {one.holder or 'a stranger'}" for one in reversed(overview.late)]
-        output += ["", f"came late and was refused: {_join_names(late, len(late))}"]
+        output += ["", f"came late and was refused: {join_names(late, len(late))}"]
     return output
 
 
-def _columns(headers: tuple[str, ...], rows: Sequence[tuple[str, ...]]) -> list[str]:
+def columns(headers: tuple[str, ...], rows: Sequence[tuple[str, ...]]) -> list[str]:
     rows = [tuple(map(one_line, row)) for row in rows]
     widths = [max(map(len, column)) for column in zip(headers, *rows, strict=True)]
     return [
@@ -169,12 +217,12 @@ def _columns(headers: tuple[str, ...], rows: Sequence[tuple[str, ...]]) -> list[
     ]
 
 
-def _join_names(names: list[str], total: int) -> str:
+def join_names(names: list[str], total: int) -> str:
     more = f" and {total - LISTED_MAX} more" if total > LISTED_MAX else ""
     return ", ".join(map(one_line, names[:LISTED_MAX])) + more
 
 
-def _summary(what: str) -> str:
+def summary(what: str) -> str:
     """Return the first line of a task's description, truncated to ``WHAT_MAX`` characters."""
     first = one_line(what.strip().partition("\n")[0])
     return first if len(first) <= WHAT_MAX else first[: WHAT_MAX - 3] + "..."

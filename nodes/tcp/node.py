@@ -12,6 +12,7 @@ import signal
 import ssl
 import traceback
 from collections.abc import Callable, Sequence
+from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -47,6 +48,7 @@ from nodes.tracing import Tracer
 
 FAILED = 70
 POLL_S = 0.005
+WATCH_S = 1.0
 
 
 class Node:
@@ -125,6 +127,16 @@ class Node:
         for link in self._links.values():
             link.open()
         self._loop.add_signal_handler(signal.SIGTERM, self.drain)
+        self._watch(directory / "wal")
+
+    def _watch(self, log: Path) -> None:
+        """Stop even an idle node once its log is deleted, or is no longer where the node looks for it."""
+        try:
+            log.stat()
+        except FileNotFoundError as e:
+            self._failed(e)
+        else:
+            self._loop.call_later(WATCH_S, self._watch, log)
 
     def _listen(self) -> None:
         config = self.config

@@ -9,6 +9,7 @@ import time
 
 import pytest
 
+from fleet.agent import Agent
 from fleet.client import AsyncFleet, Fleet, Refused, Unknown
 from tests.fleet.mock import member
 
@@ -102,6 +103,16 @@ def test_many_wait_at_a_time_and_a_cancelled_one_leaves_no_answer_to_the_next():
 
     with member(answer) as (port, _):
         asyncio.run(main(port))
+
+
+def test_memory_list_asks_for_one_page(monkeypatch):
+    page = {"type": "list_ok", "keys": [["a", 1]], "total": 100_000}
+    with member(lambda _: page) as (port, asked):
+        monkeypatch.setenv("SPLITBRAIN_FLEET", at(port))
+        agent = Agent()
+        assert agent.list_keys(limit=1) == {"entries": [{"key": "a"}], "total": 100_000}
+        agent.close()
+    assert [body["limit"] for body in asked] == [1]
 
 
 def test_the_client_needs_the_standard_library_alone_and_no_event_loop():

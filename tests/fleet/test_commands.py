@@ -204,7 +204,7 @@ def test_a_fleet_outlives_its_shell_and_grows(fleet, call):
     refused(call("fleet", "up", "--strategy", "gossip", "--hosts", "127.0.0.2"), "uses raft")
     fleet("add", "x")
     assert fleet("down").startswith("ended: n1;")
-    assert "away" in fleet("status")
+    assert "away" in call("fleet", "status").out
     assert "1 ready" in fleet("up", "--members", "3")
     shown = fleet("replace", "n1", "--by", "n7")
     assert [line.split()[0] for line in shown.splitlines()[-3:]] == ["n2", "n3", "n7"]
@@ -282,6 +282,12 @@ def test_machines_that_are_cut_off_go_on_with_notes(call, tmp_path, monkeypatch)
         ("work -- true", ("splitbrain fleet up",)),
         ("down", ("splitbrain fleet up",)),
         ("replace n1", ("splitbrain fleet up",)),
+        ("up --key-file key", ("--key-file needs --join",)),
+        ("status --seconds 1", ("--seconds needs --watch",)),
+        ("add", ("a NAME or --file",)),
+        ("edit a", ("expected a new description or an option",)),
+        ("list --state open", ("expected waiting, ready",)),
+        ("postpone a", ("under `fleet work`",)),
     ],
 )
 def test_what_is_refused(call: Call, words: str, expected: tuple[str, ...]) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import signal
 import subprocess
@@ -11,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from fleet.agent import TOOLS
 from fleet.client import Fleet
 from fleet.mcp import VERSIONS
+from fleet.tools import TOOLS
 from tests.fleet.running import running
 from tests.nodes.tcp.test_node import ENVIRONMENT, PATIENCE_S, metric
 
@@ -175,6 +176,9 @@ def test_an_agent_that_goes_gives_back_what_it_has(agents, end):
         ("task_create", {"name": "t", "after": [1]}, "'after' must be array of string, got [1]"),
         ("task_complete", {"name": "nobody's"}, "does not hold"),
         ("unlock", {"name": "nobody's"}, "does not hold"),
+        ("task_complete", {"name": "t", "success": False}, "expected task_fail"),
+        ("task_create", {"name": "t", "depends_on": ["nobody"]}, "'nobody' is no task"),
+        ("task_update", {"name": "t", "action": "cancel", "priority": 1}, "cancel takes no 'priority'"),
     ],
 )
 def test_a_wrong_call_is_one_clear_line_and_changes_nothing(agents, fleet, tool, arguments, said):
@@ -270,6 +274,91 @@ def test_a_call_that_waits_holds_up_no_other_and_gives_back_what_comes_after_its
     other.tool("task_create", name="late")
     assert other.tool("task_claim", wait_s=20)["name"] == "late"
     assert other.tool("task_complete", name="late")["success"]
+
+
+def test_a_cancelled_claim_stops_waiting_and_takes_nothing(agents, fleet, member):
+    agent = agents()
+    waiting = agent.ask("tools/call", name="task_claim", arguments={"wait_s": 50})
+    wait_for_one_that_waits(member)
+    agent.send(json.dumps({"method": "notifications/cancelled", "params": {"requestId": waiting}}).encode())
+    agent.tool("task_create", name="after the cancellation")
+    added = fleet.task("after the cancellation")["added"]
+    assert agent.tool("task_claim", wait_s=0)["token"] == added + 1
+    assert agent.tool("task_complete", name="after the cancellation")["success"]
+
+
+def test_the_life_of_a_task(agents):
+    agent = agents()
+    graph = [{"name": "m/ship", "after": ["m/build"]}, {"name": "m/build"}, {"name": "m/typo"}]
+    assert agent.tool("task_create", tasks=graph)["added"] == 3
+    assert agent.tool("task_update", name="m/typo", action="cancel")["cancelled"] == ["m/typo"]
+    assert agent.tool("task_claim")["name"] == "m/build"
+    assert agent.tool("lock", name="m/build")["success"]
+    assert (
+        agent.tool("task_create", name="m/tools", priority="high", postpone="m/build")["state"] == "waiting"
+    )
+    assert agent.tool("status")["yours"] == ["m/build"], "the lock"
+    assert agent.tool("task_claim")["name"] == "m/tools"
+    assert agent.tool("task_fail", name="m/tools", reason="flaky")["state"] == "ready"
+    assert agent.tool("task_claim")["try"] == 2
+    assert agent.tool("task_fail", name="m/tools", reason="no compiler", final=True)["state"] == "failed"
+    shown = agent.tool("task_list", name="m/tools")
+    assert (shown["result"], shown["priority"], shown["needed_by"]) == ("no compiler", 1, ["m/build"])
+    page = agent.tool("task_list", prefix="m/", state="waiting", limit=1)
+    assert page["tasks"] == [{"name": "m/build", "state": "waiting", "waits_for": ["m/tools"]}]
+    assert "cursor" not in agent.tool("task_list", prefix="m/", state="waiting", cursor=page["cursor"])
+    assert "no argument 'depends'" in agent.tool("task_update", name="m/ship", depends=[])["error"]
+    assert agent.tool("task_update", name="m/tools", action="retry", max_tries=1.0)["state"] == "ready"
+    assert len(agent.tool("task_update", name="m/tools", action="cancel", dependents=True)["cancelled"]) == 3
+    assert agent.tool("task_update", action="purge")["kept"] == 0
+    assert agent.tool("task_list", prefix="m/")["total"] == 0
+    assert agent.tool("unlock", name="m/build")["success"]
+
+
+def test_the_tools_are_few_small_and_annotated(agents):
+    tools = agents().call("tools/list")["result"]["tools"]
+    assert len(tools) <= 12
+    assert len(json.dumps(tools)) <= 4000
+    hints = {tool["name"]: tool["annotations"] for tool in tools}
+    reading = {name for name, hint in hints.items() if hint.get("readOnlyHint")}
+    assert reading == {"memory_retrieve", "memory_list", "task_list", "status"}
+    assert {name for name in hints.keys() - reading if hints[name]["destructiveHint"]} == {
+        "memory_store",
+        "task_update",
+    }
+
+
+def test_a_batch_gets_one_response_and_a_request_may_name_its_version(agents):
+    agent = agents()
+    batch = [
+        {"id": 1, "method": "tools/call", "params": {"name": "status"}},
+        {"method": "notifications/initialized"},
+        {"id": 2, "method": "ping"},
+        5,
+    ]
+    agent.send(json.dumps(batch).encode())
+    assert {each["id"]: "result" in each for each in agent.receive()} == {1: True, 2: True, None: False}
+    version = "io.modelcontextprotocol/protocolVersion"
+    assert agent.call("server/discover")["result"]["supportedVersions"][0] == "2026-07-28"
+    assert agent.call("tools/list", _meta={version: "2026-07-28"})["result"]["resultType"] == "complete"
+    error = agent.call("tools/list", _meta={version: "2031-01-01"})["error"]
+    assert (error["code"], error["data"]["requested"]) == (-32022, "2031-01-01")
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("mode", ["auto", "2026-07-28"])
+def test_the_official_client_speaks_the_latest_revision(folder, mode):
+    mcp = pytest.importorskip("mcp")
+
+    async def main():
+        words = ["-c", "from fleet.mcp import main; main()"]
+        server = mcp.StdioServerParameters(command=sys.executable, args=words, cwd=folder)
+        async with mcp.Client(mcp.stdio_client(server, sys.__stderr__), mode=mode) as client:
+            assert client.protocol_version == "2026-07-28"
+            assert [tool.name for tool in (await client.list_tools()).tools] == list(TOOLS)
+            assert not (await client.call_tool("status", {})).is_error
+
+    asyncio.run(main())
 
 
 def test_the_official_client_takes_it(folder):

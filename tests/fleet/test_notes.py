@@ -15,3 +15,21 @@ def test_writes_of_a_note_have_different_positive_revisions_before_any_clock_is_
         assert 0 < own[0] < own[1] == one.ask(type="get", key="k")["revision"]
         revisions += own
     assert len(set(revisions)) == 6
+
+
+def test_a_write_after_a_lone_restart_is_later_than_older_writes_elsewhere():
+    early, late = (One(name, core=Notes, records=[Born(name)]) for name in ("n2", "n0"))
+    early.ms, late.ms = 1000, 2000
+    old, new = (one.ask(type="put", key="k", value=one.ms)["revision"] for one in (early, late))
+    assert new - old > 900_000, "revisions are microseconds, and the greater one stays"
+
+
+def test_a_note_is_found_after_a_lone_restart_and_not_after_its_removal():
+    one = One("n0", core=Notes, records=[Born("n0")])
+    for key, value in (("kept", 1), ("gone", 1), ("gone", None)):
+        one.ask(type="put", key=key, value=value)
+    for node in (one, One("n0", core=Notes, records=one.disk)):
+        assert node.ask(type="get", key="gone") == {"type": "get_ok", "value": None, "revision": 0}
+        revision = node.ask(type="get", key="kept")["revision"]
+        assert revision > 0
+        assert node.ask(type="list") == {"type": "list_ok", "keys": [["kept", revision]], "total": 1}

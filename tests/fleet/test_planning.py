@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from random import Random  # noqa: TID251 - seeded, and it decides only which requests are tried
 
 import pytest
@@ -157,6 +158,35 @@ def test_tasks_are_found_by_state_and_prefix_in_pages(ask):
     assert found(prefix="b/", limit=2) == (["b/1", "b/2"], 3)
     assert found(prefix="b/", after="b/2") == (["b/3"], 3)
     assert found(states=["done", "failed", "done"]) == (["b/2"], 1)
+
+
+def calls_for(ask, kind, **fields):
+    """Count the Python lines and calls that a request executes."""
+    events = []
+
+    def trace(*_):
+        events.append(None)
+        return trace
+
+    before = sys.gettrace()
+    sys.settrace(trace)
+    try:
+        ask(kind, **fields)
+    finally:
+        sys.settrace(before)
+    return len(events)
+
+
+def test_the_work_for_a_page_or_a_claim_does_not_grow_with_the_board():
+    costs = []
+    for size in (100, 2000):
+        ask = Desk()
+        ask("create", tasks=[{"name": f"t{i}"} for i in range(size)])
+        for i in range(size):
+            ask("put", key=f"k{i}", value=i)
+        pages = [calls_for(ask, kind, limit=10) for kind in ("list", "tasks", "find")]
+        costs.append([*pages, calls_for(ask, "claim", holder="w", lease_ms=1)])
+    assert all(large < 1.5 * small for small, large in zip(*costs, strict=True))
 
 
 def test_locks_and_tasks_of_one_name_do_not_interfere(ask):

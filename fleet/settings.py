@@ -1,0 +1,69 @@
+"""The settings of a task as users give them, and their translation into the fields of a request."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from math import ceil, inf
+from typing import Any, TypedDict
+
+from fleet.errors import MALFORMED, Refused
+
+
+class Settings(TypedDict, total=False):
+    """For each limit, 0 means none. ``requests.NewTask`` describes them."""
+
+    priority: int | None
+    timeout_s: float | None
+    backoff_s: float | None
+    max_tries: int | None
+    max_deaths: int | None
+
+
+TRIES = 3
+"""how often a task without ``max_tries`` is tried, unless its worker says otherwise"""
+SETTINGS = tuple(Settings.__annotations__)
+FIELDS = ("name", "what", "after", *SETTINGS)
+
+
+def on_the_wire(settings: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the settings that are not None, with times in milliseconds. Raises Refused."""
+    fields = {}
+    for name, value in settings.items():
+        if name not in SETTINGS:
+            raise Refused(MALFORMED, f"a task has no field {name!r}; expected {', '.join(FIELDS)}")
+        if value is not None and name.endswith("_s"):
+            if type(value) not in (int, float) or not 0 <= value < inf:
+                raise Refused(MALFORMED, f"{name}: expected seconds, at least 0, got {value!r}")
+            fields[f"{name[:-2]}_ms"] = ceil(round(value * 1000, 6))
+        elif value is not None:
+            fields[name] = value
+    return fields
+
+
+def new_task(task: Mapping[str, Any]) -> dict[str, Any]:
+    """Translate a task to add, which has some of the ``FIELDS``. Raises Refused."""
+    if not isinstance(task, Mapping) or "name" not in task:
+        raise Refused(MALFORMED, f"expected a task with a name, got {task!r:.80}")
+    rest = dict(task)
+    name, what, after = rest.pop("name"), rest.pop("what", None), rest.pop("after", None)
+    try:
+        return {
+            "name": name,
+            "what": "" if what is None else what,
+            "after": as_list(after),
+            **on_the_wire(rest),
+        }
+    except Refused as e:
+        raise Refused(e.code, f"task {name!r:.80}: {e.text}") from e
+
+
+def may_try_again(task: Mapping[str, Any], tries: int) -> bool:
+    """Return whether a claimed task has a try left. Its own ``max_tries`` takes precedence over ``tries``."""
+    return bool(task["tries"] < (task.get("max_tries") or tries))
+
+
+def as_list(names: Any) -> list[Any]:
+    """Return one name, several or None as a list."""
+    if isinstance(names, Iterable) and not isinstance(names, str):
+        return list(names)
+    return [] if names is None else [names]

@@ -1,0 +1,155 @@
+"""The tools that ``splitbrain-mcp`` offers: their schemas, and the check of a call's arguments.
+
+Every agent has these descriptions in its context, so there are at most twelve tools, in at most 4 kB.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from typing import Any, NamedTuple
+
+from fleet.agent import WAIT_MAX_S, WAIT_S, Agent, Json
+from fleet.errors import MALFORMED, Refused
+
+TEXT, NUMBER, INTEGER, FLAG = ({"type": kind} for kind in ("string", "number", "integer", "boolean"))
+NAMES = {"type": "array", "items": TEXT}
+SETTINGS = {
+    "priority": INTEGER,
+    "timeout_s": NUMBER,
+    "backoff_s": NUMBER,
+    "max_tries": INTEGER,
+    "max_deaths": INTEGER,
+}
+READS, ADDS, DESTROYS = {"readOnlyHint": True}, {"destructiveHint": False}, {"destructiveHint": True}
+TYPES = {
+    "string": str,
+    "integer": int,
+    "number": (int, float),
+    "boolean": bool,
+    "array": list,
+    "object": dict,
+}
+PRIORITIES = {"low": -1, "normal": 0, "medium": 0, "high": 1, "critical": 2}
+"""words that agents use for priorities"""
+STRICT = ("task_fail", "task_update", "task_list")
+"""The tools that reject unknown arguments. The others have always listed them under ``ignored``."""
+
+
+class Tool(NamedTuple):
+    call: Callable[..., Json]
+    annotations: Json
+    description: str
+    arguments: Json
+    """name of an argument -> its JSON schema"""
+    required: tuple[str, ...] = ()
+
+
+TOOLS = {
+    "memory_store": Tool(
+        Agent.store, DESTROYS, "Write a shared note; null removes it. if_revision 0: only if new.",
+        {"key": TEXT, "value": {}, "namespace": TEXT, "if_revision": INTEGER}, ("key", "value"),
+    ),
+    "memory_retrieve": Tool(Agent.retrieve, READS, "Read a note.", {"key": TEXT, "namespace": TEXT}, ("key",)),
+    "memory_list": Tool(
+        Agent.list_keys, READS, "List keys of notes.", {"namespace": TEXT, "prefix": TEXT, "limit": INTEGER}
+    ),
+    "task_create": Tool(
+        Agent.create, ADDS,
+        "Add a task (or tasks, atomically), ready once all in after are done. "
+        "postpone: give back this task of yours until the new one is done.",
+        {"name": TEXT, "what": TEXT, "after": NAMES, **SETTINGS,
+         "tasks": {"type": "array", "items": {"type": "object"}}, "postpone": TEXT},
+    ),
+    "task_claim": Tool(
+        Agent.claim, ADDS, f"Take the next ready task. wait_s: {WAIT_S}, at most {WAIT_MAX_S}.", {"wait_s": NUMBER}
+    ),
+    "task_complete": Tool(
+        Agent.complete, ADDS, "Finish your task.", {"name": TEXT, "result": {}, "token": INTEGER}, ("name",)
+    ),
+    "task_fail": Tool(
+        Agent.fail, ADDS, "Fail your task. It is tried again unless final.",
+        {"name": TEXT, "reason": TEXT, "final": FLAG}, ("name", "reason"),
+    ),
+    "task_update": Tool(
+        Agent.update, DESTROYS,
+        "Edit a task (after adds dependencies, not_after removes), retry, cancel or purge it. "
+        "purge without name: all finished.",
+        {"name": TEXT, "action": {"type": "string", "enum": ["edit", "retry", "cancel", "purge"]}, "what": TEXT,
+         "after": NAMES, "not_after": NAMES, **SETTINGS, "reason": TEXT, "dependents": FLAG},
+    ),
+    "task_list": Tool(
+        Agent.list_tasks, READS, "List tasks, or show one by name.",
+        {"name": TEXT, "state": TEXT, "prefix": TEXT, "cursor": TEXT, "limit": INTEGER},
+    ),
+    "lock": Tool(
+        Agent.lock, ADDS, "Lock a name, such as a file or branch.", {"name": TEXT, "wait_s": NUMBER}, ("name",)
+    ),
+    "unlock": Tool(Agent.unlock, ADDS, "Give back a lock or task.", {"name": TEXT}, ("name",)),
+    "status": Tool(Agent.status, READS, "Show task counts and who holds what.", {}),
+}  # fmt: skip
+
+
+def describe(name: str, tool: Tool) -> Json:
+    schema: Json = {"type": "object", "properties": tool.arguments}
+    if tool.required:
+        schema["required"] = list(tool.required)
+    return {
+        "name": name,
+        "description": tool.description,
+        "inputSchema": schema,
+        "annotations": tool.annotations,
+    }
+
+
+def run(agent: Agent, name: str, given: Json) -> Json:
+    """Check a call and execute it. Raises Refused or Unknown."""
+    tool, arguments = TOOLS[name], _in_our_words(name, given)
+    unknown = sorted(arguments.keys() - tool.arguments)
+    if unknown and name in STRICT:
+        raise _wrong(f"{name} has no argument {unknown[0]!r:.80}; expected {', '.join(tool.arguments)}")
+    known = {}
+    for argument, schema in tool.arguments.items():
+        if argument in arguments:
+            known[argument] = _checked(f"{name}: {argument!r}", arguments[argument], schema)
+        elif argument in tool.required:
+            raise _wrong(f"{name} needs {argument!r}")
+    return tool.call(agent, **known) | ({"ignored": unknown} if unknown else {})
+
+
+def _in_our_words(name: str, given: Json) -> Json:
+    """Translate or reject those arguments of similar tools that it would be harmful to ignore."""
+    arguments = dict(given)
+    if name == "task_complete" and given.get("success") is False:
+        raise _wrong("task_complete marks a task as done; expected task_fail for one that failed")
+    if name == "task_create":
+        for alias in ("depends_on", "dependsOn", "dependencies"):
+            if alias in given:
+                lists = (_checked(f"{name}: {f!r}", arguments.pop(f, []), NAMES) for f in ("after", alias))
+                arguments["after"] = [other for names in lists for other in names]
+        if isinstance(word := given.get("priority"), str):
+            arguments["priority"] = PRIORITIES.get(word.lower(), word)
+    return arguments
+
+
+def _checked(where: str, value: Any, schema: Json) -> Any:
+    if schema is INTEGER and isinstance(value, float) and value.is_integer():
+        return int(value)  # JSON Schema counts 1.0 as an integer
+    if "type" in schema and not _matches(value, schema):
+        expected = f"array of {schema['items']['type']}" if "items" in schema else schema["type"]
+        expected = " or ".join(schema.get("enum", [expected]))
+        raise _wrong(f"{where} must be {expected}, got {json.dumps(value)[:80]}")
+    return value
+
+
+def _matches(value: object, schema: Json) -> bool:
+    kind: Any = TYPES[schema["type"]]
+    if not isinstance(value, kind) or isinstance(value, bool) != (kind is bool) or value != value:  # noqa: PLR0124  NaN
+        return False
+    if isinstance(value, list):
+        return all(_matches(item, schema["items"]) for item in value)
+    return value in schema.get("enum", [value])
+
+
+def _wrong(text: str) -> Refused:
+    return Refused(MALFORMED, f"{text}; nothing was done")

@@ -1,0 +1,85 @@
+"""``splitbrain fleet lock`` and ``unlock``: the board's locks for shell scripts."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import signal
+import socket
+import subprocess
+from contextlib import suppress
+from typing import Annotated
+
+import typer
+
+from fleet.agent import AGENT_VARIABLE
+from fleet.client import LEASE_S, Claim, Fleet
+from fleet.errors import Refused, Unknown
+from fleet.worker import KILL_AFTER_S
+from harness.cli.common import say
+from harness.cli.fleet_status import board
+from harness.errors import OK, UsageError
+
+Name = Annotated[str, typer.Argument(help="A file, a branch, a role.", metavar="NAME")]
+SIGNALLED = 128
+"""what shells add to a signal's number for the exit code"""
+
+
+def lock(
+    name: Name,
+    command: Annotated[
+        list[str] | None, typer.Argument(help="Run it under the lock, then unlock.", metavar="[-- CMD...]")
+    ] = None,
+    wait: Annotated[
+        float, typer.Option(help="Seconds to wait for it; inf: no limit.", min=0, metavar="S")
+    ] = 0,
+    lease: Annotated[
+        float,
+        typer.Option(
+            help="Seconds after which it is free, unless CMD runs.", min=0.3, max=86_400, metavar="S"
+        ),
+    ] = LEASE_S,
+) -> int:
+    """Run a command under a lock and return its exit code; without a command, print the lock's token."""
+    if command and shutil.which(command[0]) is None:
+        raise UsageError(f"fleet lock: {command[0]}: no such program")
+    holder = os.environ.get(AGENT_VARIABLE) or f"{socket.gethostname()}-{os.getpid()}"
+    signal_before = signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        with board("lock") as fleet:
+            claim = fleet.lock(name, holder=holder, wait_s=wait, lease_s=lease)
+            if not command:
+                say(str(claim.token))
+                return OK
+            try:
+                return _run(fleet, claim, command, lease)
+            finally:
+                with suppress(Refused, Unknown):
+                    fleet.release(claim)
+    finally:
+        signal.signal(signal.SIGTERM, signal_before)
+
+
+def _run(fleet: Fleet, claim: Claim, command: list[str], lease_s: float) -> int:
+    """Run a command while renewing the lock. It is stopped if a renewal fails."""
+    with subprocess.Popen(command, env={**os.environ, "FLEET_LOCK_TOKEN": str(claim.token)}) as process:
+        try:
+            while True:
+                with suppress(subprocess.TimeoutExpired):
+                    status = process.wait(lease_s / 3)
+                    return status if status >= 0 else SIGNALLED - status
+                fleet.renew(claim, lease_s=lease_s)
+        finally:
+            process.terminate()
+            with suppress(subprocess.TimeoutExpired):
+                process.wait(KILL_AFTER_S)
+            process.kill()
+
+
+def unlock(
+    name: Name,
+    token: Annotated[int, typer.Argument(help="What `fleet lock` printed.", min=0, metavar="TOKEN")],
+) -> int:
+    with board("unlock") as fleet:
+        fleet.release(Claim(name, token, until=0))
+    return OK
