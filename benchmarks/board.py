@@ -1,6 +1,7 @@
 """Measures the throughput and latency of a fleet's board, and the start-up time and memory of `splitbrain-mcp`.
 
     python benchmarks/board.py [--seconds 5] [--agents 1 20 100] [--members 1 3]
+    python benchmarks/board.py --large
 
 Members are processes on loopback, with fsync and authentication. Each agent is an `AsyncFleet` in this process and
 has one request in flight. "notes" writes 100 bytes to one of 64 keys. "claims" acquires and releases an uncontended
@@ -8,6 +9,10 @@ lock; its latency is that of acquiring. The last two columns are CPU time (user 
 
 The figures for `splitbrain-mcp` are medians of 20 starts, taken when it has answered `initialize`. The time to the
 first note includes `splitbrain fleet up` in an empty directory.
+
+`--large` measures a node's CPU time per request on a board of 100,000 notes and 50,000 tasks, and on one a tenth of
+that size, in alternating rounds. It also times `splitbrain fleet add --file` with 1,000 tasks. It exits with status 1
+if a request takes 20 ms or twice as long as on the small board, or if the file takes two seconds.
 """
 
 from __future__ import annotations
@@ -21,16 +26,29 @@ import sys
 import tempfile
 import time
 from collections.abc import Awaitable, Callable
+from contextlib import ExitStack
 from pathlib import Path
 from statistics import median
 
 from benchmarks.peers.load import Load, Measured, percentile
 from benchmarks.tcp_cluster import Running, cpu_of, leader, own_cpu, running
 from fleet.client import AsyncFleet, Fleet
+from fleet.local import Local
+from fleet.overview import fetch_overview
 
 KEYS = 64
 VALUE = "v" * 100
 STARTS = 20
+SPLITBRAIN = [sys.executable, "-m", "harness.cli", "fleet"]
+NOTES, TASKS, IN_FILE = 100_000, 50_000, 1000
+ROUNDS, REQUESTS = 5, 20
+REQUEST_MS_MAX, GROWTH_MAX, FILE_S_MAX = 20.0, 2.0, 2.0
+PROBES: dict[str, Callable[[Fleet], object]] = {
+    "a page of ten notes": lambda fleet: fleet.find_keys("note-", after="note-002000", limit=10),
+    "a page of ten tasks": lambda fleet: fleet.find(after="task-002000", limit=10),
+    "a claim": lambda fleet: fleet.claim(holder="benchmark", lease_s=3600),
+    "status": lambda fleet: fetch_overview(fleet, {}),
+}
 INITIALIZE = {
     "protocolVersion": "2025-11-25",
     "clientInfo": {"name": "benchmark", "version": "1"},
@@ -110,15 +128,78 @@ def measure_mcp_start() -> tuple[float, float, float, float]:
 
 def first_note(folder: Path) -> float:
     """Return the seconds that it takes to start a fleet, write a note and read it back."""
-    splitbrain = [sys.executable, "-m", "harness.cli", "fleet"]
     begun = time.perf_counter()
-    subprocess.run([*splitbrain, "up"], cwd=folder, stdout=subprocess.DEVNULL, check=True)
+    subprocess.run([*SPLITBRAIN, "up"], cwd=folder, stdout=subprocess.DEVNULL, check=True)
     with Fleet(str(folder)) as fleet:
         fleet.put("first", VALUE)
         assert fleet.get("first").value == VALUE
     took = time.perf_counter() - begun
-    subprocess.run([*splitbrain, "down"], cwd=folder, stdout=subprocess.DEVNULL, check=True)
+    subprocess.run([*SPLITBRAIN, "down"], cwd=folder, stdout=subprocess.DEVNULL, check=True)
     return took
+
+
+async def fill(folder: Path, notes: int, tasks: int) -> None:
+    """Write notes, and add tasks of which every other one waits for the one before it."""
+
+    async def write(first: int) -> None:
+        for i in range(first, notes, 100):
+            await fleet.put(f"note-{i:06}", VALUE)
+
+    async with AsyncFleet(str(folder), patience_s=120) as fleet:
+        await asyncio.gather(*map(write, range(100)))
+        for first in range(0, tasks, 1000):
+            await fleet.add_all(
+                {"name": f"task-{i:06}", "what": VALUE, "after": [f"task-{i - 1:06}"] * (i % 2)}
+                for i in range(first, first + 1000)
+            )
+
+
+def request_ms(pid: int, fleet: Fleet, probe: Callable[[Fleet], object]) -> float:
+    """Return the CPU time of all of a node's threads per request."""
+
+    def ran_ns() -> int:
+        return sum(int(path.read_text().split()[0]) for path in Path(f"/proc/{pid}/task").glob("*/schedstat"))
+
+    before = ran_ns()
+    for _ in range(REQUESTS):
+        probe(fleet)
+    return (ran_ns() - before) / REQUESTS / 1e6
+
+
+def add_file(folder: Path, pid: int) -> tuple[float, float]:
+    """Add a chain of tasks from a YAML file. Return the wall time, and the CPU time of command and node, in s."""
+    lines = (
+        f"- name: file-{i}\n  what: step {i}\n  after: [{f'file-{i - 1}' * (i > 0)}]\n"
+        for i in range(IN_FILE)
+    )
+    (folder / "plan.yaml").write_text("".join(lines))
+    begun, ran = time.perf_counter(), sum(os.times()[2:4]) + cpu_of([pid])
+    subprocess.run(
+        [*SPLITBRAIN, "add", "--file", "plan.yaml"], cwd=folder, stdout=subprocess.DEVNULL, check=True
+    )
+    return time.perf_counter() - begun, sum(os.times()[2:4]) + cpu_of([pid]) - ran
+
+
+def measure_large() -> bool:
+    """Print the costs on a small and on a large board. Return whether they are within their limits."""
+    boards, within = [], True
+    with ExitStack() as stack:
+        for share in (10, 1):
+            folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+            local = Local(folder)
+            stack.callback(local.stop)
+            subprocess.run([*SPLITBRAIN, "up"], cwd=folder, stdout=subprocess.DEVNULL, check=True)
+            asyncio.run(fill(folder, NOTES // share, TASKS // share))
+            boards.append((local.processes["n1"].pid, stack.enter_context(local.client())))
+        print(f"node's CPU ms for      a tenth  {NOTES:,} notes, {TASKS:,} tasks")
+        for name, probe in PROBES.items():
+            rounds = [[request_ms(*board, probe) for board in boards] for _ in range(ROUNDS)]
+            small, large = map(median, zip(*rounds, strict=True))
+            within &= large < REQUEST_MS_MAX and large <= GROWTH_MAX * small
+            print(f"{name:21} {small:8.2f} {large:8.2f}", flush=True)
+        wall, ran = add_file(folder, boards[-1][0])
+        print(f"{IN_FILE:,} tasks from a file: {wall:.2f} s, {ran:.2f} s of CPU")
+    return within and wall < FILE_S_MAX
 
 
 def main() -> None:
@@ -128,7 +209,10 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=5.0)
     parser.add_argument("--agents", type=int, nargs="+", default=[1, 20, 100])
     parser.add_argument("--members", type=int, nargs="+", default=[1, 3])
+    parser.add_argument("--large", action="store_true", help="measure the costs on a large board instead")
     options = parser.parse_args()
+    if options.large:
+        sys.exit(0 if measure_large() else 1)
     wall, ran, resident, private = (
         median(column) for column in zip(*(measure_mcp_start() for _ in range(STARTS)), strict=True)
     )

@@ -170,8 +170,9 @@ class Worker:
                 why = "it timed out"
             elif now >= renewed + min(RENEW_S, self._lease_s / 3):
                 renewed, why = now, self._renew(task)
-        self._log(f"{task.name}: stopped, {why}")
         terminate(process)
+        if not self._was_given_up(task):
+            self._log(f"{task.name}: stopped, {why}")
         return None
 
     def _renew(self, task: Claim) -> str:
