@@ -41,6 +41,8 @@ SOON_MS = 100
 
 OUTLAST_PPM = 800_000
 """on a real cluster, the share of the later faults that outlast a failover; the first of each family always does"""
+MARGIN_MS_MAX = 20_000
+"""a failover may take twice as long as was measured, but is not given more than this in addition"""
 NO_QUORUM = frozenset({"all", "majority", "followers"})
 NO_SUCCESSOR = NO_QUORUM | {"follower"}
 """targets that spare the leader, or leave no quorum to replace it"""
@@ -75,7 +77,7 @@ class Schedule(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 def outlasting_ms(recovery_ms: int) -> int:
     """Return how long a fault must last for a failover, even a slow one, and for some writes after it."""
-    return 2 * recovery_ms + 1_000
+    return recovery_ms + min(recovery_ms, MARGIN_MS_MAX) + 1_000
 
 
 def plan(

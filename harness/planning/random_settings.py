@@ -45,6 +45,8 @@ SYNC_LIVE_US = 30_000
 RECOVERIES, RECOVERIES_LIVE = 20, 8
 """the main phase lasts this many recovery times of the system, in simulation and on real clusters"""
 TIME_LIMIT_S, TIME_LIMIT_LIVE_S = (5.0, 120.0), (10.0, 40.0)
+AFTER_HEAL_S = 6.0
+"""how long a run with a slow failover goes on after its fault"""
 PATIENCE_LIVE_S = 3.0
 """Clients of a third-party system wait no longer than this, or a sixth of a slow failover. With a longer timeout, all
 of them would soon be waiting for the old leader, and none would reach the new one.
@@ -120,7 +122,9 @@ def room_s(nemesis: Sequence[str], recovery_s: float) -> float:
     except ValueError:
         return 0.0  # unknown fault name; reported later, when the plan is validated
     faults = min(2, len({family.name for family, _ in parsed}))
-    needed_s = faults * outlasting_ms(round(recovery_s * 1000)) / 1000 + recovery_s / 2
+    needed_s = faults * outlasting_ms(round(recovery_s * 1000)) / 1000 + min(
+        recovery_s / 2, recovery_s / 5 + AFTER_HEAL_S
+    )
     succession = any(shape is not None and shape.succession for _, shape in parsed)
     return round(max(needed_s, SUCCESSION * recovery_s if succession else 0.0), 3)
 

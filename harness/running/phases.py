@@ -35,6 +35,8 @@ START_S = 1.0
 recovery time if that is shorter.
 """
 PATIENCE = quorums.RECOVERIES
+QUIET_S_MAX = 20.0
+"""the longest quiet period that a third-party system gets by its recovery time; the final reads wait longer"""
 TRIPS = 4
 """one-way message delays that a recovery takes beside its timeouts: a pre-vote and a vote, or a request's commit"""
 SHORT_PAUSES = 8
@@ -198,7 +200,7 @@ def quiet_s(planned: Plan) -> float:
     recovery_s = planned.spec.recovery_s or 0.0
     if planned.system is None:
         # A third-party system needs no extra margin: ``requests.settle`` later polls until its nodes agree.
-        return max(planned.spec.quiet, recovery_s)
+        return max(planned.spec.quiet, min(recovery_s, QUIET_S_MAX))
     promised = max(settle_s(planned), PATIENCE * recovery_s)
     start_s = min(START_S, allowance_s(planned) / PATIENCE) if planned.spec.simulated else START_S
     return max(planned.spec.quiet, promised + start_s if promised else 0.0)

@@ -41,7 +41,7 @@ def test_faults_on_the_leader_of_a_real_cluster_outlast_its_failover(recovery_s:
     for seed in range(10):
         spec = drawn(space, seed, {"recovery_s"})
         first = make_plan(spec).schedule.faults[0]
-        assert first.stop_ms - first.start_ms >= 2000 * recovery_s
+        assert first.stop_ms - first.start_ms >= 1000 * min(2 * recovery_s, recovery_s + 20)
         assert 200 * recovery_s <= first.start_ms < first.stop_ms <= 1000 * spec.time_limit
 
 
