@@ -273,7 +273,7 @@ class Execution:
         """the last height that any node has executed"""
         self._last: dict[str, int] = {}
         """client -> the number of its last request up to that height"""
-        self._snapshot = ""
+        self._snapshot: str | None = ""
         """the digest that awaits certification after that height"""
         self._valid: set[str] = set()
         """the values that were found valid for the next height"""
@@ -322,6 +322,8 @@ class Execution:
         batch = next((d.batch for d in reversed(core.ledger.decisions) if d.height == height), decided.batch)
         self._validate(core, decided, batch, decided.state)
         self._top, self._valid = height, set()
+        # The same step may vote in the next height. If it has decided that one too, the snapshot is not known.
+        self._snapshot = core.ledger.uncertified() if core.ledger.height == height else None
         for command in batch:
             self._last[command.client] = command.msg_id
             if not command.refused:
@@ -347,7 +349,8 @@ class Execution:
         executed, most = sum(not command.refused for command in batch), core.config.batch_max
         assert executed <= most, f"{what} with {executed} requests"
         assert executed in (most, len(batch)), f"{what} that refuses requests, but is not full"
-        assert state in ("", self._snapshot), f"{what} that certifies a snapshot that no honest node has"
+        known = self._snapshot is None or state in ("", self._snapshot)
+        assert known, f"{what} that certifies a snapshot that no honest node has"
         self._valid.add(str(said.value))
 
     def _compare(self, ledger: Any, *, loaded: bool) -> None:

@@ -17,7 +17,7 @@ from zlib import crc32
 import msgspec
 
 from nodes import kernel
-from nodes.kernel import CancelTimer, Persist, Receive, Reply, Request, Send, SetTimer, Stored, Timer
+from nodes.kernel import CancelTimer, Persist, Receive, Reply, Request, Send, SetTimer, Stored, Timer, Trace
 from nodes.raft.config import LONG_AGO, MS
 from nodes.raft.configurations import Configuration
 from nodes.raft.core import CANDIDATE, LEADER, Raft
@@ -243,6 +243,8 @@ class RaftState:
             and effects
             and m.term < node.term
             and (kind is Appended or kind is HeartbeatReply or kind is Vote)
+            # A leader may take the next step of a membership change after any event.
+            and not (core.unsettled or any(type(e) is Trace and e.kind == "members" for e in effects))
         ):
             why = f"{core.id} is in term {node.term}, but acts on {kind.__name__} of term {m.term} from {src}"
             raise ViolationError("StaleRejected", why)

@@ -65,3 +65,24 @@ def test_honest_nodes_are_still_checked_after_another_became_byzantine(monkeypat
     Recording(make_plan(spec), None).make(None)
     assert len(set(checked)) == 4
     assert len(set(checked[-40:])) == 3
+
+
+def test_a_vote_for_a_snapshot_in_the_step_that_takes_it_is_accepted():
+    execution = Execution()
+
+    class Checked(Member):
+        def handle(self, event, now):
+            effects = super().handle(event, now)
+            if self._id == "n0":  # as if the others were Byzantine, or slower
+                execution(self._id, self, event, effects, now)
+            return effects
+
+    chain = Chain(member=Checked, snapshot_heights=2)
+    chain.ask("c", 1, write(1))
+    late = []
+    chain.lost = lambda src, dst, message: dst == "n0" and not late.append((src, message))
+    for number in (2, 3):
+        chain.ask("c", number, write(number))
+    for src, message in reversed(late):
+        chain.give("n0", Receive(src, message))
+    assert chain.members["n0"].core.ledger.height == 3
