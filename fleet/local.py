@@ -249,6 +249,10 @@ class Local:
             present = self.current_members(fleet)
             where = host_port(host, port or free_port(host))
             self.start(name, where, present)
+            # The leader gives a new member only a few election timeouts to catch up, so let it start first.
+            deadline = time.monotonic() + READY_TIMEOUT_S
+            while self.processes[name].up and not listens(where) and time.monotonic() < deadline:
+                time.sleep(POLL_S)
             # Publish the new address before changing the membership, or clients might know only a removed member.
             self.save_members({**present, name: where})
             try:
