@@ -355,6 +355,8 @@ def _lose(path: str, file: Unsynced, draws: Draws, lost: Lost) -> None:
         lost.lost_bytes += _data(fd, end, now)
         os.ftruncate(fd, end)
         for number, page in sorted(file.pages.items()):
+            if os.pread(fd, len(page), number * PAGE) == page:  # such as the many zeros of a preallocated log
+                continue
             for start in range(0, len(page), BLOCK):
                 block = page[start : start + BLOCK]
                 at = number * PAGE + start
