@@ -96,7 +96,7 @@ def make(job: Job, folder: Path) -> Entry:
         outcome = execute(spec, folder, report=False)
     else:
         cut_off.sleep(job.delay_s)
-        with Meter("/".join(folder.absolute().parts[1:][-3:])) as meter:
+        with _start_or_later(folder), Meter("/".join(folder.absolute().parts[1:][-3:])) as meter:
             outcome = execute(spec, folder, report=False)
         entry.use = meter.use
     entry.verdict = outcome.verdict
@@ -135,6 +135,18 @@ def make(job: Job, folder: Path) -> Entry:
         for name in (*DROPPED, TWIN):
             (folder / name).unlink(missing_ok=True)
     return entry
+
+
+@contextmanager
+def _start_or_later(folder: Path) -> Iterator[None]:
+    """Let a StartError through only if the run has not begun. Later it says nothing about the cluster's start."""
+    try:
+        yield
+    except StartError as e:
+        history = folder / "history.jsonl"
+        if history.is_file() and b'"invoke"' in history.read_bytes():
+            raise UsageError(str(e)) from e
+        raise
 
 
 def blank(job: Job) -> Entry:

@@ -167,3 +167,17 @@ def test_two_real_clusters_run_in_workers(call: Call) -> None:
     code, out, state = run(call, text)
     assert code == 0, out
     assert all(entry.ok and entry.use and entry.use.cpu_s for entry in state.runs)
+
+
+def test_a_node_that_fails_to_restart_does_not_slow_the_campaign(
+    call: Call, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def execute(_spec: RunSpec, folder: Path, **_: object) -> None:
+        (folder / "history.jsonl").write_text('{"type":"invoke"}\n')
+        raise StartError("node n0: its folder cannot be mounted")
+
+    side_by_side(monkeypatch)
+    monkeypatch.setattr("harness.running.run.execute", execute)
+    code, out, _ = run(call, CAMPAIGN + "clusters: 4\n")
+    assert code == 254
+    assert "beside others" not in out
