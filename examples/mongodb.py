@@ -73,7 +73,9 @@ def setup(members: dict[str, tuple[str, int]]) -> None:
     if "setName" not in hello(*first):
         hosts = [{"_id": i, "host": f"{host}:{port}"} for i, (host, port) in enumerate(members.values())]
         monitor(*first).admin.command("replSetInitiate", {"_id": "splitbrain", "members": hosts})
-    db = monitor(*first).test
+    # Until a primary is elected this raises, and setup is called again.
+    primary = next((member for member in members.values() if hello(*member)["isWritablePrimary"]), first)
+    db = monitor(*primary).test
     if not db.list_collection_names():
         db.create_collection("data", write_concern=WriteConcern(w=len(members)))
 
