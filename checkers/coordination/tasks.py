@@ -102,6 +102,8 @@ class _Claim(msgspec.Struct, eq=False):
     """the first claim that got no task after this lease had run out: invocation, completion and its position"""
     failure: Op | None = None
     """the invocation of its holder's ``fail``, if that was accepted"""
+    revoked: tuple[Op, int] | None = None
+    """the first cancellation of the task after this claim, and the position of its completion"""
 
 
 class _Task(msgspec.Struct, eq=False):
@@ -115,6 +117,8 @@ class _Task(msgspec.Struct, eq=False):
     """The history position at which the task's ``add`` was acknowledged."""
     endings: int = 0
     """The number of requests to finish the task that have not failed."""
+    results: int = 0
+    """how many of those are ``done``: a task that has failed for good frees none of its dependents"""
     finished: tuple[int, Op, int] | None = None
     """the first result that was accepted: its token, its completion, and the completion's position"""
     outcome: Any = None
@@ -274,6 +278,7 @@ class Tasks(Running):
             elif claim is not None:
                 claim.renewals += 1
             task.endings += _finishes_task(op)
+            task.results += op.f == "done"
 
     def ended(self, invoke: Op, begin: int, op: Op, end: int) -> None:
         if invoke.f in ("add", "claim"):
@@ -363,7 +368,7 @@ class Tasks(Running):
             other = self._tasks.get(name)
             if other is None or other.finished is not None:
                 continue
-            if other.endings:
+            if other.results:
                 other.suspects.append((task, claim))
             else:
                 self._report_early_claim(other, task, claim)
@@ -456,7 +461,8 @@ class Tasks(Running):
             heard = answers(op) or (replied and self._serving.get(invoke.node, False))
             self._fenced += heard and gone is not None and invoke.f == "done" and task.finished is None
             task.endings -= _finishes_task(invoke)
-            if not task.endings:
+            task.results -= invoke.f == "done"
+            if not task.results:
                 for other, early in task.suspects:
                     self._report_early_claim(task, other, early)
                 task.suspects.clear()
@@ -464,7 +470,9 @@ class Tasks(Running):
             return
         # A task that is done cannot be cancelled, so a result and a cancellation conflict in either order.
         accepted = f"the {HOLDER_REQUESTS[invoke.f]} of {who(op)} was accepted at {seconds(op.time)}"
-        self._check_cancelled(task, end if invoke.f == "done" else begin, accepted, invoke, op)
+        cancelled = self._check_cancelled(task, end if invoke.f == "done" else begin, accepted, invoke, op)
+        if not cancelled and claim is not None and claim.revoked is not None and claim.revoked[1] < begin:
+            gone = gone or claim.revoked[0]  # a retry does not give the task back to its holder
         if invoke.f == "done" and gone is None and task.last is not None and task.last.token > token:
             gone = task.last.done
         if invoke.f == "done" and task.finished is not None:
@@ -583,7 +591,7 @@ class Tasks(Running):
                     self._open_tasks[identity(task.name)] = task
         accepted = f"the {invoke.f} of {who(op)} was accepted at {seconds(op.time)}"
         if invoke.f in ("cancel", "purge"):
-            self._check_removal(invoke, op, accepted)
+            self._check_removal(invoke, begin, op, end, accepted)
         elif invoke.f != "add":
             for task in changed:
                 if self._plan.is_in_cycle(identity(task.name), self._open_tasks):
@@ -591,7 +599,7 @@ class Tasks(Running):
                         "cycle-accepted", task, f"{accepted}, and it now waits for itself", invoke, op
                     )
 
-    def _check_removal(self, invoke: Op, op: Op, accepted: str) -> None:
+    def _check_removal(self, invoke: Op, begin: int, op: Op, end: int, accepted: str) -> None:
         """Check that a cancellation hit no task that is done, and a purge none that is unfinished."""
         reply = op.value if isinstance(op.value, dict) else {}
         names = (
@@ -608,12 +616,15 @@ class Tasks(Running):
                 done = task.finished[1]
                 text = f"{accepted}, and so was the result of {who(done)} at {seconds(done.time)}"
                 self._report("cancel-ignored", task, text, done, invoke, op)
+            elif invoke.f == "cancel" and task.last is not None and task.last.end < begin:
+                task.last.revoked = task.last.revoked or (op, end)
 
-    def _check_cancelled(self, task: _Task, before: int, happened: str, *ops: Op) -> None:
+    def _check_cancelled(self, task: _Task, before: int, happened: str, *ops: Op) -> bool:
         """Report ``cancel-ignored`` if the task has been cancelled for certain since the position ``before``."""
         if cancel := self._plan[identity(task.name)].cancelled.proof(before, on=True):
             text = f"{happened}, though {who(cancel)} had cancelled it at {seconds(cancel.time)}"
             self._report("cancel-ignored", task, text, cancel, *ops)
+        return cancel is not None
 
     def _may_be_finished(self, task: _Task) -> bool:
         return task.endings > 0 or self._plan.may_stop(identity(task.name))

@@ -35,3 +35,29 @@ def test_overlaps_under_clock_faults_are_named() -> None:
     h = History()
     h.nemesis("clock", {"fault": 0, "phase": "start", "targets": ["n0"], "takes": ["the clock"]})
     assert "1 lease ended early" in claimed_twice(h, at_ms=100).judge(Tasks()).why
+
+
+@pytest.mark.parametrize(("ending", "found"), [("fail", ["claimed-too-early"]), ("done", [])])
+def test_a_dependency_that_failed_for_good_is_not_done(ending: str, found: list[str]) -> None:
+    h = History()
+    h.done(0, "create", {"tasks": [{"name": "t"}, {"name": "u", "after": ["t"]}]})
+    h.done(0, "claim", {"holder": "a", "lease_ms": 500}, {"name": "t", "token": 1})
+    h.done(0, ending, {"token": 1, "again": False}, key="t")
+    h.done(0, "claim", {"holder": "a", "lease_ms": 500}, {"name": "u", "token": 2})
+    assert types(h.judge(Tasks())) == found
+
+
+@pytest.mark.parametrize(
+    ("retried", "token", "found"),
+    [(False, 1, ["cancel-ignored"]), (True, 1, ["stale-token-accepted"]), (True, 2, [])],
+)
+def test_a_retry_does_not_revive_a_cancelled_claim(retried: bool, token: int, found: list[str]) -> None:
+    h = History()
+    h.done(0, "claim", {"holder": "a", "lease_ms": 500}, {"name": "t", "token": 1})
+    h.done(1, "cancel", {}, key="t")
+    if retried:
+        h.done(1, "edit", {"retry": True}, key="t")
+    if token == 2:
+        h.done(0, "claim", {"holder": "a", "lease_ms": 500}, {"name": "t", "token": 2})
+    h.done(0, "done", {"token": token}, key="t")
+    assert types(h.judge(Tasks())) == found
