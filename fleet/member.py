@@ -55,7 +55,14 @@ class Member(Raft):
     def _on_heartbeat_reply(self, src: str, m: HeartbeatReply) -> None:
         if m.round:
             self._editions[src] = m.edition
+            if m.edition < self.last_edition and src in self.followers:
+                self.followers[src].edition = 0  # it may have gone back to the earlier release
         super()._on_heartbeat_reply(src, m)
+
+    def _note_edition(self, peer: str, m: HeartbeatReply) -> None:
+        """Wait for a membership change to commit: the next leader may undo the removal of an old node."""
+        if m.agreed or self.configurations.latest[0] <= self.commit:
+            super()._note_edition(peer, m)
 
     def _outdated(self) -> list[str]:
         """Return the peers that may not know the later request types, as far as this leader can tell."""

@@ -14,6 +14,7 @@ import pytest
 from fleet.board import Board
 from fleet.member import Member
 from nodes.description import builder
+from nodes.kernel import Timer
 from nodes.raft.config import RaftConfig
 from nodes.tables import Image, read
 from tests.fleet.release import unpack
@@ -123,3 +124,38 @@ def test_an_old_node_gets_no_vote_in_an_upgraded_cluster(old):
     cluster.ask("add_member member=n1")
     cluster.run(3000)
     assert ("n1" in cluster.core("n0").members.voters) != old
+
+
+def led_by_n0(*old):
+    """Return a cluster that the first release founded, in which only the nodes ``old`` still run it."""
+    cluster = Mixed("n0", "n1", "n2")
+    cluster.script("nodes 3")
+    cluster.boot().run(500)
+    cluster.old = set(old)
+    cluster.script(*(f"{verb} {name}" for verb in ("kill", "restart") for name in ("n0", "n1", "n2")))
+    cluster.elect("n0")
+    cluster.run(200)
+    return cluster
+
+
+def test_a_node_that_went_back_to_the_first_release_holds_the_upgrade_up():
+    cluster = led_by_n0("n2")
+    for name, old in (("n1", {"n1", "n2"}), ("n2", {"n1"})):
+        cluster.old = old
+        cluster.script(f"kill {name}", f"restart {name}")
+        cluster.run(200)
+    assert not cluster.accepts_new_requests()
+
+
+@pytest.mark.parametrize("committed", [True, False])
+def test_an_old_node_counts_until_its_removal_is_committed(committed):
+    cluster = led_by_n0("n2")
+    cluster.do("request n0 c:0 remove_member member=n2")
+    if not committed:
+        cluster.script("stored n0", "drop *>*")
+        cluster.feed(cluster.members["n0"], Timer("heartbeat"))
+        cluster.script("last n0>n1", "drop n0>*", "deliver n1>n0", "stored n0", "kill n0", "drop *>*")
+        cluster.run(1000)
+        cluster.do("restart n0")
+    assert cluster.accepts_new_requests() == committed
+    assert ("n2" in cluster.core("n0").members) != committed
