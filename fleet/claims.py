@@ -101,7 +101,8 @@ class Claims:
             return self._graph.count("ready") > unnamed + len(taken)
         task = tasks.get(name)
         if task is None or body["type"] == "lock":
-            return name not in self.on_locks and name not in ahead
+            is_held = name in self.on_locks and self._task_of(self.on_locks, body["name"]) is None
+            return not is_held and name not in ahead
         if task.state != "ready":
             return task.state in requests.FINISHED
         own = rank(name, task)

@@ -99,3 +99,11 @@ def test_a_claim_waits_only_for_uncommitted_claims_that_can_take_what_it_wants(a
     conversation.do(f"request n0 ann:1 claim holder=ann lease_ms=1000 wait_ms=5000 {wanted}")
     assert bool(conversation.members["n0"].core.waiting) == waits
     assert any("ann:1 claim_ok" in line for line in conversation.do("settle")) != waits
+
+
+def test_the_first_lock_does_not_wait_for_a_task_of_its_name():
+    conversation = cluster(
+        "request n0 eve:1 add name=docs", "request n0 eve:2 claim holder=eve lease_ms=9000", "settle"
+    )
+    conversation.do("request n0 ann:1 lock name=docs holder=ann lease_ms=1000 wait_ms=5000")
+    assert any("ann:1 lock_ok" in line for line in conversation.do("settle"))
