@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 from fleet.agent import WAIT_MAX_S, WAIT_S, Agent, Json
 from fleet.errors import MALFORMED, Refused
+from fleet.settings import as_list
 
 TEXT, NUMBER, INTEGER, FLAG = ({"type": kind} for kind in ("string", "number", "integer", "boolean"))
 NAMES = {"type": "array", "items": TEXT}
@@ -106,6 +107,9 @@ def run(agent: Agent, name: str, given: Json) -> Json:
     """Check a call and execute it. Raises Refused or Unknown."""
     tool, arguments = TOOLS[name], _in_our_words(name, given)
     unknown = sorted(arguments.keys() - tool.arguments)
+    if name == "task_create" and not _is_integer(arguments.get("priority", 0)):
+        del arguments["priority"]  # the first release accepted any
+        unknown = sorted([*unknown, "priority"])
     if unknown and name in STRICT:
         raise _wrong(f"{name} has no argument {unknown[0]!r:.80}; expected {', '.join(tool.arguments)}")
     known = {}
@@ -125,6 +129,7 @@ def _in_our_words(name: str, given: Json) -> Json:
     if name == "task_create":
         for alias in ("depends_on", "dependsOn", "dependencies"):
             if alias in given:
+                arguments[alias] = as_list(given[alias])
                 lists = (_checked(f"{name}: {f!r}", arguments.pop(f, []), NAMES) for f in ("after", alias))
                 arguments["after"] = [other for names in lists for other in names]
         if isinstance(word := given.get("priority"), str):
@@ -132,9 +137,14 @@ def _in_our_words(name: str, given: Json) -> Json:
     return arguments
 
 
+def _is_integer(value: object) -> bool:
+    """JSON Schema counts 1.0 as an integer."""
+    return type(value) is int or (isinstance(value, float) and value.is_integer())
+
+
 def _checked(where: str, value: Any, schema: Json) -> Any:
-    if schema is INTEGER and isinstance(value, float) and value.is_integer():
-        return int(value)  # JSON Schema counts 1.0 as an integer
+    if schema is INTEGER and _is_integer(value):
+        return int(value)
     if "type" in schema and not _matches(value, schema):
         expected = f"array of {schema['items']['type']}" if "items" in schema else schema["type"]
         expected = " or ".join(schema.get("enum", [expected]))

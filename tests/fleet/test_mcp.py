@@ -287,6 +287,15 @@ def test_a_cancelled_claim_stops_waiting_and_takes_nothing(agents, fleet, member
     assert agent.tool("task_complete", name="after the cancellation")["success"]
 
 
+def test_calls_that_the_first_release_accepted_still_add_their_task(agents, fleet):
+    agent = agents()
+    for name, priority, needs in (("r/a", "urgent", None), ("r/b", None, "r/a")):
+        told = agent.tool("task_create", name=name, priority=priority, depends_on=needs)
+        assert told == {"success": True, "ignored": ["priority"]}
+    assert fleet.cancel("r/a", dependents=True)["cancelled"] == ["r/a", "r/b"]
+    fleet.purge(["r/a", "r/b"])
+
+
 def test_the_life_of_a_task(agents):
     agent = agents()
     graph = [{"name": "m/ship", "after": ["m/build"]}, {"name": "m/build"}, {"name": "m/typo"}]
