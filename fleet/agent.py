@@ -123,7 +123,7 @@ class Agent:
         if misplaced:
             raise Refused(MALFORMED, f"task_update: {action} takes no {min(misplaced)!r}; nothing was done")
         if action == "purge":
-            return {"success": True, **self.fleet.purge(() if name is None else name)}
+            return {"success": True, **self.fleet.purge(name)}
         if name is None or (action == "edit" and not fields):
             raise Refused(MALFORMED, "task_update needs 'name', and something to change; nothing was done")
         if action == "cancel":

@@ -22,7 +22,7 @@ from msgspec.structs import asdict
 from fleet import planning, requests
 from fleet.changes import CHANGES_MAX, Changes
 from fleet.claims import Claims
-from fleet.graph import Graph
+from fleet.graph import Graph, rank
 from fleet.index import Index, with_prefix
 from fleet.records import Claim, Note, Records
 from fleet.requests import READS, SECOND_EDITION, STATES, TYPES, RejectedError, parse
@@ -38,6 +38,8 @@ SUMMARY_MAX = 200
 """how many characters of a description ``find`` returns"""
 BLOCKERS_MAX = 10
 """how many unfinished dependencies of a task ``find`` names"""
+DEPENDENTS_MAX = 100
+"""how many dependents ``task`` names. The worker of each dependent reads the task for its result"""
 
 _encode = msgspec.json.Encoder().encode
 
@@ -204,13 +206,18 @@ class Board(Machine):
     def _get_task(self, request: requests.Task) -> Body:
         task, graph = self._whole(request.name), self.graph
         task["waits_for"] = list(graph.unfinished(graph.tasks[request.name]))
-        return {"task": task | {"needed_by": graph.dependents(request.name)}, "now": self.now}
+        dependents = graph.needed_by.get(request.name, {})
+        task["needed_by"] = graph.by_age(islice(dependents, DEPENDENTS_MAX))
+        return {"task": task | {"dependents": len(dependents)}, "now": self.now}
 
     def _list_tasks(self, request: requests.Tasks) -> Body:
         graph = self.graph
-        names = graph.by_rank(
-            STATES if request.state is None else [request.state], request.after, request.limit
-        )
+        after, last = request.after or "", None
+        if request.place is not None:
+            last = -request.place[0], request.place[1], after
+        elif after in graph.tasks:
+            last = rank(after, graph.tasks[after])
+        names = graph.by_rank(STATES if request.state is None else [request.state], last, request.limit)
         return {
             "tasks": [self._whole(name) for name in names],
             # Clients of the first release do not expect the state "cancelled".

@@ -231,12 +231,16 @@ class AsyncFleet:
         fields = {"after": as_list(after), "tasks": [new_task(task) for task in tasks]}
         return str((await self._send_new("postpone", name=claim.name, token=claim.token, **fields))["state"])
 
-    async def purge(self, names: str | Iterable[str] = (), *, failed: bool = False) -> dict[str, int]:
+    async def purge(
+        self, names: str | Iterable[str] | None = None, *, failed: bool = False
+    ) -> dict[str, int]:
         """Remove the finished tasks ``names`` or else all that are done or cancelled, or with ``failed`` failed.
 
         Return how many were ``purged``, and how many were ``kept`` because a task that may still run needs them.
         """
         states, left, count = ["done", "cancelled", *["failed"] * failed], as_list(names), 0
+        if names is not None and not left:
+            return {"purged": 0, "kept": 0}
         while True:
             reply = await self._send_new("purge", names=left, states=states, limit=PAGE_SIZE)
             purged = set(reply["purged"])
@@ -264,17 +268,22 @@ class AsyncFleet:
 
     async def tasks(self, state: str | None = None) -> Tasks:
         """List the tasks, or those in one state: waiting, ready, claimed, done, failed or cancelled."""
-        found: list[dict[str, Any]] = []
-        after = None
+        found: dict[str, dict[str, Any]] = {}
+        after = place = None
         while True:
-            reply = await self._send("tasks", state=state, after=after, limit=PAGE_SIZE)
-            found += reply["tasks"]
+            reply = await self._send("tasks", state=state, after=after, place=place, limit=PAGE_SIZE)
+            found.update((task["name"], task) for task in reply["tasks"])
             if len(reply["tasks"]) < PAGE_SIZE:
-                return Tasks(found, reply["counts"])
-            after = reply["tasks"][-1]["name"]
+                return Tasks(list(found.values()), reply["counts"])
+            last = reply["tasks"][-1]
+            after = last["name"]
+            place = None if await self._outdated() else [last.get("priority", 0), last["added"]]
 
     async def task(self, name: str) -> dict[str, Any]:
-        """Return one task, as in ``tasks``, with ``waits_for`` and ``needed_by``. Raises Refused if there is none."""
+        """Return one task, as in ``tasks``. Raises Refused if there is none.
+
+        It also has ``waits_for``, the number of its ``dependents``, and up to 100 of them in ``needed_by``.
+        """
         return dict((await self._send("task", name=name))["task"])
 
     async def dependency_results(self, name: str) -> dict[str, Any]:

@@ -55,15 +55,17 @@ class Graph:
 
     def dependents(self, name: str) -> list[str]:
         """Return the tasks that depend on ``name`` directly, the oldest first."""
-        return sorted(self.needed_by.get(name, ()), key=lambda other: self.tasks[other].added)
+        return self.by_age(self.needed_by.get(name, ()))
+
+    def by_age(self, names: Iterable[str]) -> list[str]:
+        return sorted(names, key=lambda name: self.tasks[name].added)
 
     def unfinished(self, task: Task) -> Iterator[str]:
         """Yield the dependencies of a task that are not done."""
         return (name for name in task.after if self.tasks[name].state != "done")
 
-    def by_rank(self, states: Iterable[State], after: str | None, limit: int) -> list[str]:
-        """Return a page of names, in the order of ``rank``."""
-        last = rank(after, self.tasks[after]) if after and after in self.tasks else None
+    def by_rank(self, states: Iterable[State], last: Rank | None, limit: int) -> list[str]:
+        """Return the page of names that follows ``last``, in the order of ``rank``."""
         pages = [self.ranks[state].page(last, limit) for state in states]
         return [name for _, _, name in islice(merge(*pages), limit)]
 

@@ -57,15 +57,16 @@ def edit(graph: Graph, request: requests.Edit) -> Body:
         raise _wrong_state(name, task, "it cannot be changed any more")
     if request.retry and not stopped:
         raise _wrong_state(name, task, "only a failed or cancelled task can be retried")
+    present, added, removed = set(task.after), set(request.after), set(request.not_after)
     for other in request.not_after:
-        if other not in task.after:
+        if other not in present:
             raise RejectedError(kernel.KEY_DOES_NOT_EXIST, f"task {name!r} does not depend on {other!r}")
-        if other in request.after:
+        if other in added:
             raise RejectedError(kernel.MALFORMED_REQUEST, f"dependency {other!r} is both added and removed")
     _check_new_dependencies(graph, name, request.after, {})
     if task.state == "claimed" and any(graph.tasks[other].state != "done" for other in request.after):
         raise _wrong_state(name, task, "its holder can postpone it; or cancel, edit and retry it")
-    after = tuple(n for n in dict.fromkeys(task.after + request.after) if n not in request.not_after)
+    after = tuple(n for n in dict.fromkeys(task.after + request.after) if n not in removed)
     fields = {f: getattr(request, f) for f in ("what", *SETTINGS) if getattr(request, f) is not None}
     task = replace(task, after=after, **fields, **(AFRESH if request.retry else {}))
     if task.state == "claimed" or (stopped and not request.retry):

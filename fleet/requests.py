@@ -116,6 +116,8 @@ class Tasks(Request, frozen=True):
     state: State | None = None
     after: Name | None = None
     limit: Limit = 100
+    place: tuple[Priority, Number] | None = None
+    """``priority`` and ``added`` of that task, in case it was edited or purged since. Not in the first release."""
 
 
 class Task(Request, frozen=True):

@@ -86,7 +86,7 @@ def _show_task(fleet: Fleet, name: str, *, json: bool) -> None:
             "waits for",
             ", ".join(task.get("waits_for", ())) or ("its backoff" if task.get("not_before") else ""),
         ),
-        ("needed by", join_names(needed_by := task.get("needed_by", []), len(needed_by))),
+        ("needed by", join_names(task.get("needed_by", []), task.get("dependents", 0))),
         ("priority", task.get("priority") or None),
         *(
             (limit, f"{task[f'{limit}_ms'] / 1000:g} s")

@@ -179,7 +179,7 @@ def purge(
     failed: Annotated[bool, typer.Option("--failed", help="Failed tasks too.")] = False,
 ) -> int:
     with board("purge") as fleet:
-        counts = fleet.purge(tasks or (), failed=failed)
+        counts = fleet.purge(tasks or None, failed=failed)
     kept = f"; {counts['kept']} kept, which other tasks still depend on" if counts["kept"] else ""
     say(f"{counts['purged']} purged{kept}")
     return OK

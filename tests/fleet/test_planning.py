@@ -8,7 +8,8 @@ from random import Random  # noqa: TID251 - seeded, and it decides only which re
 import pytest
 
 from fleet.invariants import inconsistency
-from fleet.requests import BATCH_MAX
+from fleet.planning import edit
+from fleet.requests import BATCH_MAX, Edit
 from tests.fleet.test_board import Desk, copied
 from tests.sample_size import sized
 
@@ -266,3 +267,27 @@ def test_random_requests_keep_the_invariants_and_a_restored_copy_agrees(seed):
         if step % 97 == 20:
             other.board = copied(other.board)
     assert other.board.changes == ask.board.changes
+
+
+def test_a_task_names_only_some_of_its_dependents(ask):
+    """Each worker of a dependent reads this task for its result."""
+    create(ask, a="", **{f"t{i}": "a" for i in range(500)})
+    task = ask("task", name="a")["task"]
+    assert (len(task["needed_by"]), task["dependents"]) == (100, 500)
+
+
+def test_removing_many_dependencies_does_not_compare_each_with_each(ask):
+    compared = []
+
+    class Name(str):
+        __slots__ = ()
+        __hash__ = str.__hash__
+
+        def __eq__(self, other):
+            compared.append(other)
+            return str.__eq__(self, other)
+
+    names = [f"t{i}" for i in range(200)]
+    create(ask, a=names, **dict.fromkeys(names, ""))
+    assert edit(ask.board.graph, Edit("a", not_after=tuple(map(Name, names))))["state"] == "ready"
+    assert len(compared) < 10 * len(names)

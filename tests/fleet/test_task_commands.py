@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from fleet.client import Claim, Fleet
+from fleet.client import AsyncFleet, Claim, Fleet
 from fleet.worker import Worker
 from tests.command_line import refused
 from tests.fleet.running import running
@@ -147,3 +147,27 @@ def test_a_typo_gets_a_few_close_names(board, call):
     assert call("fleet", "status", "zzz").err.endswith("no task is called 'zzz'\n")
     assert len(call("fleet", "list", "--limit", "0").out.splitlines()) == 301
     board.cancel("task-0000", dependents=True)
+
+
+def test_purging_an_empty_list_purges_nothing(board):
+    board.add("a")
+    board.done(board.claim(holder="me"), "needed later")
+    assert board.purge([]) == {"purged": 0, "kept": 0}
+    assert board.purge()["purged"] == 1
+
+
+@pytest.mark.parametrize("change", ["purge", -1, 1])
+def test_a_list_has_each_task_once_though_the_end_of_a_page_moves(board, monkeypatch, change):
+    board.add_all({"name": name} for name in "abcde")
+    board.cancel("b")
+    send, changes = AsyncFleet._send, [change]
+
+    async def send_and_change(self, kind, *more, **fields):
+        reply = await send(self, kind, *more, **fields)
+        if kind == "tasks" and changes:
+            board.purge("b") if changes.pop() == "purge" else board.edit("b", priority=change)
+        return reply
+
+    monkeypatch.setattr("fleet.client.PAGE_SIZE", 2)
+    monkeypatch.setattr(AsyncFleet, "_send", send_and_change)
+    assert sorted(task["name"] for task in board.tasks().tasks if task["name"] != "b") == list("acde")
