@@ -6,10 +6,13 @@ from itertools import islice
 
 import pytest
 
+from harness.diagnosis.severity import signs
 from harness.hunting.execute_short_runs import batch
 from harness.hunting.generate_short_run import short_run
 from harness.hunting.space import search_space
+from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
+from harness.running.run import Recording
 from nodes.bft.bugs import BUGS
 from nodes.bft.ledger import Ledger
 from tests.sample_size import sized
@@ -23,6 +26,12 @@ def improvised(bug=None, **stated):
     for seed in range(SEEDS_MAX):
         if any(fault.shape == "improvise" for fault in short_run(space, seed, stated).faults):
             yield batch(space, frozenset(stated), range(seed, seed + 1))
+
+
+def anomalies(spec):
+    recording = Recording(make_plan(spec), None)
+    recording.make(None)
+    return set(signs(recording.results()))
 
 
 @pytest.mark.parametrize(("nodes", "runs"), [(4, sized(12, 400)), (5, sized(5, 100)), (7, sized(2, 100))])
@@ -45,7 +54,7 @@ def test_honest_nodes_agree_never_look_guilty_and_make_progress(nodes, runs):
 )
 def test_short_runs_catch_a_weakened_rule(bug):
     expected = {f"{checker}:{anomaly}" for checker, anomaly in BUGS[bug].caught_by}
-    assert any(sign in expected for made in improvised(bug) for _, sign in made.failed)
+    assert any(expected & anomalies(spec) for made in improvised(bug) for spec, _ in made.failed)
 
 
 def test_short_runs_catch_a_request_that_is_accepted_twice_in_one_batch(monkeypatch):
