@@ -34,11 +34,29 @@ class Addresses(msgspec.Struct, frozen=True):
 
 def free_port(host: str) -> int:
     """Return the first of three consecutive free ports. Raises Refused if ``host`` is not a local address."""
-    usual = [] if host == LOOPBACK else [PORT]
-    for port in (*usual, *secrets.SystemRandom().sample(PORTS, PORT_ATTEMPTS)):
-        if is_free(host, port):
+    if host != LOOPBACK and is_free(host, PORT):
+        return PORT
+    for port in secrets.SystemRandom().sample(PORTS, PORT_ATTEMPTS):
+        if is_free(host, port) and _reserve(host, port):
             return port
     raise Refused(MALFORMED, f"cannot listen at {host}: expected an address of this machine")
+
+
+def _reserve(host: str, port: int) -> bool:
+    """Keep other callers from choosing ``port`` while its node starts. Return False if one of them has it.
+
+    A connection is left in TIME_WAIT for a minute. That blocks this function, but not a server with SO_REUSEADDR.
+    """
+    try:
+        with socket.socket() as server:
+            server.bind((host, port))
+            server.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            server.listen()
+            with socket.create_connection((host, port), 1.0):
+                server.accept()[0].close()
+    except OSError:
+        return False
+    return True
 
 
 def is_free(host: str, port: int) -> bool:

@@ -8,6 +8,7 @@ from urllib.request import urlopen
 
 import pytest
 
+from fleet import ports
 from fleet.errors import Refused
 from fleet.local import Local, free_name, free_port, members
 
@@ -71,3 +72,12 @@ def test_names_are_not_given_twice():
 def test_a_stranger_address():
     with pytest.raises(Refused, match="cannot listen at 203"):
         free_port("203.0.113.9")
+
+
+def test_a_chosen_port_is_not_chosen_again_before_its_node_listens(monkeypatch):
+    port = free_port(HERE)
+    monkeypatch.setattr(ports, "PORTS", [port])
+    monkeypatch.setattr(ports, "PORT_ATTEMPTS", 1)
+    with pytest.raises(Refused):
+        free_port(HERE)
+    assert ports.is_free(HERE, port)
