@@ -12,7 +12,7 @@ from typing import Any
 from fleet.client import Claim, Fleet
 from fleet.errors import MALFORMED, PRECONDITION_FAILED, Refused
 from fleet.keeper import Keeper
-from fleet.settings import TRIES, may_try_again
+from fleet.settings import SETTINGS, TRIES, may_try_again
 
 PATIENCE_S = 5.0
 WAIT_S = 20
@@ -22,6 +22,14 @@ LIST_LIMIT = 100
 LIST_MAX = 100_000
 SHOWN = ("what", "after", "result", "tries")
 """the fields of a task that are shown even if they are empty"""
+EDITS = ("what", "after", "not_after", *SETTINGS)
+ACTIONS = {
+    "edit": EDITS,
+    "retry": (*EDITS, "dependents"),
+    "cancel": ("reason", "dependents", "dry_run"),
+    "purge": ("dry_run",),
+}
+"""the arguments of each action of ``task_update``"""
 AGENT_VARIABLE = "SPLITBRAIN_AGENT"
 
 Json = dict[str, Any]
@@ -118,24 +126,27 @@ class Agent:
         return {"success": True}
 
     def update(self, name: str | None = None, action: str = "edit", **fields: Any) -> Json:
-        cancelling = fields.keys() & {"reason", "dependents"}
-        misplaced = {"cancel": fields.keys() - cancelling, "purge": fields.keys()}.get(action, cancelling)
-        if misplaced:
+        if misplaced := fields.keys() - ACTIONS[action]:
             raise Refused(MALFORMED, f"task_update: {action} takes no {min(misplaced)!r}; nothing was done")
         if action == "purge":
-            return {"success": True, **self.fleet.purge(name)}
+            purged = self.fleet.purge(name, **fields)
+            return {"success": True, **purged, "names": purged["names"][:LIST_LIMIT]}
         if name is None or (action == "edit" and not fields):
             raise Refused(MALFORMED, "task_update needs 'name', and something to change; nothing was done")
         if action == "cancel":
             lists = self.fleet.cancel(name, **fields)
             return {"success": True, **{kind: names[:LIST_LIMIT] for kind, names in lists.items()}}
-        return {"success": True, "state": self.fleet.edit(name, retry=action == "retry", **fields)}
+        if action == "retry":
+            states = self.fleet.retry(name, **fields)
+            return {"success": True, "state": states[name], "retried": list(states)[:LIST_LIMIT]}
+        return {"success": True, "state": self.fleet.edit(name, **fields)}
 
     def list_tasks(self, name: str | None = None, **query: Any) -> Json:
         if name is not None and query:
             raise Refused(MALFORMED, f"task_list: expected 'name' alone, or {min(query)!r} without it")
         if name is not None:
-            return {field: value for field, value in self.fleet.task(name).items() if field in SHOWN or value}
+            fields = self.fleet.task(name).items()
+            return {f: value for f, value in fields if f in SHOWN or (value and not f.endswith("_ms"))}
         if (limit := query.get("limit", LIST_LIMIT)) < 1:
             raise Refused(MALFORMED, f"task_list: 'limit' must be positive, got {limit}")
         state, prefix, cursor = query.get("state", ()), query.get("prefix", ""), query.get("cursor", "")
@@ -188,19 +199,9 @@ class Agent:
         return {"success": True}
 
     def status(self) -> Json:
-        claimed = self.fleet.tasks("claimed")
-        agents: dict[str, list[str]] = {}
-        for task in claimed.tasks:
-            agents.setdefault(task["holder"], []).append(task["name"])
+        status = self.fleet.status()
         held = {"you": self.name, "yours": [claim.name for claim in self._keeper.held]}
-        locks = {lock["name"]: lock["holder"] for lock in self.fleet.locks()}
-        return {
-            "tasks": claimed.counts,
-            "agents": agents,
-            "locks": locks,
-            **held,
-            "members": self.fleet.members(),
-        }
+        return {**status, "stuck": status["stuck"][:LIST_LIMIT], **held}
 
     @contextmanager
     def _giving_up(self, name: str, token: int | None = None) -> Iterator[Claim]:

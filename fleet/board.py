@@ -26,6 +26,7 @@ from fleet.graph import Graph, rank
 from fleet.index import Index, with_prefix
 from fleet.records import Claim, Note, Records
 from fleet.requests import READS, SECOND_EDITION, STATES, TYPES, RejectedError, parse
+from fleet.stuck import STOPPED, reason
 from nodes import kernel
 from nodes.kv import unwritable
 from nodes.machine import Body, Machine
@@ -248,4 +249,5 @@ class Board(Machine):
             "holder": claim and claim.holder,
             "waits_for": list(islice(self.graph.unfinished(task), BLOCKERS_MAX)),
             "what": task.what[:SUMMARY_MAX],
+            "reason": reason(task.result) if task.state in STOPPED else "",
         }

@@ -18,10 +18,11 @@ from collections.abc import Callable, Coroutine, Iterable, Mapping
 from functools import wraps
 from typing import Any, Concatenate, NamedTuple, ParamSpec, Self, TypeVar, Unpack
 
-from fleet.errors import NOT_SUPPORTED, NOTHING_READY, Refused, Unknown
+from fleet.errors import NO_SUCH_TASK, NOT_SUPPORTED, NOTHING_READY, PRECONDITION_FAILED, Refused, Unknown
 from fleet.folder import locate
 from fleet.session import Body, Sessions
-from fleet.settings import Settings, as_list, new_task, on_the_wire
+from fleet.settings import STUCK, Settings, as_list, as_states, new_task, on_the_wire, with_seconds
+from fleet.stuck import STOPPED, Blocker, blockers, cancelled_with, downstream, needed_by
 from fleet.wire import Blocking, NonBlocking, Transport
 
 __all__ = ["AsyncFleet", "Changes", "Claim", "Fleet", "Note", "Page", "Refused", "Tasks", "Unknown"]
@@ -31,6 +32,8 @@ PATIENCE_S = 10.0
 WAIT_MAX_S = 20.0
 """Longest time that one request blocks on the server. Longer waits are split, to detect dead connections."""
 PAGE_SIZE = 1000
+PREVIEW_MAX = 10_000
+"""The most tasks that the dry run of a purge names."""
 UPGRADE_S = 2.0
 """How long a request waits for members that have just started to agree on their version."""
 
@@ -213,48 +216,128 @@ class AsyncFleet:
         fields = {"after": as_list(after), "not_after": as_list(not_after), **on_the_wire(settings)}
         return str((await self._send_new("edit", name=name, what=what, retry=retry, **fields))["state"])
 
-    async def cancel(self, name: str, reason: str = "", *, dependents: bool = False) -> dict[str, list[str]]:
+    async def retry(
+        self, /, name: str, what: str | None = None, *, dependents: bool = False, **changes: Any
+    ) -> dict[str, str]:
+        """Revive a failed or cancelled task and, with ``dependents``, those that were cancelled together with it.
+
+        ``changes`` are as in ``edit``, and apply to this task alone. Return the new state of each, by name.
+        """
+        together = {cancelled_with(name)}
+        if dependents and str(own := (await self.task(name))["result"]).startswith(cancelled_with("")):
+            together.add(own)
+        others = await self.dependents(name) if dependents else []
+        states = {name: await self.edit(name, what, retry=True, **changes)}
+        for task in others:
+            if task["state"] == "cancelled" and str(task["result"]) in together:
+                states[task["name"]] = await self.edit(task["name"], retry=True)
+        return states
+
+    async def cancel(
+        self, name: str, reason: str = "", *, dependents: bool = False, dry_run: bool = False
+    ) -> dict[str, list[str]]:
         """Cancel a task and, with ``dependents``, all that depend on it. Its holder's result will be rejected.
 
-        Return the tasks that this ``cancelled``, and those that are ``blocked`` because they wait for this one.
+        Return the tasks that this ``cancelled``, and those that are ``blocked`` because they wait for this one,
+        directly or through others. A ``dry_run`` changes nothing.
         """
-        reply = await self._send_new("cancel", name=name, reason=reason, dependents=dependents)
-        return {field: reply[field] for field in ("cancelled", "blocked")}
+        if dry_run:
+            if (task := await self.task(name))["state"] == "done":
+                raise Refused(PRECONDITION_FAILED, f"task {name!r} is done: it cannot be cancelled any more")
+            chosen = [task, *(await self.dependents(name) if dependents else ())]
+            cancelled = [each["name"] for each in chosen if each["state"] != "cancelled"]
+            may_block = not dependents
+        else:
+            reply = await self._send_new("cancel", name=name, reason=reason, dependents=dependents)
+            cancelled, may_block = reply["cancelled"], bool(reply["blocked"])
+        waiting = (await self.tasks("waiting")).tasks if may_block else []
+        return {"cancelled": cancelled, "blocked": downstream(needed_by(waiting), [name])}
 
     async def postpone(
         self, claim: Claim, *, after: str | Iterable[str] = (), tasks: Iterable[Mapping[str, Any]] = ()
     ) -> str:
         """In one step, give a task back and make it wait for ``after`` and ``tasks``. Return its state.
 
-        ``tasks`` are as in ``add_all``; those that exist stay as they are. The try does not count.
+        ``tasks`` are as in ``add_all``; those that exist stay as they are, and a new one needs ``what``. The try
+        does not count.
         """
-        fields = {"after": as_list(after), "tasks": [new_task(task) for task in tasks]}
+        specs = [new_task(task) for task in tasks]
+        for name in (spec["name"] for spec in specs if not spec["what"]):
+            try:
+                await self.task(name)
+            except Refused as e:
+                if e.code != NO_SUCH_TASK:
+                    raise
+                raise Refused(e.code, f"{e.text}, and a new prerequisite needs a description") from e
+        fields = {"after": as_list(after), "tasks": specs}
         return str((await self._send_new("postpone", name=claim.name, token=claim.token, **fields))["state"])
 
     async def purge(
-        self, names: str | Iterable[str] | None = None, *, failed: bool = False
-    ) -> dict[str, int]:
+        self, names: str | Iterable[str] | None = None, *, failed: bool = False, dry_run: bool = False
+    ) -> dict[str, Any]:
         """Remove the finished tasks ``names`` or else all that are done or cancelled, or with ``failed`` failed.
 
-        Return how many were ``purged``, and how many were ``kept`` because a task that may still run needs them.
+        Return how many were ``purged``, their ``names``, and how many were ``kept`` because a task that is not done
+        needs them. A ``dry_run`` changes nothing.
         """
-        states, left, count = ["done", "cancelled", *["failed"] * failed], as_list(names), 0
-        if names is not None and not left:
-            return {"purged": 0, "kept": 0}
-        while True:
-            reply = await self._send_new("purge", names=left, states=states, limit=PAGE_SIZE)
-            purged = set(reply["purged"])
-            count, left = count + len(purged), [name for name in left if name not in purged]
-            if len(purged) < PAGE_SIZE or not reply["kept"]:
-                return {"purged": count, "kept": reply["kept"]}
+        states, left, kept = ["done", "cancelled", *["failed"] * failed], as_list(names), 0
+        limit = PREVIEW_MAX if dry_run else PAGE_SIZE
+        purged: dict[str, None] = {}
+        while left or names is None:
+            reply = await self._send_new("purge", names=left, states=states, limit=limit, dry_run=dry_run)
+            purged.update(dict.fromkeys(reply["purged"]))
+            left, kept = [name for name in left if name not in purged], reply["kept"]
+            if dry_run or len(reply["purged"]) < limit or not kept:
+                break
+        return {"purged": len(purged), "kept": kept, "names": list(purged)}
 
     async def find(
         self, states: str | Iterable[str] = (), prefix: str = "", *, after: str = "", limit: int = 100
     ) -> Page:
         """Return a page of task summaries, sorted by name. ``after`` is the last name of the previous page."""
-        fields = {"states": as_list(states), "prefix": prefix, "after": after, "limit": max(limit, 1)}
+        if STUCK in (states := as_states(states, STUCK)):
+            return await self._find_stuck(states, prefix, after, limit)
+        fields = {"states": states, "prefix": prefix, "after": after, "limit": max(limit, 1)}
         reply = await self._send_new("find", **fields)
         return Page(reply["tasks"][:limit], reply["total"])
+
+    async def _find_stuck(self, states: list[str], prefix: str, after: str, limit: int) -> Page:
+        stuck = {name for blocker in await self.stuck() for name in (blocker.name, *blocker.blocks)}
+        read, found, last = {*states, "waiting", *STOPPED} - {STUCK}, [], ""
+        while page := (await self.find(sorted(read), prefix, after=last, limit=PAGE_SIZE)).items:
+            found += [task for task in page if task["name"] in stuck or task["state"] in states]
+            last = page[-1]["name"]
+        return Page([task for task in found if task["name"] > after][:limit], len(found))
+
+    async def stuck(self) -> list[Blocker]:
+        """Return the failed and cancelled tasks that keep others waiting, the worst first."""
+        counts = (await self._send("tasks", limit=1))["counts"]
+        if not counts["waiting"] or not any(counts.get(state) for state in STOPPED):
+            return []
+        return blockers(await self._in_states(state for state in ("waiting", *STOPPED) if counts.get(state)))
+
+    async def dependents(self, *names: str) -> list[dict[str, Any]]:
+        """Return the waiting, failed and cancelled tasks that depend on these, directly or through one another."""
+        await self._require_upgrade("dependents")
+        tasks = {task["name"]: task for task in await self._in_states(("waiting", *STOPPED))}
+        return [tasks[name] for name in downstream(needed_by(tasks.values()), names)]
+
+    async def _in_states(self, states: Iterable[str]) -> list[dict[str, Any]]:
+        return [task for state in states for task in (await self.tasks(state)).tasks]
+
+    async def status(self) -> dict[str, Any]:
+        """Return the counts of ``tasks``, the tasks that ``agents`` hold, ``locks``, ``stuck`` and ``members``."""
+        claimed = await self.tasks("claimed")
+        agents: dict[str, list[str]] = {}
+        for task in claimed.tasks:
+            agents.setdefault(task["holder"], []).append(task["name"])
+        return {
+            "tasks": claimed.counts,
+            "agents": agents,
+            "locks": {lock["name"]: lock["holder"] for lock in await self.locks()},
+            "stuck": [{**each._asdict(), "blocks": len(each.blocks)} for each in await self.stuck()],
+            "members": await self.members(),
+        }
 
     async def done(self, claim: Claim, result: Any = None) -> int:
         """Mark a claimed task as done. Raises Refused, without storing ``result``, if the claim is no longer held."""
@@ -270,9 +353,10 @@ class AsyncFleet:
         """List the tasks, or those in one state: waiting, ready, claimed, done, failed or cancelled."""
         found: dict[str, dict[str, Any]] = {}
         after = place = None
+        as_states(state)
         while True:
             reply = await self._send("tasks", state=state, after=after, place=place, limit=PAGE_SIZE)
-            found.update((task["name"], task) for task in reply["tasks"])
+            found.update((task["name"], with_seconds(task)) for task in reply["tasks"])
             if len(reply["tasks"]) < PAGE_SIZE:
                 return Tasks(list(found.values()), reply["counts"])
             last = reply["tasks"][-1]
@@ -284,7 +368,7 @@ class AsyncFleet:
 
         It also has ``waits_for``, the number of its ``dependents``, and up to 100 of them in ``needed_by``.
         """
-        return dict((await self._send("task", name=name))["task"])
+        return with_seconds((await self._send("task", name=name))["task"])
 
     async def dependency_results(self, name: str) -> dict[str, Any]:
         """Return the result of each task that the task ``name`` directly depends on, by name."""
@@ -399,10 +483,14 @@ class Fleet:
     add = _blocking_method(AsyncFleet.add)
     add_all = _blocking_method(AsyncFleet.add_all)
     edit = _blocking_method(AsyncFleet.edit)
+    retry = _blocking_method(AsyncFleet.retry)
     cancel = _blocking_method(AsyncFleet.cancel)
     postpone = _blocking_method(AsyncFleet.postpone)
     purge = _blocking_method(AsyncFleet.purge)
     find = _blocking_method(AsyncFleet.find)
+    stuck = _blocking_method(AsyncFleet.stuck)
+    dependents = _blocking_method(AsyncFleet.dependents)
+    status = _blocking_method(AsyncFleet.status)
     done = _blocking_method(AsyncFleet.done)
     fail = _blocking_method(AsyncFleet.fail)
     tasks = _blocking_method(AsyncFleet.tasks)

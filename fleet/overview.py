@@ -14,6 +14,7 @@ from fleet.client import Fleet
 from fleet.errors import UNREACHABLE, Refused, Unknown
 from fleet.local import members
 from fleet.ports import Addresses
+from fleet.stuck import blockers
 from nodes.tcp.settings import address
 
 HEALTH_TIMEOUT_S = 1.0
@@ -51,6 +52,15 @@ class Late(msgspec.Struct, frozen=True):
     revision: int
 
 
+class Stuck(msgspec.Struct, frozen=True):
+    """A failed or cancelled task, and how many of the first ``LISTED_MAX`` waiting tasks it ``blocks``."""
+
+    name: str
+    state: str
+    reason: str
+    blocks: int
+
+
 class MemberStatus(msgspec.Struct, frozen=True):
     """A cluster member's status. ``lag`` is the number of unapplied changes, or None if the member is unreachable."""
 
@@ -73,6 +83,7 @@ class Overview(msgspec.Struct, frozen=True):
     trouble: str = ""
     """The error message if the fleet is unavailable, in which case only ``members`` is filled in."""
     locks: list[Lock] = []
+    stuck: list[Stuck] = []
 
 
 def fetch_overview(fleet: Fleet, known: Mapping[str, str]) -> Overview:
@@ -114,9 +125,12 @@ def _query_board(fleet: Fleet, known: Mapping[str, str]) -> Overview:
     claimed = fleet.request("tasks", state="claimed", limit=LISTED_MAX)
     revision = claimed["revision"]
     changes = fleet.since(max(0, revision - RECENT_CHANGES), limit=RECENT_CHANGES).changes
+    counts, failed = claimed["counts"], _tasks(fleet, "failed")
+    stopped = failed + (_tasks(fleet, "cancelled") if counts["waiting"] and counts.get("cancelled") else [])
+    stuck = blockers(stopped + _tasks(fleet, "waiting")) if stopped else []
     return Overview(
         revision=revision,
-        tasks=claimed["counts"],
+        tasks=counts,
         work=[
             Work(
                 task["name"],
@@ -127,16 +141,17 @@ def _query_board(fleet: Fleet, known: Mapping[str, str]) -> Overview:
             )
             for task in claimed["tasks"]
         ],
-        ready=_task_names(fleet, "ready"),
-        failed=_task_names(fleet, "failed"),
+        ready=[task["name"] for task in _tasks(fleet, "ready")],
+        failed=[task["name"] for task in failed],
         late=[Late(c["name"], c["holder"], c["revision"]) for c in changes if c["kind"] == "late"],
         members=_member_statuses({name: known.get(name, peer) for name, peer in present.items()}),
         locks=msgspec.convert(fleet.locks(), list[Lock]),
+        stuck=[Stuck(each.name, each.state, each.reason, len(each.blocks)) for each in stuck],
     )
 
 
-def _task_names(fleet: Fleet, state: str) -> list[str]:
-    return [task["name"] for task in fleet.request("tasks", state=state, limit=LISTED_MAX)["tasks"]]
+def _tasks(fleet: Fleet, state: str) -> list[dict[str, Any]]:
+    return list(fleet.request("tasks", state=state, limit=LISTED_MAX)["tasks"])
 
 
 def _member_statuses(known: Mapping[str, str]) -> list[MemberStatus]:

@@ -15,6 +15,7 @@ from fleet import requests
 from fleet.graph import Graph
 from fleet.records import Task
 from fleet.requests import SETTINGS, NewTask, RejectedError
+from fleet.stuck import cancelled_with
 from nodes import kernel
 from nodes.machine import Body
 
@@ -67,7 +68,9 @@ def edit(graph: Graph, request: requests.Edit) -> Body:
     if task.state == "claimed" and any(graph.tasks[other].state != "done" for other in request.after):
         raise _wrong_state(name, task, "its holder can postpone it; or cancel, edit and retry it")
     after = tuple(n for n in dict.fromkeys(task.after + request.after) if n not in removed)
-    fields = {f: getattr(request, f) for f in ("what", *SETTINGS) if getattr(request, f) is not None}
+    fields = {
+        f: getattr(request, f) for f in ("what", "result", *SETTINGS) if getattr(request, f) is not None
+    }
     task = replace(task, after=after, **fields, **(AFRESH if request.retry else {}))
     if task.state == "claimed" or (stopped and not request.retry):
         revision = graph.set(name, task, task.state, why="edited")
@@ -82,6 +85,9 @@ def postpone(graph: Graph, request: requests.Postpone) -> Body:
     new = {other: spec for other, spec in specs.items() if other not in graph.tasks}
     if not specs and not request.after:
         raise RejectedError(kernel.MALFORMED_REQUEST, "postpone: expected at least one prerequisite")
+    if {*request.after, *specs} <= set(task.after):  # the task would run again at once, and postpone again
+        text = f"{next(chain(request.after, specs))!r} is done, and {name!r} depends on it already"
+        raise RejectedError(kernel.PRECONDITION_FAILED, text)
     for spec in new.values():
         _check_known(graph, spec.after, new)
     for other in _check_new_dependencies(graph, name, (*request.after, *specs), new):
@@ -102,7 +108,10 @@ def cancel(graph: Graph, request: requests.Cancel) -> list[str]:
         seen.update(found)
     names = [name for name in names if graph.tasks[name].state != "cancelled"]
     for name in names:
-        graph.set(name, replace(graph.tasks[name], result=request.reason or None, not_before=0), "cancelled")
+        task = graph.tasks[name]
+        reason = request.reason if name == request.name else cancelled_with(request.name)
+        result = reason or (task.result if task.state == "failed" else None)
+        graph.set(name, replace(task, result=result, not_before=0), "cancelled")
     return names
 
 
@@ -113,20 +122,22 @@ def purge(graph: Graph, request: requests.Purge) -> Body:
             raise _wrong_state(name, task, "cancel it first")
     chosen = request.names or chain.from_iterable(graph.names[state] for state in request.states)
     wanted = dict.fromkeys(chosen)
+    purged: dict[str, None] = {}
 
     def is_needed(name: str) -> bool:
-        return any(graph.tasks[other].state != "done" for other in graph.needed_by.get(name, ()))
+        return any(n not in purged and graph.tasks[n].state != "done" for n in graph.needed_by.get(name, ()))
 
-    purged: dict[str, None] = {}
     queue = list(islice((name for name in wanted if not is_needed(name)), request.limit))
     for name in queue:
         if name not in purged and len(purged) < request.limit and not is_needed(name):
             task = graph.tasks[name]
             if task.state != "done":  # it may have been the last one to need these
                 queue += [other for other in task.after if other in wanted]
-            graph.remove(name)
             purged[name] = None
-    for name in sorted({other for gone in purged for other in graph.needed_by.get(gone, ())}):
+            if not request.dry_run:
+                graph.remove(name)
+    removed = () if request.dry_run else purged
+    for name in sorted({other for gone in removed for other in graph.needed_by.get(gone, ())}):
         task = graph.tasks[name]
         graph.store(name, replace(task, after=tuple(other for other in task.after if other not in purged)))
     return {"purged": list(purged), "kept": len(wanted) - len(purged)}
@@ -144,9 +155,12 @@ def _given(spec: NewTask) -> dict[str, Any]:
 
 def _retries(task: Task, spec: NewTask) -> bool:
     """Return whether adding an existing task again retries it. Raises RejectedError if the two disagree."""
-    same = task.state == "failed" or all(getattr(task, f) == value for f, value in _given(spec).items())
-    if task.state == "cancelled" or not same or not set(spec.after) <= set(task.after):
-        raise _exists(spec.name, task)
+    differing = [
+        f for f, value in _given(spec).items() if task.state != "failed" and getattr(task, f) != value
+    ]
+    differing += [] if set(spec.after) <= set(task.after) else ["after"]
+    if task.state == "cancelled" or differing:
+        raise _exists(spec.name, task, f" ({', '.join(differing).replace('_ms', '_s')}); edit it")
     return task.state == "failed"
 
 
@@ -195,8 +209,12 @@ def _in_order(starts: Iterable[str], after: Callable[[str], Iterable[str]]) -> l
     return list(order)[:-1]
 
 
-def _exists(name: str, task: Task) -> RejectedError:
-    why = "was cancelled; retry or purge it" if task.state == "cancelled" else "exists, with other fields"
+def _exists(name: str, task: Task, more: str = "") -> RejectedError:
+    why = (
+        "was cancelled; retry or purge it"
+        if task.state == "cancelled"
+        else f"exists, with other fields{more}"
+    )
     return RejectedError(kernel.KEY_ALREADY_EXISTS, f"task {name!r} {why}")
 
 

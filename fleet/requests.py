@@ -188,6 +188,8 @@ class Edit(Request, frozen=True):
     max_deaths: Cap | None = None
     retry: bool = False
     """whether to give a failed or cancelled task a fresh start"""
+    result: str | None = None
+    """a new result for the last try. A worker adds the output of a command that timed out"""
 
 
 class Cancel(Request, frozen=True):
@@ -216,6 +218,7 @@ class Purge(Request, frozen=True):
     names: tuple[Name, ...] = ()
     states: tuple[Finished, ...] = ("done", "cancelled")
     limit: Annotated[int, Meta(ge=1, le=BATCH_MAX)] = 1000
+    dry_run: bool = False
 
 
 class Find(Request, frozen=True):

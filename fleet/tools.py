@@ -9,9 +9,9 @@ import json
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-from fleet.agent import WAIT_MAX_S, WAIT_S, Agent, Json
+from fleet.agent import ACTIONS, WAIT_MAX_S, WAIT_S, Agent, Json
 from fleet.errors import MALFORMED, Refused
-from fleet.settings import as_list
+from fleet.settings import STATES, STUCK, as_list, near_miss
 
 TEXT, NUMBER, INTEGER, FLAG = ({"type": kind} for kind in ("string", "number", "integer", "boolean"))
 NAMES = {"type": "array", "items": TEXT}
@@ -35,6 +35,8 @@ PRIORITIES = {"low": -1, "normal": 0, "medium": 0, "high": 1, "critical": 2}
 """words that agents use for priorities"""
 STRICT = ("task_fail", "task_update", "task_list")
 """The tools that reject unknown arguments. The others have always listed them under ``ignored``."""
+LATER = {"task_create": (*SETTINGS, "tasks", "postpone"), "lock": ("wait_s",)}
+"""The arguments that those have gained since the first release. A near miss of one is rejected."""
 
 
 class Tool(NamedTuple):
@@ -76,18 +78,18 @@ TOOLS = {
         Agent.update, DESTROYS,
         "Edit a task (after adds dependencies, not_after removes), retry, cancel or purge it. "
         "purge without name: all finished.",
-        {"name": TEXT, "action": {"type": "string", "enum": ["edit", "retry", "cancel", "purge"]}, "what": TEXT,
-         "after": NAMES, "not_after": NAMES, **SETTINGS, "reason": TEXT, "dependents": FLAG},
+        {"name": TEXT, "action": {"type": "string", "enum": list(ACTIONS)}, "what": TEXT,
+         "after": NAMES, "not_after": NAMES, **SETTINGS, "reason": TEXT, "dependents": FLAG, "dry_run": FLAG},
     ),
     "task_list": Tool(
-        Agent.list_tasks, READS, "List tasks, or show one by name.",
+        Agent.list_tasks, READS, f"List tasks, or one by name. state: any of {','.join((*STATES, STUCK))}",
         {"name": TEXT, "state": TEXT, "prefix": TEXT, "cursor": TEXT, "limit": INTEGER},
     ),
     "lock": Tool(
         Agent.lock, ADDS, "Lock a name, such as a file or branch.", {"name": TEXT, "wait_s": NUMBER}, ("name",)
     ),
     "unlock": Tool(Agent.unlock, ADDS, "Give back a lock or task.", {"name": TEXT}, ("name",)),
-    "status": Tool(Agent.status, READS, "Show task counts and who holds what.", {}),
+    "status": Tool(Agent.status, READS, "Counts, holders, what is stuck.", {}),
 }  # fmt: skip
 
 
@@ -110,6 +112,9 @@ def run(agent: Agent, name: str, given: Json) -> Json:
     if name == "task_create" and not _is_integer(arguments.get("priority", 0)):
         del arguments["priority"]  # the first release accepted any
         unknown = sorted([*unknown, "priority"])
+    for argument in sorted(arguments.keys() - tool.arguments):
+        if meant := near_miss(argument, tool.arguments if name in STRICT else LATER.get(name, ())):
+            raise _wrong(f"{name} has no argument {argument!r:.80}; expected {meant!r}")
     if unknown and name in STRICT:
         raise _wrong(f"{name} has no argument {unknown[0]!r:.80}; expected {', '.join(tool.arguments)}")
     known = {}
@@ -126,7 +131,13 @@ def _in_our_words(name: str, given: Json) -> Json:
     arguments = dict(given)
     if name == "task_complete" and given.get("success") is False:
         raise _wrong("task_complete marks a task as done; expected task_fail for one that failed")
-    if name == "task_create":
+    if name == "task_list" and isinstance(states := given.get("state"), list):
+        arguments["state"] = ",".join(map(str, states))
+    if name == "task_create" and isinstance(tasks := given.get("tasks"), list):
+        arguments["tasks"] = [_in_our_words("tasks", t) if isinstance(t, dict) else t for t in tasks]
+    if name in ("task_create", "task_update", "tasks"):
+        if name == "tasks" and isinstance(given.get("after"), str):
+            arguments["after"] = [given["after"]]
         for alias in ("depends_on", "dependsOn", "dependencies"):
             if alias in given:
                 arguments[alias] = as_list(given[alias])

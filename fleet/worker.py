@@ -138,7 +138,12 @@ class Worker:
             except BaseException:
                 terminate(process)
                 raise
-            if status is not None and not self._was_given_up(task):
+            if self._was_given_up(task, details, stopped=isinstance(status, str)):
+                return
+            if isinstance(status, str):
+                self._log(f"{task.name}: stopped, {status}")
+                self._keep_output(task, details, tail(output), tail(errors))
+            else:
                 self._report(task, details, status, tail(output), tail(errors))
 
     @contextmanager
@@ -152,10 +157,10 @@ class Worker:
 
     def _wait_and_renew(
         self, process: subprocess.Popen[bytes], task: Claim, errors: IO[bytes], deadline: float
-    ) -> int | None:
+    ) -> int | str:
         """Wait for ``process`` while renewing the task's lease and passing on ``errors``. Return the exit status.
 
-        If the lease is lost or the ``deadline`` passes, terminate the process and return None.
+        If the lease is lost or the ``deadline`` passes, terminate the process and return why.
         """
         shown, renewed, why = 0, time.monotonic(), ""
         while not why:
@@ -171,9 +176,19 @@ class Worker:
             elif now >= renewed + min(RENEW_S, self._lease_s / 3):
                 renewed, why = now, self._renew(task)
         terminate(process)
-        if not self._was_given_up(task):
-            self._log(f"{task.name}: stopped, {why}")
-        return None
+        return why
+
+    def _keep_output(self, task: Claim, details: dict[str, Any], *output: str) -> None:
+        """If a try has timed out, add what its command printed to the result that the board has given it."""
+        if not details.get("timeout_ms") or not any(output):
+            return
+        result = f"timed out after {details['timeout_s']:g} s"
+        whole = "\n".join(filter(None, (result, *output)))
+        with suppress(Refused):  # another worker may have finished the task
+            if not self._renew(task):  # the board's clock is behind
+                self._fleet.fail(task, whole, again=may_try_again(details, TRIES))
+            elif self._fleet.task(task.name)["result"] == result:
+                self._fleet.request("edit", name=task.name, result=whole)
 
     def _renew(self, task: Claim) -> str:
         """Renew a task's lease. Return why it is lost, or "" if it is not."""
@@ -185,16 +200,19 @@ class Worker:
             return e.text
         return ""
 
-    def _was_given_up(self, task: Claim) -> bool:
+    def _was_given_up(self, task: Claim, details: dict[str, Any], *, stopped: bool) -> bool:
         """Return whether the command has itself postponed or failed its task, or the task was cancelled."""
-        if self._fleet.task(task.name)["token"] == task.token:
+        if (now := self._fleet.task(task.name))["token"] == task.token:
             return False
         with suppress(Refused):  # the changes may be forgotten
             for change in self._fleet.since(task.token, limit=HISTORY_MAX).changes:
                 if (change["kind"], change["name"]) == ("task", task.name) and change["state"] != "claimed":
                     if change.get("why") in ("expired", "timeout"):
                         break
-                    self._log(f"{task.name}: {change.get('why') or change['state']}")
+                    why = change.get("why") or change["state"]
+                    if why == "postponed":
+                        why += f" for {', '.join(n for n in now['after'] if n not in details['after'])}"
+                    self._log(f"{task.name}: {why}{'; its command was stopped' if stopped else ''}")
                     return True
         return False
 

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import os
+import re
 import sys
+from ast import literal_eval
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from difflib import get_close_matches
@@ -19,7 +21,9 @@ from fleet.client import Fleet
 from fleet.errors import NO_SUCH_TASK, Refused, Unknown
 from fleet.folder import FLEET_VARIABLE, find_project_dir
 from fleet.local import Local
+from fleet.overview import LISTED_MAX as FETCHED_MAX
 from fleet.overview import Overview, fetch_overview, follow, poll_overviews
+from fleet.stuck import STOPPED
 from fleet.worker import PATIENCE_S
 from harness.cli.common import console, say
 from harness.errors import INVALID, OK, UsageError, one_line
@@ -31,6 +35,7 @@ WHAT_MAX = 60
 TIMEOUT_S = 2.0
 CANDIDATES_MAX = 200
 """how many names with each of a few prefixes are compared with a mistyped one"""
+NO_TASK = re.compile(r"(after: )?(['\"].*['\"]) is no task(.*)")
 
 
 def status(
@@ -47,7 +52,7 @@ def status(
     if (watch and task) or (seconds != inf and not watch):
         raise UsageError("fleet status: --watch takes no TASK, and --seconds needs --watch")
     overview = None
-    with board("status", task, TIMEOUT_S) as fleet:
+    with board("status", TIMEOUT_S) as fleet:
         if task:
             _show_task(fleet, task, json=json)
             return OK
@@ -78,14 +83,18 @@ def _show_task(fleet: Fleet, name: str, *, json: bool) -> None:
         say(msgspec.json.encode(task).decode())
         return
     holder = f" by {task['holder']}" if task["holder"] else ""
-    say(f"{name}: {task['state']}{holder}, try {task['tries']}")
+    is_finished = task["state"] in ("done", *STOPPED)
+    tries = f", try {task['tries']}" if task["tries"] or not is_finished else ""
+    say(f"{name}: {task['state']}{holder}{tries}")
+    waits_for = [
+        f"{other} ({fleet.task(other)['state']})" if number < ROWS_MAX else other
+        for number, other in enumerate(task.get("waits_for", ()))
+    ]
     for field, value in (
         ("what", task["what"]),
         ("after", ", ".join(task["after"])),
-        (
-            "waits for",
-            ", ".join(task.get("waits_for", ())) or ("its backoff" if task.get("not_before") else ""),
-        ),
+        ("waits for", ", ".join(waits_for) or ("its backoff" if task.get("not_before") else "")),
+        ("blocked by", blocked_by(fleet, [name]) if task["state"] == "waiting" else ""),
         ("needed by", join_names(task.get("needed_by", []), task.get("dependents", 0))),
         ("priority", task.get("priority") or None),
         *(
@@ -97,10 +106,20 @@ def _show_task(fleet: Fleet, name: str, *, json: bool) -> None:
             (count.replace("_", " "), task.get(count) or None)
             for count in ("max_tries", "max_deaths", "deaths")
         ),
-        ("result", task["result"]),
+        ("result" if is_finished else "earlier result", task["result"]),
     ):
         if value not in (None, ""):
             say(f"{field}: {as_text(value)}")
+
+
+def blocked_by(fleet: Fleet, names: Sequence[str]) -> str:
+    """Return the failed and cancelled tasks that keep any of these from starting, with their reasons."""
+    found = [stopped(b.name, b.state, b.reason) for b in fleet.stuck() if not set(names).isdisjoint(b.blocks)]
+    return join_names(found, len(found))
+
+
+def stopped(name: str, state: str, reason: str) -> str:
+    return f"{name} ({state}{': ' if reason else ''}{summary(reason)})"
 
 
 def as_text(value: object) -> str:
@@ -128,18 +147,20 @@ def similar(name: str, page: Callable[[str, int], list[str]]) -> str:
 
 
 @contextmanager
-def board(command: str, task: str = "", patience_s: float = USUAL_PATIENCE_S) -> Iterator[Fleet]:
-    """Yield a client for a command. If it finds that there is no ``task``, the error suggests other names."""
+def board(command: str, patience_s: float = USUAL_PATIENCE_S) -> Iterator[Fleet]:
+    """Yield a client for a command. If it names a task that does not exist, the error suggests other names."""
     with usage_errors(command), Fleet(patience_s=patience_s) as fleet:
         try:
             yield fleet
         except Refused as e:
-            if e.code != NO_SUCH_TASK or not e.text.startswith(repr(task)):
+            if e.code != NO_SUCH_TASK or not (match := NO_TASK.fullmatch(e.text)):
                 raise
             hint = similar(
-                task, lambda prefix, limit: [t["name"] for t in fleet.find((), prefix, limit=limit).items]
+                literal_eval(match[2]),
+                lambda prefix, limit: [t["name"] for t in fleet.find((), prefix, limit=limit).items],
             )
-            raise UsageError(f"fleet {command}: no task is called {task!r}{hint}") from e
+            text = e.text if match[1] or match[3] else f"no task is called {match[2]}"
+            raise UsageError(f"fleet {command}: {text}{hint}") from e
 
 
 @contextmanager
@@ -200,8 +221,17 @@ def _board_lines(overview: Overview) -> list[str]:
     if overview.ready:
         output += ["", f"ready: {join_names(overview.ready, overview.tasks['ready'])}"]
     if overview.failed:
-        again = "splitbrain fleet add NAME has one tried again"
+        again = "to try one again: splitbrain fleet retry NAME"
         output += ["", f"failed: {join_names(overview.failed, overview.tasks['failed'])}; {again}"]
+    if overview.stuck:
+        least = "at least " if overview.tasks["waiting"] > FETCHED_MAX else ""
+        output += ["", "stuck; to see the tasks: splitbrain fleet list --state stuck"]
+        output += [
+            f"  {one_line(stopped(each.name, each.state, each.reason))} blocks {least}{each.blocks}"
+            for each in overview.stuck[:LISTED_MAX]
+        ]
+        if len(overview.stuck) > LISTED_MAX:
+            output.append(f"  and {len(overview.stuck) - LISTED_MAX} more")
     if overview.late:
         late = [f"{one.name} by {one.holder or 'a stranger'}" for one in reversed(overview.late)]
         output += ["", f"came late and was refused: {join_names(late, len(late))}"]

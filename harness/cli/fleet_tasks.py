@@ -3,19 +3,33 @@
 from __future__ import annotations
 
 import os
+import shlex
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Annotated, Any
 
 import typer
 
-from fleet.client import Claim
-from fleet.settings import Settings, as_list
+from fleet.client import Claim, Fleet
+from fleet.errors import NO_SUCH_TASK, Refused
+from fleet.settings import STATES, STUCK, Settings, as_states
+from fleet.stuck import STOPPED, downstream
 from harness.cli.common import say
-from harness.cli.fleet_status import as_text, board, columns, join_names, summary
-from harness.errors import OK, UsageError
-from harness.user_input import load_yaml
+from harness.cli.fleet_plan import add_plan, read_plan
+from harness.cli.fleet_status import (
+    LISTED_MAX,
+    WHAT_MAX,
+    as_text,
+    blocked_by,
+    board,
+    columns,
+    join_names,
+    summary,
+    usage_errors,
+)
+from harness.errors import INVALID, OK, UsageError
+from harness.printable import printable
 
-STATES = ("waiting", "ready", "claimed", "done", "failed", "cancelled")
 PAGE_SIZE = 1000
 
 Name = Annotated[str, typer.Argument(help="The task's name.", metavar="NAME")]
@@ -23,6 +37,15 @@ What = Annotated[str | None, typer.Argument(help="What is to be done.", metavar=
 After = Annotated[
     list[str] | None, typer.Option(help="Tasks that must be done first; repeatable.", metavar="NAME,...")
 ]
+NotAfter = Annotated[
+    list[str] | None, typer.Option(help="Dependencies to remove; repeatable.", metavar="NAME,...")
+]
+Names = Annotated[list[str], typer.Argument(help="The tasks' names.", metavar="NAME...")]
+Files = Annotated[
+    list[Path] | None,
+    typer.Option("--file", help="YAML or JSON: a list of tasks, added all or none.", metavar="FILE"),
+]
+DryRun = Annotated[bool, typer.Option("--dry-run", help="Show what would happen, and change nothing.")]
 Priority = Annotated[int | None, typer.Option(help="Higher goes first. Default: 0.", metavar="N")]
 Timeout = Annotated[float | None, typer.Option(help="Seconds that one try may take.", min=0, metavar="S")]
 Backoff = Annotated[
@@ -40,10 +63,10 @@ def register(group: typer.Typer) -> None:
     group.command("add", help="Add a task, or all tasks of a file.")(add)
     group.command("list", help="List tasks, by name.")(list_tasks)
     group.command("edit", help="Change a task's description, dependencies or settings.")(edit)
-    group.command("cancel", help="Cancel a task. Its result will be rejected.")(cancel)
+    group.command("cancel", help="Cancel tasks. Their results will be rejected.")(cancel)
     group.command("retry", help="Give failed or cancelled tasks a fresh start.")(retry)
     group.command("purge", help="Remove finished tasks.")(purge)
-    group.command("postpone", help="In a worker's command: give the task back until another is done.")(
+    group.command("postpone", help="In a worker's command: give the task back until others are done.")(
         postpone
     )
     group.command("fail", help="In a worker's command: fail the task for good, with a reason.")(fail)
@@ -58,47 +81,63 @@ def add(
     backoff: Backoff = None,
     max_tries: MaxTries = None,
     max_deaths: MaxDeaths = None,
-    file: Annotated[
-        list[Path] | None,
-        typer.Option("--file", help="YAML or JSON: a list of tasks, added all or none.", metavar="FILE"),
-    ] = None,
+    file: Files = None,
+    update: Annotated[
+        bool, typer.Option("--update", help="With --file: edit the tasks that differ.")
+    ] = False,
+    dry_run: DryRun = False,
 ) -> int:
     if (name is None) == (not file):
         raise UsageError("fleet add: expected either a NAME or --file")
+    if (update or dry_run) and not file:
+        raise UsageError("fleet add: --update and --dry-run need --file; `fleet edit` changes one task")
     settings = _settings(priority, timeout, backoff, max_tries, max_deaths)
-    tasks = [task for path in file or () for task in _read_tasks(path)]
+    tasks = read_plan("add", file or [], names(after), settings)
     with board("add") as fleet:
-        if name is not None:
-            fleet.add(name, what or "", after=names(after), **settings)
-            return OK
-        counts = fleet.add_all(
-            {**settings, **task, "after": as_list(task.get("after")) + names(after)} for task in tasks
-        )
-    unchanged = len(tasks) - counts["added"] - counts["retried"]
-    say(f"{counts['added']} added, {counts['retried']} retried, {unchanged} unchanged")
+        if name is None:
+            add_plan(fleet, tasks, update=update, dry_run=dry_run)
+        else:
+            _add_one(fleet, name, what or "", names(after), settings)
+        if not dry_run:
+            _warn_if_blocked(fleet, [task["name"] for task in tasks] if name is None else [name])
     return OK
 
 
-def _read_tasks(path: Path) -> list[dict[str, Any]]:
-    tasks = load_yaml(path, "a list of tasks")
-    if not isinstance(tasks, list) or not all(isinstance(task, dict) for task in tasks):
-        raise UsageError(
-            f"fleet add: {path}: expected a list of tasks, such as [{{name: a, what: b, after: [c]}}]"
-        )
-    return tasks
+def _add_one(fleet: Fleet, name: str, what: str, after: list[str], settings: Settings) -> None:
+    try:
+        before = fleet.task(name)["state"]
+    except Refused as e:
+        if e.code != NO_SUCH_TASK:
+            raise
+        before = None
+    try:
+        fleet.add(name, what, after=after, **settings)
+    except Refused as e:
+        if e.text.endswith("with other fields"):
+            raise UsageError(f"fleet add: {e.text}; `fleet edit` changes it") from e
+        raise
+    if before == "failed":
+        say(f"{name}: retried, now {fleet.task(name)['state']}")
+
+
+def _warn_if_blocked(fleet: Fleet, tasks: list[str]) -> None:
+    if len(tasks) == 1 and fleet.task(tasks[0])["state"] != "waiting":
+        return
+    if blockers := blocked_by(fleet, tasks):
+        who = tasks[0] if len(tasks) == 1 else "some of these tasks"
+        typer.echo(printable(f"warning: {who} cannot start, blocked by {blockers}"), err=True)
 
 
 def list_tasks(
     prefix: Annotated[str, typer.Argument(help="Only names that begin so.", metavar="[PREFIX]")] = "",
     state: Annotated[
-        list[str] | None, typer.Option(help=f"Only these: {', '.join(STATES)}.", metavar="STATE,...")
+        list[str] | None, typer.Option(help=f"Only these: {', '.join(STATES)}, {STUCK}.", metavar="STATE,...")
     ] = None,
     limit: Annotated[int, typer.Option(help="At most so many; 0: all.", min=0, metavar="N")] = 100,
     json: Annotated[bool, typer.Option("--json", help="Print each task as a line of JSON.")] = False,
 ) -> int:
-    states = names(state)
-    if wrong := [each for each in states if each not in STATES]:
-        raise UsageError(f"fleet list: --state: expected {', '.join(STATES)}, got {wrong[0]!r}")
+    with usage_errors("list"):
+        states = as_states(names(state), STUCK)
     tasks: list[dict[str, Any]] = []
     with board("list") as fleet:
         while True:
@@ -111,7 +150,7 @@ def list_tasks(
         (t["name"], t["state"], str(t["priority"]), str(t["tries"]), _why(t), summary(t["what"]))
         for t in tasks
     ]
-    table = columns(("task", "state", "priority", "try", "held by or waits for", "what"), rows)
+    table = columns(("task", "state", "priority", "try", "holder, waits for or reason", "what"), rows)
     for line in map(as_text, tasks) if json else table if tasks else ["no tasks"]:
         say(line)
     if page.total > len(tasks) == limit:
@@ -120,18 +159,19 @@ def list_tasks(
 
 
 def _why(task: dict[str, Any]) -> str:
-    if task["state"] == "waiting":
-        return summary(", ".join(task["waits_for"])) or "its backoff"
-    return task["holder"] or ""
+    if task["state"] != "waiting":
+        return task["holder"] or summary(task["reason"])
+    shown = list(task["waits_for"])
+    while len(shown) > 1 and len(", ".join(shown)) > WHAT_MAX:
+        shown.pop()
+    return ", ".join(shown + ["..."] * (shown != task["waits_for"])) or "its backoff"
 
 
 def edit(
     name: Name,
     what: What = None,
     after: After = None,
-    not_after: Annotated[
-        list[str] | None, typer.Option(help="Dependencies to remove; repeatable.", metavar="NAME,...")
-    ] = None,
+    not_after: NotAfter = None,
     priority: Priority = None,
     timeout: Timeout = None,
     backoff: Backoff = None,
@@ -141,34 +181,99 @@ def edit(
     settings = _settings(priority, timeout, backoff, max_tries, max_deaths)
     if what is None and not (after or not_after or settings):
         raise UsageError("fleet edit: expected a new description or an option; see --help")
-    with board("edit", name) as fleet:
-        say(f"{name}: {fleet.edit(name, what, after=names(after), not_after=names(not_after), **settings)}")
+    with board("edit") as fleet:
+        state = fleet.edit(name, what, after=names(after), not_after=names(not_after), **settings)
+        if state == "claimed":
+            say(f"{name}: edited; it is running, so this applies from its next try")
+        elif state in STOPPED:
+            say(f"{name}: edited, still {state}; `fleet retry` revives it")
+        else:
+            say(f"{name}: edited, now {state}")
+        _warn_if_blocked(fleet, [name])
     return OK
 
 
 def cancel(
-    name: Name,
+    tasks: Names,
     reason: Annotated[str, typer.Option(help="Stored as the task's result.", metavar="TEXT")] = "",
-    dependents: Annotated[bool, typer.Option("--dependents", help="Also all that depend on it.")] = False,
+    dependents: Annotated[
+        bool, typer.Option("--dependents", help="Also all that depend on them, directly or through others.")
+    ] = False,
+    free: Annotated[bool, typer.Option("--free", help="Let their dependents go on without them.")] = False,
+    dry_run: DryRun = False,
 ) -> int:
-    with board("cancel", name) as fleet:
-        outcome = fleet.cancel(name, reason, dependents=dependents)
-    cancelled, blocked = outcome["cancelled"], outcome["blocked"]
-    say(
-        f"cancelled: {join_names(cancelled, len(cancelled))}"
-        if cancelled
-        else f"{name} was cancelled already"
-    )
-    if blocked:
-        how = "`fleet edit NAME --not-after` frees one, and --dependents cancels them"
-        say(f"still waiting for it: {join_names(blocked, len(blocked))}; {how}")
+    if dependents and free:
+        raise UsageError("fleet cancel: expected --dependents or --free, not both")
+    with board("cancel") as fleet:
+        chosen = _in_states(fleet, "cancel", tasks, [state for state in STATES if state != "done"])
+        outcomes = [fleet.cancel(name, reason, dependents=dependents, dry_run=dry_run) for name in chosen]
+        cancelled = list(dict.fromkeys(name for outcome in outcomes for name in outcome["cancelled"]))
+        verb = "would cancel" if dry_run else "cancelled"
+        say(f"{verb} {len(cancelled)}: {', '.join(cancelled)}" if cancelled else "cancelled already")
+        if free:
+            _free(fleet, chosen, dry_run=dry_run)
+        elif dependents and not dry_run and cancelled:
+            say(f"to undo it: splitbrain fleet retry {shlex.join(chosen)} --dependents")
+        elif blocked := list({n: n for outcome in outcomes for n in outcome["blocked"] if n not in chosen}):
+            say(f"this blocks {len(blocked)}: {join_names(blocked, len(blocked))}")
+            say("add --free to let them go on, or --dependents to cancel them all; --dry-run shows either")
     return OK
 
 
-def retry(tasks: Annotated[list[str], typer.Argument(metavar="NAME...")]) -> int:
-    for name in tasks:
-        with board("retry", name) as fleet:
-            say(f"{name}: {fleet.edit(name, retry=True)}")
+def _free(fleet: Fleet, dropped: dict[str, dict[str, Any]], *, dry_run: bool) -> None:
+    """Make the dependents of dropped tasks wait for the unfinished dependencies of those instead."""
+    edges = {name: task["waits_for"] for name, task in dropped.items()}
+    for task in fleet.dependents(*dropped):
+        if removed := [other for other in task["after"] if other in dropped]:
+            added = [n for n in downstream(edges, removed) if n not in dropped and n not in task["after"]]
+            if not dry_run:
+                fleet.edit(task["name"], after=added, not_after=removed)
+            instead = f"; it waits for {', '.join(added)} instead" if added else ""
+            say(f"{'would free' if dry_run else 'freed'} {task['name']} from {', '.join(removed)}{instead}")
+
+
+def _in_states(
+    fleet: Fleet, command: str, tasks: list[str], states: Sequence[str]
+) -> dict[str, dict[str, Any]]:
+    """Return these tasks by name. Checking them all first keeps a mistake from applying a command in part."""
+    found = {name: fleet.task(name) for name in tasks}
+    for name, task in found.items():
+        if task["state"] not in states:
+            raise UsageError(
+                f"fleet {command}: task {name!r} is {task['state']}; expected {' or '.join(states)}"
+            )
+    return found
+
+
+def retry(
+    tasks: Names,
+    dependents: Annotated[
+        bool, typer.Option("--dependents", help="Also the dependents that were cancelled with them.")
+    ] = False,
+    after: After = None,
+    not_after: NotAfter = None,
+    priority: Priority = None,
+    timeout: Timeout = None,
+    backoff: Backoff = None,
+    max_tries: MaxTries = None,
+    max_deaths: MaxDeaths = None,
+) -> int:
+    settings = _settings(priority, timeout, backoff, max_tries, max_deaths)
+    changes: dict[str, Any] = {"after": names(after), "not_after": names(not_after), **settings}
+    states: dict[str, str] = {}
+    with board("retry") as fleet:
+        chosen = _in_states(fleet, "retry", tasks, STOPPED)
+        for name, task in chosen.items():
+            if wrong := [other for other in names(not_after) if other not in task["after"]]:
+                raise UsageError(f"fleet retry: task {name!r} does not depend on {wrong[0]!r}")
+        for name in chosen:
+            if name not in states:
+                states |= (revived := fleet.retry(name, dependents=dependents, **changes))
+                for other, state in revived.items():
+                    say(f"{other}: {state}")
+            elif after or not_after or settings:  # it was revived as a dependent
+                fleet.edit(name, **changes)
+        _warn_if_blocked(fleet, list(states))
     return OK
 
 
@@ -177,17 +282,35 @@ def purge(
         list[str] | None, typer.Argument(help="Default: all that are done or cancelled.", metavar="[NAME...]")
     ] = None,
     failed: Annotated[bool, typer.Option("--failed", help="Failed tasks too.")] = False,
+    dry_run: DryRun = False,
 ) -> int:
+    """Return 1 if a task that was named is kept."""
     with board("purge") as fleet:
-        counts = fleet.purge(tasks or None, failed=failed)
-    kept = f"; {counts['kept']} kept, which other tasks still depend on" if counts["kept"] else ""
-    say(f"{counts['purged']} purged{kept}")
-    return OK
+        outcome = fleet.purge(tasks or None, failed=failed, dry_run=dry_run)
+        count, gone = outcome["purged"], set(outcome["names"])
+        listed = ", ".join(outcome["names"]) if dry_run else join_names(outcome["names"], count)
+        say(f"{count} {'would be purged' if dry_run else 'purged'}{': ' if count else ''}{listed}")
+        if not outcome["kept"]:
+            return OK
+        say(f"{outcome['kept']} kept, which tasks that are not done depend on")
+        states, limit = ["done", "cancelled", *["failed"] * failed], LISTED_MAX + dry_run * count
+        finished = tasks or [task["name"] for task in fleet.find(states, limit=limit).items]
+        for name in [name for name in finished if name not in gone][:LISTED_MAX]:
+            others = [n for n in fleet.task(name)["needed_by"] if n not in gone]
+            needing = [n for n in others if fleet.task(n)["state"] != "done"]
+            say(f"  {name}: needed by {join_names(needing, len(needing)) or 'others'}")
+    return INVALID if tasks else OK
 
 
 def postpone(
-    name: Annotated[str, typer.Argument(help="The prerequisite. It is added if it is new.", metavar="NAME")],
-    what: What = None,
+    words: Annotated[
+        list[str] | None,
+        typer.Argument(
+            help="The prerequisites: new ones, each with its description; or NAME,... of tasks that exist.",
+            metavar="[NAME WHAT]...",
+        ),
+    ] = None,
+    file: Files = None,
     after: After = None,
     priority: Priority = None,
     timeout: Timeout = None,
@@ -198,10 +321,21 @@ def postpone(
     token: Token = None,
 ) -> int:
     settings = _settings(priority, timeout, backoff, max_tries, max_deaths)
-    claim = _held("postpone", task, token)
+    claim, words = _held("postpone", task, token), words or []
+    tasks = read_plan("postpone", file or [], names(after), settings)
+    if not tasks and not words:
+        raise UsageError("fleet postpone: expected a NAME or --file")
+    if not tasks and len(words) == 1 and (after or settings):
+        raise UsageError("fleet postpone: settings are for a new task; expected its description too")
     with board("postpone") as fleet:
-        state = fleet.postpone(claim, tasks=[{"name": name, "what": what, "after": names(after), **settings}])
-    say(f"{claim.name}: {state}")
+        for name, what in zip(words[:-1:2], words[1::2], strict=True):
+            if "," in name:
+                raise UsageError(f"fleet postpone: {name!r}: expected one NAME before each description")
+            if what and what != name and [t["name"] for t in fleet.find((), what, limit=1).items] == [what]:
+                raise UsageError(f"fleet postpone: {what!r} is a task; expected a description, or NAME,NAME")
+            tasks.append({"name": name, "what": what, "after": names(after), **settings})
+        tasks += [{"name": name} for name in names(words[-1:] if len(words) % 2 else [])]
+        say(f"{claim.name}: {fleet.postpone(claim, tasks=tasks)}")
     return OK
 
 

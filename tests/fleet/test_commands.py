@@ -142,8 +142,8 @@ def test_a_command_that_fails_is_tried_again(fleet):
         out, err = one.communicate(timeout=WAIT_S)
     assert (one.returncode, out) == (1, "1 waiting, 1 failed\n")
     assert err.count("exit status 3") == 2
-    assert "failed: hopeless; splitbrain fleet add NAME has one tried again" in fleet("status")
-    fleet("add", "hopeless", "with new words")
+    assert "failed: hopeless; to try one again: splitbrain fleet retry NAME" in fleet("status")
+    assert fleet("add", "hopeless", "with new words") == "hopeless: retried, now ready\n"
     with worker("--until-done", "--", "sh", "-c", "echo $FLEET_WHAT, $FLEET_TRY") as other:
         assert other.communicate(timeout=WAIT_S)[0] == "2 done\n"
     assert fleet("status", "hopeless").splitlines()[-1] == "result: with new words, 1"

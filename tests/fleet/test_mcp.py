@@ -304,7 +304,10 @@ def test_the_life_of_a_task(agents):
     assert agent.tool("task_claim")["name"] == "m/build"
     assert agent.tool("lock", name="m/build")["success"]
     assert (
-        agent.tool("task_create", name="m/tools", priority="high", postpone="m/build")["state"] == "waiting"
+        agent.tool("task_create", name="m/tools", what="get them", priority="high", postpone="m/build")[
+            "state"
+        ]
+        == "waiting"
     )
     assert agent.tool("status")["yours"] == ["m/build"], "the lock"
     assert agent.tool("task_claim")["name"] == "m/tools"
@@ -322,6 +325,30 @@ def test_the_life_of_a_task(agents):
     assert agent.tool("task_update", action="purge")["kept"] == 0
     assert agent.tool("task_list", prefix="m/")["total"] == 0
     assert agent.tool("unlock", name="m/build")["success"]
+
+
+def test_near_misses_are_rejected_and_what_is_stuck_is_listed(agents):
+    agent = agents()
+    for wrong, meant in {"timeout": "timeout_s", "prio": "priority", "maxRetries": "max_tries"}.items():
+        assert f"expected {meant!r}" in agent.tool("task_create", name="s/a", **{wrong: 3})["error"]
+    assert "expected 'wait_s'" in agent.tool("lock", name="s/a", wait=3)["error"]
+    foreign = {"assignTo": [], "description": "", "tags": [], "type": "feature"}
+    assert agent.tool("task_create", name="s/a", **foreign)["ignored"] == list(foreign)
+    agent.tool("task_create", tasks=[{"name": "s/b", "dependencies": ["s/a"]}, {"name": "s/c"}])
+    assert agent.tool("task_update", name="s/c", depends_on=["s/b"])["state"] == "waiting"
+    cancel = {"name": "s/a", "action": "cancel", "reason": "dropped"}
+    assert agent.tool("task_update", **cancel, dry_run=True)["blocked"] == ["s/b", "s/c"]
+    assert agent.tool("task_list", prefix="s/", state="stuck")["total"] == 0
+    agent.tool("task_update", **cancel)
+    assert agent.tool("status")["stuck"][0]["blocks"] == 2
+    for state in ("stuck", "cancelled,waiting", ["cancelled", "waiting"]):
+        page = agent.tool("task_list", prefix="s/", state=state, limit=1)
+        assert (page["total"], page["tasks"][0]["reason"]) == (3, "dropped")
+    assert "expected waiting, ready" in agent.tool("task_list", state="faild")["error"]
+    agent.tool("task_update", **cancel, dependents=True)
+    assert len(agent.tool("task_update", name="s/a", action="retry", dependents=True)["retried"]) == 3
+    agent.tool("task_update", **cancel, dependents=True)
+    assert "s/c" in agent.tool("task_update", action="purge")["names"]
 
 
 def test_the_tools_are_few_small_and_annotated(agents):

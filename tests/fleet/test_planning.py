@@ -95,6 +95,14 @@ def test_a_holder_adds_a_prerequisite_and_gives_the_task_back(ask):
     assert ask.claim()["tries"] == 1
 
 
+def test_a_task_is_postponed_only_once_for_a_task_that_is_done(ask):
+    create(ask, a="", b="")
+    finish(ask, "a")
+    assert ask("postpone", name="b", token=ask.claim()["token"], after=["a"])["state"] == "ready"
+    assert "'a' is done" in ask("postpone", name="b", token=ask.claim()["token"], after=["a"])["text"]
+    assert ask.states()["b"] == "claimed"
+
+
 def test_a_cancelled_task_takes_no_result_until_it_is_retried(ask):
     create(ask, a="", b="a")
     token = ask.claim()["token"]

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import json
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
-from fleet.client import AsyncFleet, Claim, Fleet
+from fleet.client import AsyncFleet, Claim, Fleet, Refused
 from fleet.worker import Worker
 from tests.command_line import refused
 from tests.fleet.running import running
@@ -57,7 +58,10 @@ def test_a_repeated_option_adds_up(fleet, board):
         fleet("add", name)
     fleet("add", "d", "x", "--after", "a", "--after", "b,c")
     assert board.task("d")["after"] == ["a", "b", "c"]
-    assert fleet("edit", "d", "--not-after", "a", "--not-after", "b", "--priority", "2") == "d: waiting\n"
+    assert (
+        fleet("edit", "d", "--not-after", "a", "--not-after", "b", "--priority", "2")
+        == "d: edited, now waiting\n"
+    )
     assert fleet("list", "--state", "waiting", "--state", "done").splitlines()[1].split() == [
         "d", "waiting", "2", "0", "c", "x",
     ]  # fmt: skip
@@ -72,12 +76,12 @@ def test_a_file_is_added_whole_or_not_at_all(fleet, call):
     assert [json.loads(line)["name"] for line in fleet("list", "--json").splitlines()] == ["a", "b"]
     assert fleet("status", "b").splitlines()[1:] == [
         "after: a",
-        "waits for: a",
+        "waits for: a (ready)",
         "timeout: 1.5 s",
         "max deaths: 2",
     ]
-    assert "still waiting for it: b" in fleet("cancel", "a")
-    assert fleet("purge") == "0 purged; 1 kept, which other tasks still depend on\n"
+    assert "this blocks 1: b" in fleet("cancel", "a")
+    assert fleet("purge") == "0 purged\n1 kept, which tasks that are not done depend on\n  a: needed by b\n"
     assert fleet("retry", "a") == "a: ready\n"
 
 
@@ -108,14 +112,177 @@ def test_a_worker_reports_nothing_for_a_task_that_was_postponed_or_cancelled(boa
         working = pool.submit(work, script, lease_s=3)
         until(lambda: board.task("a")["token"])
         claim = Claim("a", board.task("a")["token"], until=0)
-        board.postpone(claim, tasks=[{"name": "b"}])
+        board.postpone(claim, tasks=[{"name": "b", "what": "first"}])
         (tmp_path / "go").touch()
         until(lambda: board.task("b")["token"])
         board.cancel("b", dependents=True)
         counts, log = working.result()
     assert counts["cancelled"] == 2
-    assert "cancelled" in log[-1]
+    assert log[-1] == "b: cancelled; its command was stopped"
+    assert any(line.startswith("a: postponed for b") for line in log)
     assert "late" not in {change["kind"] for change in board.since(start).changes}
+
+
+def test_a_command_that_times_out_keeps_its_output(board, tmp_path, monkeypatch):
+    def once_printed(*arguments, **options):
+        process = popen(*arguments, **options)
+        until((tmp_path / "printed").exists)
+        return process
+
+    popen = subprocess.Popen
+    monkeypatch.setattr(subprocess, "Popen", once_printed)
+    board.add("slow", timeout_s=0.1, max_tries=1)
+    work(f"echo connecting; echo pool empty >&2; touch {tmp_path}/printed; exec sleep 1000")
+    task = board.task("slow")
+    assert (task["state"], task["result"]) == ("failed", "timed out after 0.1 s\nconnecting\npool empty")
+    assert task["timeout_s"] == 0.1
+
+
+@pytest.fixture
+def shop(board):
+    """Add a feature, ``api`` and ``ui``, on which a release depends."""
+    after = {"db": [], "api": ["db"], "ui": ["api"], "docs": ["ui"], "ship": ["docs"], "logo": []}
+    board.add_all({"name": name, "after": others} for name, others in after.items())
+
+
+def states(board):
+    return {task["name"]: task["state"] for task in board.find().items}
+
+
+@pytest.mark.usefixtures("shop")
+def test_a_cancellation_has_a_preview_a_reason_and_an_undo(fleet, board):
+    before = states(board)
+    assert fleet("cancel", "api", "--dependents", "--dry-run") == "would cancel 4: api, ui, docs, ship\n"
+    assert "this blocks 3: ui, docs, ship" in fleet("cancel", "api", "--dry-run")
+    assert states(board) == before
+    fleet("cancel", "ship", "--reason", "on its own")
+    assert "splitbrain fleet retry api --dependents" in fleet("cancel", "api", "--dependents")
+    assert fleet("status", "docs").splitlines()[-1] == "result: cancelled with api"
+    assert fleet("retry", "ui", "--dependents") == "ui: waiting\ndocs: waiting\n"
+    assert fleet("retry", "api", "--dependents", "--timeout", "60") == "api: waiting\n"
+    assert states(board) == before | {"ship": "cancelled"}
+    assert board.task("api")["timeout_s"] == 60
+
+
+@pytest.mark.usefixtures("shop")
+def test_the_dependents_of_a_dropped_feature_keep_their_order(fleet, board):
+    assert "would free docs from ui" in fleet("cancel", "api", "ui", "--free", "--dry-run")
+    assert board.task("docs")["after"] == ["ui"]
+    assert "freed docs from ui; it waits for db instead" in fleet("cancel", "api", "ui", "--free")
+    assert (board.task("docs")["after"], board.stuck()) == (["db"], [])
+
+
+@pytest.mark.usefixtures("shop")
+def test_a_command_with_one_wrong_name_changes_nothing(board, call):
+    board.cancel("logo")
+    before = states(board)
+    refused(call("fleet", "retry", "logo", "nosuch"), "no task is called 'nosuch'")
+    refused(call("fleet", "retry", "logo", "db"), "'db' is ready; expected failed or cancelled")
+    refused(call("fleet", "cancel", "db", "dcos"), "did you mean 'docs'")
+    refused(call("fleet", "add", "x", "--after", "dcos"), "after: 'dcos' is no task; did you mean 'docs'")
+    assert states(board) == before
+
+
+@pytest.mark.usefixtures("shop")
+def test_what_is_stuck_is_shown_with_its_cause(fleet, board, call):
+    assert "stuck" not in fleet("status")
+    board.fail(board.claim("logo", holder="w"), "exit status 1\n...\nno ink", again=False)
+    fleet("cancel", "api", "--reason", "dropped")
+    assert "\n  api (cancelled: dropped) blocks 3\n\n" in fleet("status")
+    assert "waits for: docs (waiting)\nblocked by: api (cancelled: dropped)\n" in fleet("status", "ship")
+    listed = fleet("list", "--state", "stuck").splitlines()[1:]
+    assert [line.split()[0] for line in listed] == ["api", "docs", "ship", "ui"]
+    assert "exit status 1: no ink" in fleet("list", "logo")
+    assert board.status()["stuck"] == [
+        {"name": "api", "state": "cancelled", "reason": "dropped", "blocks": 3}
+    ]
+    warning = "warning: fix cannot start, blocked by api (cancelled: dropped)\n"
+    assert call("fleet", "add", "fix", "--after", "ui").err == warning
+    assert call("fleet", "add", "fine", "--after", "db").err == ""
+    with pytest.raises(Refused, match="expected waiting, ready"):
+        board.tasks("faild")
+
+
+def test_an_edit_says_when_it_applies_and_a_cancellation_keeps_the_failure(fleet, board):
+    board.add("a")
+    claim = board.claim(holder="w")
+    assert "applies from its next try" in fleet("edit", "a", "--timeout", "60")
+    board.fail(claim, "no ink", again=False)
+    assert fleet("edit", "a", "new").startswith("a: edited, still failed")
+    fleet("cancel", "a")
+    assert board.task("a")["result"] == "no ink"
+    board.add("b")
+    board.cancel("b")
+    assert fleet("status", "b") == "b: cancelled\n"
+
+
+@pytest.mark.usefixtures("shop")
+def test_a_purge_names_what_goes_and_what_stays(fleet, board, call):
+    board.cancel("api")
+    board.cancel("docs", dependents=True)
+    before = states(board)
+    kept = "1 kept, which tasks that are not done depend on\n  api: needed by ui\n"
+    assert fleet("purge", "--dry-run") == f"2 would be purged: ship, docs\n{kept}"
+    assert states(board) == before
+    assert fleet("purge") == f"2 purged: ship, docs\n{kept}"
+    assert call("fleet", "purge", "api").code == 1
+
+
+@pytest.mark.usefixtures("shop")
+def test_a_task_is_postponed_for_several_but_not_for_a_typo_or_in_a_loop(fleet, board, call):
+    def held(name):
+        return "--task", name, "--token", str(board.claim(name, holder="w").token)
+
+    board.done(board.claim("db", holder="w"))
+    api, before = held("api"), states(board)
+    refused(call("fleet", "postpone", "lgo", *api), "needs a description; did you mean 'logo'?")
+    refused(call("fleet", "postpone", "a,b", "both", *api), "one NAME before each description")
+    refused(call("fleet", "postpone", "db", "logo", *api), "'logo' is a task")
+    refused(call("fleet", "postpone", "db", *api), "'db' is done, and 'api' depends on it already")
+    assert states(board) == before
+    Path("more.yaml").write_text("- {name: cdn, what: rent one, after: dns}")
+    fleet("postpone", "dns", "set it up", "tls", "get a key", "logo,db", "--file", "more.yaml", *api)
+    assert sorted(board.task("api")["waits_for"]) == ["cdn", "dns", "logo", "tls"]
+
+
+def test_all_mistakes_of_a_file_are_named_at_once(board, call):
+    board.add("old", "as it was")
+    Path("plan.yaml").write_text(
+        "- {name: a, priority: low, timeout: 3}\n- {name: b, after: [serch]}\n- {name: search, max_tries: -1}\n"
+        "- {name: c, what: found, fixed}\n- {name: old, what: changed}\n- {name: d, after: d}\n"
+    )
+    refused(
+        call("fleet", "add", "--file", "plan.yaml"),
+        "task 'a': priority: expected an integer, got 'low'",
+        "did you mean 'timeout_s'",
+        "task 'b': after: 'serch' is no task (did you mean 'search'?)",
+        "task 'search': max_tries: Expected `int` >= 0",
+        "quote a description",
+        "task 'old' differs from the board in what",
+        "a cycle: 'd' after 'd'",
+        "--update",
+    )
+    assert list(states(board)) == ["old"]
+
+
+@pytest.mark.usefixtures("shop")
+def test_a_changed_file_is_previewed_and_applied(fleet, board, call):
+    board.done(board.claim("db", holder="w"))
+    board.claim("logo", holder="w")
+    Path("plan.yaml").write_text("- {name: new}\n- {name: logo, after: new}")
+    refused(call("fleet", "add", "--file", "plan.yaml", "--update"), "'logo' is running")
+    Path("plan.yaml").write_text(  # docs and ship change places
+        "- {name: docs, after: [ship]}\n- {name: ship, after: [new], timeout_s: 5}\n"
+        "- {name: new}\n- {name: db, what: late}\n"
+    )
+    preview = fleet("add", "--file", "plan.yaml", "--update", "--dry-run")
+    assert "ship: timeout_s 0 -> 5; after new; not after docs\n" in preview
+    assert "db: done, so it stays as it is" in preview
+    assert "new" not in states(board)
+    assert fleet("add", "--file", "plan.yaml", "--update") == preview.replace("would be: ", "")
+    assert board.task("ship")["after"] == ["new"]
+    assert board.task("docs")["after"] == ["ui", "ship"], "the file does not know ui"
+    assert fleet("add", "--file", "plan.yaml", "--update").endswith("0 edited, 0 retried, 4 unchanged\n")
 
 
 def test_a_lock_is_no_task_and_can_be_waited_for(fleet, board, call):
@@ -152,7 +319,7 @@ def test_a_typo_gets_a_few_close_names(board, call):
 def test_purging_an_empty_list_purges_nothing(board):
     board.add("a")
     board.done(board.claim(holder="me"), "needed later")
-    assert board.purge([]) == {"purged": 0, "kept": 0}
+    assert board.purge([]) == {"purged": 0, "kept": 0, "names": []}
     assert board.purge()["purged"] == 1
 
 
