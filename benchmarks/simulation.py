@@ -81,7 +81,7 @@ for seconds in sys.stdin:
 """
 """the earlier hunt: for each line of input, it executes runs for that many seconds, and prints how many it made"""
 TURNS = 5
-BATCH = 10
+BATCH, MEMORY_BATCH = 10, 250
 
 
 def short_runs(commit: str, seconds: float) -> None:
@@ -93,10 +93,10 @@ def short_runs(commit: str, seconds: float) -> None:
             )
 
 
-def go_on(space: SearchSpace, totals: ShortRuns, frontier: Frontier) -> Frontier:
+def go_on(space: SearchSpace, totals: ShortRuns, frontier: Frontier, size: int = BATCH) -> Frontier:
     """Make the next batch of a series, as a hunt does, which sends the frontier to a worker and back."""
     began = time.process_time()
-    made = batch(space, frozenset(), range(totals.runs, totals.runs + BATCH), sent(frontier))
+    made = batch(space, frozenset(), range(totals.runs, totals.runs + size), sent(frontier))
     frontier = sent(made.frontier)
     made.totals.cpu_s = time.process_time() - began
     totals.add(made.totals)
@@ -133,7 +133,7 @@ def memory(runs: int) -> None:
     space, totals, frontier = search_space(RunSpec()), ShortRuns(), Frontier()
     for tenth in range(1, 11):
         while totals.runs < runs * tenth // 10:
-            frontier = go_on(space, totals, frontier)
+            frontier = go_on(space, totals, frontier, MEMORY_BATCH)
         print(f"{resident_mb():4} MB after {totals.verdicts}", flush=True)
 
 
