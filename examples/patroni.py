@@ -97,7 +97,8 @@ def command(place: Any) -> list[str]:
     if os.geteuid() == 0:  # PostgreSQL refuses to run as root
         shutil.chown(place.folder, "postgres")
         patroni = ["setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups", "--", *patroni]
-    return ["sh", "-c", f"{shlex.join(etcd)} & exec {shlex.join(patroni)}"]
+    # postgres may not be allowed to enter the current directory.
+    return ["sh", "-c", f"cd /; {shlex.join(etcd)} & exec {shlex.join(patroni)}"]
 
 
 def connect(host: str, port: int, user: str) -> psycopg.Connection[Any]:

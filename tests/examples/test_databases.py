@@ -26,28 +26,16 @@ def store():
 
 
 def test_a_hunt_finds_lost_writes_on_unsafe_settings(call, store, name, recovery_s):
-    called = call(
-        *("hunt", "--system", str(EXAMPLES / f"{name}.py"), "--option", 'config={"safe": false}'),
-        *("--recovery-s", str(recovery_s), "--first", "--no-shrink", "--store", str(store)),
-    )
+    flags = f"--recovery-s {recovery_s} --first --no-shrink --store {store}".split()
+    called = call("hunt", "--system", f"{EXAMPLES / name}.py", "--option", 'config={"safe": false}', *flags)
     assert called.code == 1, called
     summaries = [json.loads(path.read_text())["summary"] for path in store.glob("*/*/runs/*/results.json")]
     assert any("lost" in summary["anomalies"] for summary in summaries), called
 
 
 def test_a_failover_on_safe_settings_is_valid(call, store, name, recovery_s):
+    flags = f"--nodes 3 --workload g-set --rate 30 --recovery-s {recovery_s} --store {store}".split()
     called = call(
-        *(
-            "test",
-            "--system",
-            str(EXAMPLES / f"{name}.py"),
-            "--nodes",
-            "3",
-            "--workload",
-            "g-set",
-            "--rate",
-            "30",
-        ),
-        *("--nemesis", "partition:isolated-leader", "--recovery-s", str(recovery_s), "--store", str(store)),
+        "test", "--system", f"{EXAMPLES / name}.py", "--nemesis", "partition:isolated-leader", *flags
     )
     assert called.code == 0, called
