@@ -29,6 +29,8 @@ from heapq import heappop, heappush
 from pathlib import Path
 from statistics import median
 
+import msgspec
+
 from benchmarks.earlier import ROOT, checkout
 from harness.campaigns.hunt_coverage import ShortRuns
 from harness.campaigns.limits import resident_mb
@@ -100,6 +102,8 @@ def go_on(space: SearchSpace, totals: ShortRuns, frontier: Frontier, size: int =
     frontier = sent(made.frontier)
     made.totals.cpu_s = time.process_time() - began
     totals.add(made.totals)
+    for failed, sign in made.failed:
+        print(f"invalid: {sign} {msgspec.json.encode(failed).decode()}", flush=True)
     return frontier
 
 
