@@ -215,7 +215,9 @@ def run_in_turns(commit: str, seconds: float, wanted: list[int]) -> list[Row]:
     """Measure our nodes and those of ``commit`` in turns. Return the median row of each."""
     with checkout(commit) as earlier:
         sources = ((OURS, ROOT), (commit, earlier))
-        rows = [row for _ in range(TURNS) for pair in sources for row in run_ours(seconds, wanted, *pair)]
+        # Neither always goes first, in case the machine gets faster or slower.
+        order = [pair for turn in range(TURNS) for pair in sources[:: -1 if turn % 2 else 1]]
+        rows = [row for pair in order for row in run_ours(seconds, wanted, *pair)]
     rows.sort(key=lambda row: (row.system, row.outstanding, row.measured.rate))
     return rows[TURNS // 2 :: TURNS]
 
