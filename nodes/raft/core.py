@@ -286,7 +286,8 @@ class Raft:
             self._campaign()
 
     def _uses_pre_vote(self) -> bool:
-        return self.edition >= 1
+        # Members change only once all of them know pre-votes, so such an entry proves it as well as a heartbeat.
+        return self.edition >= 1 or self.configurations.latest[0] > 0
 
     def _ask_for_pre_votes(self) -> None:
         self._forget_leader()

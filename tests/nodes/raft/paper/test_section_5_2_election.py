@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from nodes.kernel import Persist, Send, SetTimer
-from nodes.raft.messages import Append, Heartbeat, PreVote, RequestPreVote, RequestVote, Vote
+from nodes.raft.configurations import Configuration
+from nodes.raft.messages import Append, Entry, Heartbeat, PreVote, RequestPreVote, RequestVote, Vote
 from tests.nodes.raft.paper.members import (
     Cluster,
     One,
@@ -191,3 +192,10 @@ def test_5_2_a_pre_vote_that_meets_a_later_term_is_repeated_at_once():
     assert set(messages(one.receive("n1", PreVote(8, 4, granted=False)))) == {RequestPreVote(9, 2, 3)}
     assert set(messages(one.receive("n1", PreVote(8, 9, granted=True)))) == {RequestVote(9, 2, 3)}
     assert messages(one.receive("n2", PreVote(12, 4, granted=False))) == [], "no pre-vote is in progress"
+
+
+def test_5_2_a_node_that_has_a_change_of_members_but_had_no_heartbeat_asks_for_pre_votes():
+    one = One()
+    members = Configuration(dict.fromkeys(("n1", "n2"), ""), {"n0": ""})
+    one.receive("n1", Append(1, 0, 0, (Entry(1, "", 0, None, members),), 0))
+    assert set(messages(one.timer())) == {RequestPreVote(2, 1, 1)}
