@@ -91,6 +91,10 @@ class RealFiles:
         while data:
             written = os.pwrite(fd, data, offset)
             data, offset = data[written:], offset + written
+        # Writes to a deleted file succeed, but no restart would find them. The log comes here between each sync and
+        # its acknowledgements. In the syncing thread, this call would have to wait for the GIL once more.
+        if not os.fstat(fd).st_nlink:
+            raise FileNotFoundError(errno.ENOENT, "it was deleted while in use", str(self.path / name))
 
     def truncate(self, name: str, length: int) -> None:
         fd = self._files.get(name) or self._open(name, create=False)
@@ -98,10 +102,7 @@ class RealFiles:
         os.lseek(fd, length, os.SEEK_SET)
 
     def fdatasync(self, name: str) -> None:
-        fd = self._files.get(name) or self._open(name, create=False)
-        os.fdatasync(fd)
-        if not os.fstat(fd).st_nlink:  # the sync succeeds, but no restart would find the data
-            raise FileNotFoundError(errno.ENOENT, "it was deleted while in use", str(self.path / name))
+        os.fdatasync(self._files.get(name) or self._open(name, create=False))
 
     def rename(self, old: str, new: str) -> None:
         (self.path / old).replace(self.path / new)

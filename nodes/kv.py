@@ -93,6 +93,8 @@ def unwritable(body: Body) -> str | None:
         return "an integer does not fit in 64 bits"
     except (TypeError, ValueError, RecursionError) as e:
         return f"not JSON: {e}"
+    if len(text) <= 2 * NESTED_MAX:  # each level takes two brackets
+        return None
     if text.count(b"[") + text.count(b"{") > NESTED_MAX and request_limits.is_deeper(body, NESTED_MAX):
         return f"nested more than {NESTED_MAX} deep"
     return None
