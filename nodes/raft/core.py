@@ -263,7 +263,7 @@ class Raft:
         self.catch_up = None
         self._forget_writes()
         self.rounds.reset(self.quorum - self.own_vote, self.now_ns)
-        self.ahead_ns = max(self.log.last_time, self.sessions.now) * MS - self.now_ns
+        self._resume_time()
         self._append_own()
         self._save_own()
         self._tick()
@@ -458,8 +458,7 @@ class Raft:
         body: dict[str, Any] | None = None,
         members: Configuration | None = None,
     ) -> None:
-        time = self._cluster_ms() if self.edition >= 1 else 0
-        self.log.extend((Entry(self.term, client, msg_id, body, members, time),))
+        self.log.extend((Entry(self.term, client, msg_id, body, members, self._cluster_ms()),))
         if not self.own.unsaved:
             self.own.unsaved = self.log.last_index
 
@@ -1168,11 +1167,10 @@ class Raft:
 
     def _forward(self, client: str, msg_id: int, body: dict[str, Any]) -> None:
         assert self.leader is not None
-        self.forwarded.pop((client, msg_id), None)
-        if self.leader_ms is None:
-            # Without the leader's time the request could not expire. ``_ask_again`` sends it at the first heartbeat.
-            self.forwarded[client, msg_id] = Forwarding(body, self.now_ns, LONG_AGO, 0)
+        if self.leader_ms is None:  # without the leader's time the request could not expire
+            self._decline(client, msg_id, f"{self.id} has had no heartbeat from {self.leader} yet", None)
             return
+        self.forwarded.pop((client, msg_id), None)
         since = self.leader_ms
         self.forwarded[client, msg_id] = Forwarding(body, self.now_ns, self.now_ns, since)
         self._out.append(Send(self.leader, Forward(client, msg_id, body, since, self.term)))
@@ -1258,11 +1256,18 @@ class Raft:
         """Return whether this request was already executed, and so must not be executed again."""
         return self.sessions.has_seen(client, msg_id)
 
+    def _resume_time(self) -> None:
+        """Let the cluster's time go on from the latest that this node knows."""
+        self.ahead_ns = max(self.log.last_time, self.sessions.now) * MS - self.now_ns
+
     def _cluster_ms(self) -> int:
         """Return the timestamp for a new entry.
 
         It continues from the last entry's timestamp at the rate of the leader's clock, so clocks need not agree.
+        Before the protocol upgrade entries have no timestamps, so the time stands still.
         """
+        if self.edition < 1:
+            return 0
         return max(self.log.last_time, (self.now_ns + self.ahead_ns) // MS)
 
     def _time_of(self, entry: Entry) -> int:
@@ -1359,6 +1364,8 @@ class Raft:
     def _upgrade_protocol(self, edition: int) -> None:
         """Upgrade to protocol version ``edition``. Call this only once every member supports that version."""
         if edition > self.edition:
+            if not self.edition:
+                self._resume_time()
             self.edition, self.fresh = min(edition, self.last_edition), False
             self.rounds.revoke_lease()
             self._save_hard_state()

@@ -116,7 +116,7 @@ def test_a_late_copy_expires_whatever_its_sender_knew_of_the_time(idle_ms, befor
     c = Lossy(session_ms=3000)
     c.run(idle_ms)
     c.script(*before)
-    c.script("request n1 a:1 write key=k value=old", "timer n0 heartbeat", "deliver n0>n1")
+    c.script("timer n0 heartbeat", "deliver n0>n1", "request n1 a:1 write key=k value=old")
     [late] = [sent for sent in c.flight if type(sent[2]) is Forward]
     c.flight.remove(late)
     if after:
@@ -162,9 +162,24 @@ def test_a_copy_expires_that_was_sent_before_the_protocol_upgrade():
     assert c.replies[-1].body["value"] == "new"
 
 
-def test_a_request_before_the_first_heartbeat_is_not_rejected_as_too_old():
+def test_a_request_before_the_first_heartbeat_fails_definitely_and_succeeds_after_it():
     c = Lossy(session_ms=3000)
     c.run(1000)
     c.script("kill n1", "restart n1", "request n0 x:1 write key=x value=1", "settle")
-    c.ask("n1 a:1 write key=k value=1", 100)
-    assert c.answers("a") == ["write_ok"]
+    for _ in range(2):
+        c.ask("n1 a:1 write key=k value=1", 100)
+    assert c.answers("a") == [11, "write_ok"]
+
+
+def test_sessions_outlive_a_protocol_upgrade_that_comes_late():
+    c = Timed(session_ms=3000)
+    c.core("n2").last_edition, c.core("n2").fresh = 0, False
+    c.elect("n0")
+    c.run(3500)
+    c.script("request n0 a:1 write key=k value=old", "settle")
+    assert c.core("n0").edition == 0
+    c.core("n2").last_edition = 1
+    c.run(150)
+    c.script("request n0 b:1 write key=k value=new", "settle")
+    assert c.core("n0").edition == 1
+    assert c.core("n0").sessions.has_seen("a", 1)
