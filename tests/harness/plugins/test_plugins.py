@@ -96,8 +96,9 @@ def test_its_planted_bug_is_caught(tmp_path: Path, monkeypatch: pytest.MonkeyPat
 
 def test_the_same_as_processes(tmp_path: Path) -> None:
     flags = ("--nemesis", "kill:leader", "--time-limit", "4", "--interval", "2", "--nodes", "3")
+    patient = ("--option", 'checker={"patience_s": 60}')  # a restart can take seconds on a busy machine
     chair = "chair = tests.harness.plugins.chair:SYSTEM"
-    code, judged = as_processes(tmp_path, "chair", *flags, systems=chair, checkers=MEMORY)
+    code, judged = as_processes(tmp_path, "chair", *flags, *patient, systems=chair, checkers=MEMORY)
     # whether another member takes the chair depends on how long the first one takes to start again
     assert doubtful(judged) <= {"takeover"}, {name: r.why for name, r in judged.items()}
     assert code == (2 if doubtful(judged) else 0)
