@@ -25,7 +25,7 @@ BUSY = 3.0
 RECENT = 8
 """the number of clusters follows the use of this many recent runs"""
 GAP_S = (0.5, 5.0)
-"""the shortest and the longest time between the starts of two clusters"""
+"""the bounds of the time between the starts of two clusters, unless a start is known to take longer"""
 STARVED = 0.25
 """a run was starved if one of its processes spent this share of a second waiting for a CPU"""
 TIMING = frozenset(
@@ -51,14 +51,17 @@ class SideBySide:
     """The clusters that are running, and the limit on their number.
 
     ``clusters`` is the number that the user asked for. If it is None, the number follows from what runs use,
-    beginning with ``use``. Either way it is at most ``most``.
+    beginning with ``use``. Either way it is at most ``most``. ``start_s`` is how long a cluster takes to start.
     """
 
-    def __init__(self, clusters: int | None = 1, use: Use | None = None, most: int = CLUSTERS_MAX) -> None:
+    def __init__(
+        self, clusters: int | None = 1, use: Use | None = None, most: int = CLUSTERS_MAX, start_s: float = 0.0
+    ) -> None:
         self.machines = 1
         """how many machines share the runs"""
         self._stated = clusters
         self._most = most
+        self._start_s = start_s
         self._uses = deque([use] if use is not None else [], RECENT)
         self._cores, self._memory_mb = (cores(), free_memory_mb()) if clusters is None else (1.0, 0)
         self._running: dict[str, bool] = {}
@@ -98,14 +101,18 @@ class SideBySide:
         """Return whether another cluster may start, of a system that allows ``most`` at once."""
         return len(self._running) < min(self.limit, most)
 
+    def wait_s(self) -> float:
+        """Return how long a cluster that begins now would have to wait for its turn to start."""
+        return max(0.0, self._next_start - time.monotonic()) if self._running else 0.0
+
     def begin(self, name: str) -> float:
-        """Note a new cluster. Return the seconds that it should wait, so that clusters do not all start together."""
-        shared, now = bool(self._running), time.monotonic()
-        self._running = dict.fromkeys((*self._running, name), shared)
-        start = max(now, self._next_start) if shared else now
+        """Register a cluster, and return the seconds that it must wait. At most one cluster per CPU is starting."""
+        wait_s = self.wait_s()
+        self._running = dict.fromkeys((*self._running, name), bool(self._running))
         cpu_s = self._uses[-1].cpu_s / cores() if self._uses else 0.0
-        self._next_start = start + min(max(cpu_s, GAP_S[0]), GAP_S[1]) / self.machines
-        return start - now
+        gap_s = max(min(max(cpu_s, GAP_S[0]), GAP_S[1]), self._start_s / cores())
+        self._next_start = time.monotonic() + wait_s + gap_s / self.machines
+        return wait_s
 
     def end(self, name: str, use: Use | None = None) -> bool:
         """Note that a cluster has ended, and return whether another one has run beside it."""

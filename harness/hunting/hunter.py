@@ -134,7 +134,10 @@ class Hunter(Conductor):
         first = Planned(0, 1, "", "valid", drawn(space, seed, self._stated))
         super().__init__(campaign, [first], "hunt", store, progress, known)
         self.clusters = SideBySide(
-            1 if space.base.simulated else bounds.clusters, prepared.use, most_clusters(space.base)
+            1 if space.base.simulated else bounds.clusters,
+            prepared.use,
+            most_clusters(space.base),
+            self._trials.start_s,
         )
         self._on_trial[first.number] = families(first.spec) & self._unproven
         if bounds.runs == 0:  # the first run then only gives the campaign its seed
@@ -183,7 +186,7 @@ class Hunter(Conductor):
                 break
         else:
             return None
-        if not spec.simulated and self._expected_s(spec) > self._search_s():
+        if not spec.simulated and self.clusters.wait_s() + self._expected_s(spec) > self._search_s():
             return None
         run = self._planned("", spec)
         self._long, self._drawn = self._long + 1, number + 1

@@ -81,6 +81,14 @@ def test_the_number_follows_from_cpu_and_memory(
     assert clusters.limit == 1
 
 
+def test_clusters_that_start_slowly_start_one_per_cpu_at_a_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("harness.campaigns.side_by_side.cores", lambda: 2.0)
+    monkeypatch.setattr("harness.campaigns.side_by_side.time.monotonic", lambda: 100.0)
+    clusters = SideBySide(4, start_s=40.0)
+    assert [clusters.begin(name) for name in "abc"] == [0.0, 20.0, 40.0]
+    assert clusters.wait_s() == 60.0
+
+
 def test_clusters_that_cannot_start_together_run_one_at_a_time(
     call: Call, monkeypatch: pytest.MonkeyPatch
 ) -> None:
