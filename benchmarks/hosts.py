@@ -2,7 +2,7 @@
 
     python benchmarks/hosts.py [HOSTS.yaml] [--nodes 5] [--repeat 20]
 
-Needs hosts that can do partitions (docs/ssh.md); without a hosts file it makes containers with sshd for the purpose.
+Needs hosts that support partitions (docs/containers.md). Without a hosts file it starts containers with sshd.
 Prints medians in ms.
 """
 

@@ -1,4 +1,25 @@
-"""Limits what a peer can make this member send, since a request of a few bytes can ask for megabytes."""
+"""Limits what a peer can make this member send, since a request of a few bytes can ask for megabytes.
+
+A tick is ``status_ms``. This module limits responses; the table lists all limits that hold for each peer.
+
+| resource | limit |
+|---|---|
+| responses (decisions, snapshot offers, chunks, repeated votes and proposals) | each once per tick; 16 MiB per tick |
+| repeats of a large response, except chunks | one more tick of delay for each 64 KiB |
+| requests for missing decisions | one per tick or decision; f+1 peers are asked, so at least one is honest |
+| hashing | the message itself; the node's snapshot for its first offer only; a chunk only if it was requested |
+| signature checks per message | one per node and one per request |
+| requests per message | ``batch_max`` if forwarded; ``batch_max`` + 10,000 in a proposal or certificate |
+| messages for later rounds and heights | the latest proposal, prevote and precommit that the peer signed |
+| early decisions | one certified decision for each of the next ``page_heights`` heights, from all peers together |
+| the current height | one vote of each kind per round, and one proposal in each of the peer's own rounds |
+| rounds | a round starts only after f+1 nodes have reached it, or a quorum has ended the previous one |
+| a batch | 4 MiB plus one request, including client names and signatures; an invalid batch is not kept |
+| forwarded requests | only those that a client signed, and 10,000 from all sources together |
+| evidence | 64 statements for each of 1,024 heights |
+| snapshot downloads | one certified snapshot at a time, and never an older one than f+1 peers have offered |
+| the log | only what a quorum signed, and the node's own votes and proposals |
+"""
 
 from __future__ import annotations
 

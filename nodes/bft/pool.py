@@ -1,4 +1,9 @@
-"""The mempool: undecided requests in arrival order, and the clients that await a reply from this member."""
+"""The mempool: undecided requests in arrival order, and the clients that await a reply from this member.
+
+A request that stays undecided is forwarded to the peers after 1, 2, 4 and 8 ticks, and then every 16 ticks. Large
+requests wait longer. A node neither queues nor votes for a request that its host would reject, but it accepts a
+quorum's certificate whatever the batch's size, because earlier releases had other limits.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,18 @@
-"""The invariants of the gossip protocol, which the simulator checks at every step. docs/gossip.md lists them.
+"""The invariants of the gossip protocol, which the simulator checks at every step.
 
 Each check looks only at what the step logged, sent or traced.
+
+| subject | what must hold |
+|---|---|
+| updates | an id has one content, and an update overwrites exactly what its writer has seen |
+| data | memory and reads match the CRDT's specification, also after a restart or a compaction |
+| durability | no response, own update, version vector or checksum is sent before its updates are durable |
+| deletion | a value is absent only if an update overwrites it; a full list of replaced updates is complete |
+| collection | a remove is collected only once all other live members have stored it, and its writer has synced it |
+| initial sync | it ends with a peer's data or an empty majority; no read, remove or write is served before |
+| membership | views never go back, and only a member itself raises its incarnation |
+| failure detection | a suspicion follows an unanswered probe, and a death follows a full suspicion timeout |
+| timers | probes, reconnects and full exchanges contact a peer if there is one, and are scheduled again |
 """
 
 from __future__ import annotations

@@ -34,7 +34,7 @@ FAULTS = frozenset(
 def hosts_of(spec: RunSpec) -> Hosts:
     """Read the hosts file and return its first hosts, one per node. Raises UsageError."""
     if spec.hosts is None:
-        raise UsageError("env: ssh: which hosts? expected --hosts FILE (docs/ssh.md)")
+        raise UsageError("env: ssh: which hosts? expected --hosts FILE (docs/containers.md)")
     found = read_hosts(Path(spec.hosts))
     nodes = len(spec.node_names())
     if len(found.hosts) < nodes:
