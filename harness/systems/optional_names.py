@@ -2,7 +2,17 @@
 
 These names got their meaning after client files had been written, so an older file may use them for itself. A name
 is a setting if its value has the documented form, and either the file never reads it, or something else shows that it
-is meant so (docs/your-system.md, "Names in the file").
+is meant so. ``__splitbrain__`` overrides these rules:
+
+| the value | the file's code | the name is |
+|---|---|---|
+| has the documented form | never reads it | a setting |
+| has the documented form | reads it | a setting if it is confirmed; otherwise the file's own, with a warning |
+| has another form | never reads it | ignored, with a warning |
+| has another form | reads it | the file's own |
+
+``Form.meant`` confirms a single name. A setting that the file never reads also confirms all names of its own and
+earlier releases (``Form.release``).
 """
 
 from __future__ import annotations
