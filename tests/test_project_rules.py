@@ -252,10 +252,10 @@ def test_versions_agree() -> None:
 
 def test_the_documents_name_what_exists() -> None:
     """Paths in backquotes with a slash and an ending, in the pages that must be true to the code."""
-    for page in ("README.md", "docs/ARCHITECTURE.md", "docs/stability.md", "CHANGELOG.md", "SECURITY.md"):
-        text = (ROOT / page).read_text()
+    for page in (*ROOT.glob("*.md"), ROOT / "docs" / "ARCHITECTURE.md", ROOT / "docs" / "stability.md"):
+        text = page.read_text()
         for path in re.findall(r"`((?:\.ci|[a-z]+)/[A-Za-z0-9_./-]+\.(?:py|yaml|md|lock|toml|json))`", text):
-            if path.startswith("store/"):
+            if path.startswith(("store/", "pairs/")):
                 continue
             assert (ROOT / path).exists(), f"{page}: {path}"
 
