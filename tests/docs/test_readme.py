@@ -1,0 +1,28 @@
+"""README.md: its client file and its pytest gate, against the service of ``splitbrain init``."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from harness.cli.init_templates import SERVICE
+from tests.api.projects import pytest_in
+from tests.docs import pages
+
+README = "../README.md"
+
+
+@pytest.mark.parametrize(
+    ("backup_reads", "summary"),
+    [(True, "1 failed in "), pytest.param(False, "1 passed in ", marks=pytest.mark.nightly)],
+)
+def test_the_gate_fails_until_the_service_is_fixed(tmp_path: Path, backup_reads: bool, summary: str) -> None:
+    assert len(pages.files(README)) == pages.text(README).count("```python")
+    pages.write(README, tmp_path)
+    (tmp_path / "splitbrain").mkdir()
+    service = SERVICE.replace("BACKUP_READS = True", f"BACKUP_READS = {backup_reads}")
+    (tmp_path / "splitbrain" / "service.py").write_text(service)
+    out = pytest_in(tmp_path, "--splitbrain-effort=0.2")
+    assert summary in out, out
+    assert ("Suspect: n1" in out) == backup_reads, out
