@@ -18,7 +18,7 @@ END = "<!-- the end of the table -->"
 
 def markdown() -> str:
     """Render the Markdown table of checkers, with one row per built-in checker."""
-    lines = ["| checker | what it asks | step by step | anomalies |", "|---|---|---|---|"]
+    lines = ["| Checker | Question | Online | Anomalies |", "|---|---|---|---|"]
     for name in sorted(registry.BUILT_IN):
         checker = registry.create(name)
         ways = "yes" if registry.is_online(name) else ""
@@ -33,7 +33,7 @@ def _kinds(anomalies: Sequence[str]) -> str:
     ends = [end for end in VARIANTS[1:] if any(name + end in anomalies for name in anomalies)]
     variants = {name + end for name in anomalies for end in ends}
     text = ", ".join(name for name in anomalies if name not in variants) or "none"
-    return f"{text}; cycles also with {' or '.join(f'`{end}`' for end in ends)}" if ends else text
+    return f"{text}; cycles may have the suffix {' or '.join(f'`{end}`' for end in ends)}" if ends else text
 
 
 def purpose(name: str) -> str:

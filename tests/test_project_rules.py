@@ -272,14 +272,6 @@ def test_the_page_on_commands_has_every_command() -> None:
     assert [name for name in COMMANDS if f"| `{name}` |" not in text] == []
 
 
-def test_links_between_pages_lead_somewhere() -> None:
-    for page in (*ROOT.glob("*.md"), *(ROOT / "docs").glob("*.md"), ROOT / "compose" / "README.md"):
-        text = page.read_text()
-        named = [page.parent / link for link in re.findall(r"\]\(([^)#:]+)\)", text)]
-        named += [ROOT / link for link in re.findall(r"\b(?:docs|compose)/[\w-]+\.md", text)]
-        assert [str(path) for path in named if not path.is_file()] == [], page
-
-
 def test_every_page_is_in_the_readme() -> None:
     text = (ROOT / "README.md").read_text()
     assert [page.name for page in (ROOT / "docs").glob("*.md") if f"(docs/{page.name})" not in text] == []

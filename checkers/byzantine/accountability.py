@@ -1,4 +1,4 @@
-"""Which members can be proved to have lied? ("accountability")
+"""Which nodes can be proved to be Byzantine? ("accountability")
 
 The protocol tolerates f liars. If honest members decide different values at one height (a fork), there must be proof
 against more than f members. There must never be proof against an honest member. A proof is two conflicting statements

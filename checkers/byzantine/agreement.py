@@ -1,4 +1,4 @@
-"""Do honest members decide the same chain of client-signed requests? ("bft-agreement")
+"""Do honest nodes decide the same chain of client-signed requests? ("bft-agreement")
 
 | anomaly | property | what was seen |
 |---|---|---|

@@ -313,7 +313,7 @@ class PnCounter(Running):
 
 
 class Counter(PnCounter):
-    """Does every read of a counter lie between the least and the greatest sum that was possible at that time?
+    """Is every read of a counter between the lowest and highest sums possible at that time?
 
     No options. Memory use does not grow with the length of the history.
     """

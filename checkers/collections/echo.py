@@ -15,7 +15,7 @@ from checkers.words import canonical, listing, moment, who
 
 
 class Echo:
-    """Does every ``echo`` that is ok return exactly the value that was sent, as it is or in Maelstrom's reply?
+    """Does every successful ``echo`` return the value that was sent, bare or in a Maelstrom reply?
 
     Maelstrom's reply is a message of the type ``echo_ok`` that contains the value.
     """
@@ -54,7 +54,7 @@ def _echoed(reply: Any) -> bytes | None:
 
 
 class UniqueIds:
-    """Do all ``generate`` operations that are ok return different ids?"""
+    """Does every successful ``generate`` return a unique id?"""
 
     name = "unique-ids"
     functions = frozenset({"generate"})

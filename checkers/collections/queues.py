@@ -73,7 +73,7 @@ class _Queue(msgspec.Struct):
 
 
 class Queue(Running):
-    """Does a queue return only what was put in, and nothing twice?
+    """Does a queue return only enqueued values, each at most once?
 
     Options: ``at_least_once`` (default false: a value that comes out twice is an anomaly). All values are kept in
     memory to detect duplicates.
@@ -202,7 +202,7 @@ class Queue(Running):
 
 
 class TotalQueue(Queue):
-    """Does a queue that is emptied in the end return everything that was put in, and nothing twice?
+    """Does a drained queue return every enqueued value exactly once?
 
     Options: ``at_least_once``, as for ``Queue``; ``drained`` (default ``auto``: only values acknowledged before the
     queue was found empty can be lost; true: the history ends with an empty queue); ``crashed_take`` (default true: a

@@ -1,4 +1,4 @@
-"""Do reads of a set or a broadcast show every acknowledged element, and keep showing it? ("set-full")
+"""Does every acknowledged element of a set or broadcast become visible and stay visible? ("set-full")
 
 Modelled on Jepsen's checker of that name. An element is *known* once its ``add`` (or ``broadcast``) is acknowledged
 or a read returns it. In a linearizable set, every later read must contain it. In an eventually consistent set, only

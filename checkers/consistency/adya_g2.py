@@ -1,4 +1,4 @@
-"""Do two inserts of one key both succeed, though each must first find nothing? ("adya-g2")
+"""Do two insert-if-absent transactions on the same key both succeed? ("adya-g2")
 
 Each ``insert`` of a key is a transaction that first queries by a predicate whether the key has a row, and fails if
 there is one. If two inserts of a key both succeed, neither saw the other's row, so each must come before the other.

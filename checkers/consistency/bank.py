@@ -1,4 +1,4 @@
-"""Do transfers between accounts keep the total, in every read of all accounts? ("bank") After Jepsen's test.
+"""Do the account balances add up to the same total in every read? ("bank") After Jepsen's test.
 
 Under snapshot isolation and stronger models a read shows a state between two transactions, so its balances add up.
 

@@ -1,4 +1,4 @@
-"""Does everybody who sees a write also see what came before it? ("causal")
+"""Does a client that sees a write also see the writes that it depends on? ("causal")
 
 Judges causal consistency of plain reads and writes, compare-and-sets and transactions. The causal past of an
 operation consists of the earlier operations of its process, the writes that it read, and their causal pasts. A

@@ -1,4 +1,4 @@
-"""Causal reverse ("causal-reverse"): does a read see a write, and miss one that had ended before that write began?
+"""Causal reverse ("causal-reverse"): does a read see a later write but miss an earlier one?
 
 Strict serializability forbids this, serializability alone does not (Jepsen's test of that name; CockroachDB's
 documents use the name). Each write (``write``, ``insert``, ``add``) of a key has a different value; a read returns

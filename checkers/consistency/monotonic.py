@@ -1,4 +1,4 @@
-"""Does a value that can only grow (a counter, a sequence, a time stamp, a revision) ever go back? ("monotonic")
+"""Does a monotonic value, such as a counter, timestamp or revision, ever decrease? ("monotonic")
 
 A successful operation returns a number for its key, or a map of keys to numbers. The numbers that one process sees
 for a key must never decrease. With the option ``realtime``, this also holds across processes for operations that do

@@ -1,4 +1,4 @@
-"""Does each session see its own writes, and versions that never go back? ("sessions")
+"""Do the session guarantees hold, such as read-your-writes and monotonic reads? ("sessions")
 
 A session is a process, and each key is judged alone. The guarantees are those of Terry et al., Session Guarantees for
 Weakly Consistent Replicated Data (PDIS 1994).

@@ -1,6 +1,6 @@
 """Is each lease held by one client at a time, and rejected once it has expired? ("leases")
 
-Client operations, timed by the harness's clock (docs/formats.md):
+Client operations, timed by the harness's clock:
 
 | f | invocation | ok |
 |---|---|---|

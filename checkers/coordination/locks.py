@@ -1,4 +1,4 @@
-"""Is each lock held by one client at a time, and do its fencing tokens grow? ("lock")
+"""Is each lock held by one client at a time, and do its fencing tokens increase? ("lock")
 
 On each key, ``acquire`` is ok if the client obtained the lock, and may return a fencing token; ``release`` gives it
 back. A process holds a lock for certain from the completion of its ``acquire`` until it invokes a ``release`` that

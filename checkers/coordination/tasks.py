@@ -1,6 +1,6 @@
 """Is each task finished once, by its current holder, and after its dependencies? ("tasks")
 
-Client operations on a board of tasks (docs/formats.md). A claim gives a task to a worker for a limited time, under a
+Client operations on a board of tasks. A claim gives a task to a worker for a limited time, under a
 token. When that time is over, the task is free for the next worker.
 
 | f | invocation | ok |

@@ -1,6 +1,6 @@
-"""Does a watch deliver every change of its keys once and in order, also after it was resumed? ("watch")
+"""Does a watch deliver every change of its keys once and in order, even after it is resumed? ("watch")
 
-Client operations (docs/formats.md); a revision is an integer that grows with every write of the store:
+Client operations; a revision is an integer that grows with every write of the store:
 
 | f | invocation | ok |
 |---|---|---|

@@ -6,6 +6,11 @@
 Every reader streams the file into a ``History``: it needs memory for the columns, and for a megabyte of text. Files
 may be compressed, and may come through a pipe (``_plain``). Every error is one line: ``path:line:column: what is
 wrong, what was expected``.
+
+Readers accept incomplete records. Ops without an index are numbered in file order. A missing time is 0, a missing
+process is 0, and a missing function is ``txn``. If operations overlap and name no process, each gets its own,
+provided that responses can be matched by function or value. In JSON, a type may be in capitals, an integer may have
+a decimal point, and ``index`` or ``time`` may be null in all ops. A byte order mark and blank lines are skipped.
 """
 
 from __future__ import annotations

@@ -12,7 +12,7 @@ https://github.com/etcd-io/etcd/tree/main/tests/robustness
 | a deletion of a key that is not there | a ``get`` that finds nothing |
 | the revocation of a lease | a ``delete`` of each key that was attached to it |
 | an error as the answer | the outcome is unknown |
-| a watch | ``watch`` (docs/formats.md) |
+| a watch | ``watch`` (checkers/coordination/watch.py) |
 
 Compactions, defragmentations, other lease requests and reads of old revisions are skipped, because they do not
 constrain the order of requests.

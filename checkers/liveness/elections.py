@@ -1,4 +1,4 @@
-"""Do elections settle while no fault is in force? ("elections")
+"""Do elections settle while no fault is active? ("elections")
 
 Leadership should be stable from ``settle_s`` after the last heal (or after the start) until the next fault.
 

@@ -1,4 +1,4 @@
-"""Do members stop sending and growing while there are no requests? ("rest")
+"""Do network traffic and memory use level off when the cluster is idle? ("rest")
 
 This project's own nodes write to the trace how many bytes they hold and have sent (``usage``, docs/formats.md). Once
 no request or fault is active, nodes get ``settle_s`` / 2 to finish their work, or longer if replication is still

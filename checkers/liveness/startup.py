@@ -1,4 +1,4 @@
-"""Does every started node begin to work, and does none crash on an exception? ("startup")
+"""Does every node start successfully and run without uncaught exceptions? ("startup")
 
 | anomaly | what was seen |
 |---|---|

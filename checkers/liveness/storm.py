@@ -1,4 +1,4 @@
-"""Do nodes come to rest, instead of sending each other messages without end? ("storm")
+"""Are nodes stuck in an endless exchange of messages? ("storm")
 
 A simulated run ends when a node handles more than ``limit`` events in a virtual second. Its trace then has an event
 of kind ``storm``, which names that node, and counts the messages by sender, receiver and type.

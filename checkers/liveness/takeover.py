@@ -1,4 +1,4 @@
-"""Did another member take over after the leader was cut off, stopped or killed? ("takeover")
+"""Did another node take over after the leader was isolated, paused or killed? ("takeover")
 
 If faults hit the leader and nobody was seen to take over, the run did not test a change of leaders, and ``why`` says
 so. If, besides, no other fault had an effect, the run tested nothing at all, and the result is unknown. A fault that

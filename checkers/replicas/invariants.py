@@ -1,4 +1,4 @@
-"""Do the invariants that a protocol states about its nodes' state hold after every step? ("invariants")
+"""Do a protocol's own invariants hold after every step? ("invariants")
 
 The simulator evaluates them. It writes an ``invariant`` event for each one that fails, and an ``invariants`` event
 with the number of steps that it checked.

@@ -1,4 +1,4 @@
-"""What did clients do, with which outcomes, and how long did it take? ("stats") Never invalid."""
+"""What were the counts, outcomes and latencies of the operations? ("stats") Never invalid."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Do transactions that append to lists and read them keep an isolation level? ("list-append")
+"""Do transactions on append-only lists satisfy an isolation level? ("list-append")
 
 The method and the anomalies are Elle's (Kingsbury and Alvaro, VLDB 2020); a million transactions take seconds (see
 checkers/txn). Option: ``model``, a consistency model of checkers/txn/isolation.py (default strict-serializable).

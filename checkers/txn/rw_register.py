@@ -1,4 +1,4 @@
-"""Do transactions that write and read registers keep an isolation level? ("rw-register")
+"""Do transactions on read-write registers satisfy an isolation level? ("rw-register")
 
 The method and the anomalies are Elle's (Kingsbury and Alvaro, VLDB 2020). Options: ``model``, a consistency model of
 checkers/txn/isolation.py (default strict-serializable); ``initial``, the value of a key that nobody wrote (default

@@ -52,7 +52,22 @@ LATE_S = 1.0
 
 
 class Outcome(msgspec.Struct):
-    """The outcome of a run. ``summary`` holds statistics, described in docs/formats.md."""
+    """The outcome of a run. ``summary`` holds these statistics, which are also written to ``results.json``:
+
+    - ``operations``, ``ok``, ``ops``: client operations, successful ones, and lines of the history.
+    - ``anomalies``: the anomaly types, sorted.
+    - ``bite``, ``shapes``: for each fault type and each ``type:variant``, the number of faults that ``bit``,
+      ``did_not_bite``, or were ``hidden``, ``unfired`` or ``unhealed``.
+    - ``late_s``: the longest delay of a fault behind its schedule, if it exceeds ``LATE_S``.
+    - ``leaders``, ``leader_changes``: elections won, and those after the first. ``deposed_by`` counts, for each
+      fault type, the changes during such a fault or within a second after it.
+    - ``convergence``: quantiles of the replication lag, in total (``lag_ms``) and in its longest fault-free stretch
+      (``lag_without_faults_ms``).
+    - ``stopped``: with ``stop_on_violation``, the ``op`` and ``checker`` that ended the main phase, or null.
+    - ``draws``: the number of draws from each random stream.
+    - ``world``: the environment's own counters, such as ``delivered``, and the ``means`` of link faults.
+    - ``run_s``, ``check_s``, ``elapsed_s``: wall-clock seconds.
+    """
 
     verdict: Verdict
     results: list[Result]

@@ -253,7 +253,7 @@ def test_a_correct_node_answers_everything(name: str) -> None:
 
 def test_the_page_on_workloads_has_every_request() -> None:
     page = (Path(__file__).parents[2] / "docs" / "workloads.md").read_text()
-    rows = [row.split(" | ") for row in page.partition("## What each request carries")[2].splitlines()]
+    rows = [row.split(" | ") for row in page.partition("## Requests")[2].splitlines()]
     for name in registry.WORKLOADS:
         told = "".join(row[1] for row in rows if f"`{name}`" in row[0] and len(row) > 2)
         missing = [request for request in registry.get(name).requests if f"`{request}`" not in told]
