@@ -110,10 +110,9 @@ class Outcome:
 
     @cached_property
     def diagnosis(self) -> str:
-        """What the command line prints, without the checkers that passed."""
-        failed = [result for result in self.results if result.verdict != "valid"]
+        """The verdict and its explanation, as the command line prints them."""
         with own_packages():
-            return "\n".join(line for line, _ in result_lines(self.verdict, failed, self._headline()))
+            return "\n".join(line for line, _ in result_lines(self.verdict, self.results, self._headline()))
 
     def assert_valid(self, *, allow_unknown: bool = False) -> None:
         """Raise AssertionError with the diagnosis unless the verdict is valid."""

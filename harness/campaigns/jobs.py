@@ -103,8 +103,8 @@ def make(job: Job, folder: Path) -> Entry:
     entry.why = why(outcome.results, outcome.verdict)
     if entry.verdict == "valid":
         entry.reason = next((result.reason for result in warned(outcome.results)), "")
-    # What left another checker undecided, such as a fault without effect, is not part of a failure.
-    counted = [r for r in outcome.results if (r.verdict, entry.verdict) != ("unknown", "invalid")]
+    # Findings of checkers that did not fail, such as a fault without effect, are not part of a failure.
+    counted = [r for r in outcome.results if entry.verdict != "invalid" or r.verdict == "invalid"]
     entry.anomalies = sorted({f"{r.checker}:{a.type}" for r in counted for a in r.anomalies})
     if entry.verdict == "invalid":
         entry.sign = next(iter(signs(outcome.results)), "")

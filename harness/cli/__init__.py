@@ -69,20 +69,31 @@ def app_of(argv: Sequence[str]) -> typer.Typer:
     """Build the typer application. If ``argv`` names a command, only that command's module is imported."""
     app = typer.Typer(
         name="splitbrain",
-        help="Find out whether a distributed system keeps its promises while things break.",
+        help="Test distributed systems: inject faults, record a history and check it for violations.",
         add_completion=False,
         pretty_exceptions_enable=False,
         rich_markup_mode=None,
         context_settings={"help_option_names": ["-h", "--help"]},
-        epilog="Exit codes: 0 valid, 1 invalid, 2 unknown, 130 interrupted, 254 bad arguments or file, "
-        "255 splitbrain failed.",
+        epilog="Exit codes: 0 valid, 1 invalid, 2 unknown, 130 interrupted, 254 invalid arguments or input, "
+        "255 internal error.",
     )
     # Without a callback, typer would run a lone subcommand directly and reject its name as an argument.
     app.callback()(_options)
     asked = COMMANDS.get(argv[0]) if argv else None
     for module in dict.fromkeys(COMMANDS.values()) if asked is None else (asked,):
         import_module(f"harness.cli.{module}").register(app)
+    _list_help_in_full(app)
     return app
+
+
+def _list_help_in_full(app: typer.Typer) -> None:
+    """Make lists of commands wrap each description. Without a ``short_help``, click truncates it to one line."""
+    for command in app.registered_commands:
+        command.short_help = command.short_help or command.help
+    for group in app.registered_groups:
+        if group.typer_instance is not None:
+            group.short_help = group.typer_instance.info.help
+            _list_help_in_full(group.typer_instance)
 
 
 def _say_version(asked: bool) -> None:

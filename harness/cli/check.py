@@ -17,7 +17,7 @@ from checkers.memory import peak_mb
 from checkers.result import Result, merge
 from harness.cli.aliases import checker_of_model, named
 from harness.cli.check_request import Found, Request
-from harness.cli.common import say, say_results
+from harness.cli.common import VerboseOption, say, say_results
 from harness.cli.histories import FORMATS
 from harness.errors import VERDICT_CODES, UsageError, nearest
 from harness.printable import printable
@@ -72,6 +72,7 @@ def check(
     report: Annotated[
         Path | None, typer.Option(help="Write an HTML report to this file.", metavar="FILE")
     ] = None,
+    verbose: VerboseOption = False,
 ) -> int:
     """Judge a history and print the verdict. Returns the verdict's exit code."""
     request = Request(history, model, workload, format, trace, engine, budget_s, budget_mb, option, report)
@@ -79,7 +80,7 @@ def check(
     if json:
         sys.stdout.write(printable(as_json(found)) + "\n")
     else:
-        say_found(found, report)
+        say_found(found, report, verbose=verbose)
     return VERDICT_CODES[merge(found.results)]
 
 
@@ -105,7 +106,7 @@ def checked(request: Request) -> Found:
     return judge(request._replace(model=model, workload=workload))
 
 
-def say_found(found: Found, report: Path | None) -> None:
+def say_found(found: Found, report: Path | None, *, verbose: bool = False) -> None:
     """Print the result in human-readable form, followed by the path of the HTML report, if any."""
     seconds = f"loaded in {found.load_s:.2f} s, checked in {found.check_s:.2f} s"
     names = ", ".join(found.checkers)
@@ -122,7 +123,7 @@ def say_found(found: Found, report: Path | None) -> None:
         from harness.diagnosis.console import history_headline  # noqa: PLC0415 (only failures need it)
 
         first = history_headline(found.history, found.results, found.trace)
-    say_results(verdict, found.results, first)
+    say_results(verdict, found.results, first, verbose=verbose)
     if report is not None:
         say(f"report: {report}")
 

@@ -1,4 +1,4 @@
-"""The common parts of the commands: options, the console, and the way to print a verdict."""
+"""Code that the commands share: options, the console, and the printing of verdicts."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from checkers.result import Result, Verdict
+from checkers.result import NOT_CHECKED, Result, Verdict
 from harness.errors import UsageError
 from harness.printable import printable
 from harness.storage import node_data
@@ -23,13 +23,16 @@ if TYPE_CHECKING:
 DEFAULT_STORE = "store"
 
 EXPLANATIONS_MAX = 5
+_ABOUT_FAULTS = frozenset({"availability", "bite"})
+"""checkers whose only remark on a valid run is that it had no faults, which the run's summary already says"""
 
 StoreOption = Annotated[
     Path,
     typer.Option(
-        "--store", envvar="SPLITBRAIN_STORE", help="Folder in which runs are stored.", metavar="DIR"
+        "--store", envvar="SPLITBRAIN_STORE", help="Directory in which runs are stored.", metavar="DIR"
     ),
 ]
+VerboseOption = Annotated[bool, typer.Option("--verbose", "-v", help="Print the result of every checker.")]
 
 STYLES: dict[Verdict, str] = {"valid": "bold green", "invalid": "bold red", "unknown": "bold yellow"}
 
@@ -61,30 +64,57 @@ def say_error(line: str) -> None:
 
 def open_store(path: Path) -> Store:
     if path.exists() and not path.is_dir():
-        raise UsageError(f"--store: {path} is a file; expected a folder")
+        raise UsageError(f"--store: {path} is a file; expected a directory")
     node_data.limit_bytes()  # a wrong value is reported before anything runs
     return Store(path)
 
 
-def say_results(verdict: Verdict, results: Sequence[Result], first: Sequence[str] = ()) -> None:
-    """Print the verdict, the lines in ``first``, and a line for each checker with its explanations."""
-    for line, style in result_lines(verdict, results, first):
+def say_results(
+    verdict: Verdict, results: Sequence[Result], first: Sequence[str] = (), *, verbose: bool = False
+) -> None:
+    """Print the verdict, the lines in ``first``, and the results that explain or limit the verdict.
+
+    With ``verbose``, print the result of every checker.
+    """
+    for line, style in result_lines(verdict, results, first, verbose=verbose):
         say(line, style)
 
 
 def result_lines(
-    verdict: Verdict, results: Sequence[Result], first: Sequence[str]
+    verdict: Verdict, results: Sequence[Result], first: Sequence[str], *, verbose: bool = False
 ) -> Iterator[tuple[str, str]]:
     """Yield the lines of ``say_results``, each with its style."""
     yield f"verdict: {verdict}", STYLES[verdict]
     for line in first:
         yield line.replace("\n", "\\n"), "bold"
+    if verbose:
+        yield from checker_lines(results)
+    elif verdict == "valid":
+        yield from ((line, "yellow") for line in _caveats(results, first))
+    else:
+        yield from checker_lines([result for result in results if result.verdict == verdict])
+
+
+def _caveats(results: Sequence[Result], printed: Sequence[str]) -> Iterator[str]:
+    """Yield what limits a valid verdict, unless it is already in the ``printed`` lines."""
+    if skipped := [result.checker for result in results if result.reason == NOT_CHECKED]:
+        yield f"not checked: {', '.join(skipped)} (--verbose shows why)"
     for result in results:
-        why = f": {result.why}" if result.why else ""
+        is_known = result.checker in _ABOUT_FAULTS or any(result.why in line for line in printed)
+        if result.why and result.reason != NOT_CHECKED and not is_known:
+            yield f"note: {result.checker}: {result.why}"
+
+
+def checker_lines(results: Sequence[Result]) -> Iterator[tuple[str, str]]:
+    """Yield a line for each checker, followed by its first anomalies. Each line comes with its style."""
+    for result in results:
+        shown = result.anomalies[:EXPLANATIONS_MAX]
+        is_repeated = any(result.why == anomaly.explanation for anomaly in shown)
+        why = f": {result.why}" if result.why and not is_repeated else ""
         yield (f"  {result.verdict:<8}{result.checker}{why}", STYLES[result.verdict].removeprefix("bold "))
-        for anomaly in result.anomalies[:EXPLANATIONS_MAX]:
+        for anomaly in shown:
             yield f"    {anomaly.type}: {indent(anomaly.explanation, '      ').lstrip()}", ""
             for frame in anomaly.data.get("traceback", ()) if result.checker == "startup" else ():
                 yield f"      {frame}", ""
         if len(result.anomalies) > EXPLANATIONS_MAX:
-            yield f"    and {len(result.anomalies) - EXPLANATIONS_MAX} more examples", ""
+            yield f"    and {len(result.anomalies) - EXPLANATIONS_MAX} more", ""

@@ -3,15 +3,24 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Sequence
 from contextlib import AbstractContextManager, chdir, nullcontext
 from pathlib import Path
 from typing import Annotated, Any
 
 import typer
 
-from checkers.result import SEVERITY, Verdict
+from checkers.result import SEVERITY, Result, Verdict
 from harness.campaigns.runner import read_state
-from harness.cli.common import DEFAULT_STORE, STYLES, StoreOption, open_store, say
+from harness.cli.common import (
+    DEFAULT_STORE,
+    STYLES,
+    StoreOption,
+    VerboseOption,
+    checker_lines,
+    open_store,
+    say,
+)
 from harness.cli.test import one_of_envs
 from harness.errors import FAILED, VERDICT_CODES, UsageError
 from harness.planning.spec import EnvName
@@ -54,6 +63,7 @@ def replay(
     no_clients: Annotated[
         bool, typer.Option("--no-clients", help="With --messages: leave out requests and replies.")
     ] = False,
+    verbose: VerboseOption = False,
 ) -> int:
     """Repeat a run. Return the exit code of the worst verdict, or 255 if a simulation diverged from its record."""
     place = None if env is None else one_of_envs(env, "replay: --env")
@@ -74,11 +84,14 @@ def replay(
     _warn_of_changed_files(made_by)
     with in_original_directory(made_by):
         if messages:
-            return _print_messages(folder, where, fold=not heartbeats, clients=not no_clients)
+            return _print_messages(
+                folder, where, fold=not heartbeats, clients=not no_clients, verbose=verbose
+            )
         if not simulated:
-            return _replay_schedule(folder, where, place, times)
+            return _replay_schedule(folder, where, place, times, verbose=verbose)
         result = again(folder, where, place)
     say(f"verdict: recorded {result.recorded or 'none'}, replayed {result.replayed}", STYLES[result.replayed])
+    _say_checkers(result.results, verbose=verbose)
     if result.identical:
         for name, value in result.sums.items():
             if value:
@@ -90,7 +103,12 @@ def replay(
     return _report_divergence(result)
 
 
-def _print_messages(folder: Path, store: Store, *, fold: bool, clients: bool) -> int:
+def _say_checkers(results: Sequence[Result], *, verbose: bool) -> None:
+    for line, style in checker_lines(results if verbose else ()):
+        say(line, style)
+
+
+def _print_messages(folder: Path, store: Store, *, fold: bool, clients: bool, verbose: bool) -> int:
     """Print the messages of a run, and return the exit code of its recorded verdict."""
     from harness.diagnosis import message_flow  # noqa: PLC0415 (only this option needs them)
     from harness.diagnosis.case import of_run  # noqa: PLC0415
@@ -105,6 +123,7 @@ def _print_messages(folder: Path, store: Store, *, fold: bool, clients: bool) ->
     found = [one for one in found if clients or one.kind not in (REQUEST, REPLY)]
     say("\n".join(message_flow.lines(message_flow.with_faults(found, findings(case, [])), fold=fold)))
     say(f"verdict: {case.verdict}")
+    _say_checkers(case.results, verbose=verbose)
     _write_report(folder)
     return VERDICT_CODES[case.verdict]
 
@@ -123,7 +142,7 @@ def _warn_of_changed_files(made_by: dict[str, Any]) -> None:
         )
 
 
-def _replay_schedule(folder: Path, store: Store, env: EnvName | None, times: int) -> int:
+def _replay_schedule(folder: Path, store: Store, env: EnvName | None, times: int, *, verbose: bool) -> int:
     """Play the faults of a run again, in real time or in another environment, and print each outcome."""
     if times == 1:
         result = again(folder, store, env)
@@ -133,6 +152,7 @@ def _replay_schedule(folder: Path, store: Store, env: EnvName | None, times: int
         )
         if result.found:
             say(result.found)
+        _say_checkers(result.results, verbose=verbose)
         if result.recorded != result.replayed and not result.spec.simulated:
             say(
                 "once proves nothing: the same faults meet other moments each time; --times 10 repeats and counts"
@@ -146,6 +166,7 @@ def _replay_schedule(folder: Path, store: Store, env: EnvName | None, times: int
         verdicts[result.replayed] += 1
         text = f"{number:>4}  {result.replayed}" + (f"  {result.found}" if result.found else "")
         say(f"{text}\n      {result.folder}", STYLES[result.replayed])
+        _say_checkers(result.results, verbose=verbose)
     counts = ", ".join(f"{count} {verdict}" for verdict, count in verdicts.most_common())
     say(f"recorded {result.recorded or 'no verdict'}; of {times} repetitions {counts}")
     return VERDICT_CODES[max(verdicts, key=SEVERITY.__getitem__)]

@@ -12,7 +12,15 @@ import msgspec
 import typer
 import yaml
 
-from harness.cli.common import DEFAULT_STORE, StoreOption, console, open_store, say, say_results
+from harness.cli.common import (
+    DEFAULT_STORE,
+    StoreOption,
+    VerboseOption,
+    console,
+    open_store,
+    say,
+    say_results,
+)
 from harness.errors import VERDICT_CODES, UsageError, nearest, one_line
 from harness.planning.random_settings import room_s
 from harness.planning.spec import SECOND, EnvName, RunSpec, known
@@ -149,6 +157,7 @@ def one_run(
         ),
     ] = "all",
     recovery_s: RecoveryOption = None,
+    verbose: VerboseOption = False,
 ) -> int:
     """Execute one test run, check its history, and return the exit code for the verdict."""
     env = default_env(system, binary) if env is None else one_of_envs(env, "test: --env")
@@ -191,7 +200,7 @@ def one_run(
         spec.time_limit = max(spec.time_limit, room_s(spec.nemesis, recovery_s))
     if schedule is not None:
         spec = msgspec.structs.replace(spec, faults=load_schedule(schedule, spec).faults)
-    return make_run(spec, store)
+    return make_run(spec, store, verbose=verbose)
 
 
 def plan_of(spec: RunSpec) -> Plan:
@@ -207,7 +216,7 @@ def plan_of(spec: RunSpec) -> Plan:
     return planned
 
 
-def make_run(spec: RunSpec, store: Path) -> int:
+def make_run(spec: RunSpec, store: Path, *, verbose: bool = False) -> int:
     """Execute a run in a new folder under ``store``, print the outcome, and return the exit code."""
     from harness.diagnosis.console import run_headline  # noqa: PLC0415 (imported lazily)
     from harness.running.phases import quiet_s  # noqa: PLC0415
@@ -223,10 +232,10 @@ def make_run(spec: RunSpec, store: Path) -> int:
         say(f"stopped at op {stop['op']}: {stop['checker']} saw a violation")
     if late := outcome.summary.get("late_s"):
         say(f"faults came up to {late:.0f} s later than planned: members or machines took so long to obey")
-    say_results(outcome.verdict, outcome.results, run_headline(folder))
+    say_results(outcome.verdict, outcome.results, run_headline(folder), verbose=verbose)
     say(f"report: {folder / 'report.html'}")
     if outcome.verdict == "invalid":
-        say(f"to find the smallest run that fails so: splitbrain shrink {folder}")
+        say(f"to minimize this failure: splitbrain shrink {folder}")
     return VERDICT_CODES[outcome.verdict]
 
 

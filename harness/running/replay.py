@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from checkers.result import Verdict
+from checkers.result import Result, Verdict
 from harness.diagnosis.run_summary import why
 from harness.errors import UsageError, one_line
 from harness.planning.spec import EnvName, RunSpec, known
@@ -72,6 +72,8 @@ class Replayed(msgspec.Struct, kw_only=True):
     folder: str = ""
     found: str = ""
     """the reason for the verdict of the replay"""
+    results: list[Result] = []
+    """the results of the replay, one for each checker"""
 
 
 def load_spec(folder: Path) -> tuple[RunSpec, dict[str, Any]]:
@@ -129,6 +131,7 @@ def replay(folder: Path, store: Store, env: EnvName | None = None) -> Replayed:
             identical=None,
             folder=str(live),
             found=why(outcome.results, outcome.verdict),
+            results=outcome.results,
         )
     with tempfile.TemporaryDirectory(prefix="splitbrain-replay-") as scratch:
         again = Path(scratch)
@@ -141,6 +144,7 @@ def replay(folder: Path, store: Store, env: EnvName | None = None) -> Replayed:
             sums={name: file_sha256(again / name) for name in COMPARED},
             other_build=other_build,
             folder=str(folder),
+            results=outcome.results,
         )
         compare(folder, again, result)
     return result

@@ -62,14 +62,14 @@ def test_a_report_is_judged_as_a_store_and_by_its_watches(call: Call) -> None:
     stale = sound()
     stale.ranged(2, "b", "", pair("b", "2", 3))
     stale.write(Path("stale"))
-    called = call("check", "stale")
+    called = call("check", "stale", "--verbose")
     assert (called.code, "nonlinearizable" in called.out, "valid   watch" in called.out) == (1, True, True), (
         called
     )
     missed = sound()
     del missed.clients[3]["watch"][0]["Responses"][0]["Events"][1]
     missed.write(Path("missed"))
-    called = call("check", "missed")
+    called = call("check", "missed", "--verbose")
     assert (called.code, "missed-event" in called.out, "valid   linearizability" in called.out) == (
         1,
         True,
