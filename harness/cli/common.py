@@ -92,7 +92,7 @@ def result_lines(
     elif verdict == "valid":
         yield from ((line, "yellow") for line in _caveats(results, first))
     else:
-        yield from checker_lines([result for result in results if result.verdict == verdict])
+        yield from checker_lines([result for result in results if result.verdict == verdict], first)
 
 
 def _caveats(results: Sequence[Result], printed: Sequence[str]) -> Iterator[str]:
@@ -105,15 +105,21 @@ def _caveats(results: Sequence[Result], printed: Sequence[str]) -> Iterator[str]
             yield f"note: {result.checker}: {result.why}"
 
 
-def checker_lines(results: Sequence[Result]) -> Iterator[tuple[str, str]]:
-    """Yield a line for each checker, followed by its first anomalies. Each line comes with its style."""
+def checker_lines(results: Sequence[Result], printed: Sequence[str] = ()) -> Iterator[tuple[str, str]]:
+    """Yield a line for each checker, followed by its first anomalies. Each line comes with its style.
+
+    An explanation that is already in the ``printed`` lines is not repeated.
+    """
+    above = "\n".join(printed).lower()
     for result in results:
         shown = result.anomalies[:EXPLANATIONS_MAX]
         is_repeated = any(result.why == anomaly.explanation for anomaly in shown)
         why = f": {result.why}" if result.why and not is_repeated else ""
         yield (f"  {result.verdict:<8}{result.checker}{why}", STYLES[result.verdict].removeprefix("bold "))
         for anomaly in shown:
-            yield f"    {anomaly.type}: {indent(anomaly.explanation, '      ').lstrip()}", ""
+            text = anomaly.explanation
+            text = "see above" if text and text.rstrip(".").lower() in above else text
+            yield f"    {anomaly.type}: {indent(text, '      ').lstrip()}", ""
             for frame in anomaly.data.get("traceback", ()) if result.checker == "startup" else ():
                 yield f"      {frame}", ""
         if len(result.anomalies) > EXPLANATIONS_MAX:

@@ -61,7 +61,7 @@ class Headline(msgspec.Struct):
             ("", sentence(first)),
             ("", f"{self.cause} {self.caveat}".strip()),
             ("Effect: ", self.effect),
-            ("", self.suspicion.how),
+            ("", "" if self.suspicion.how.rstrip(".") in sentence(first) else self.suspicion.how),
             ("Suspect: ", self.suspicion.who),
             ("Likely defect: ", self.suspicion.defect),
             ("Planted bug: ", self.planted),

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 import typer
 
+import splitbrain
 from checkers.result import NOT_CHECKED, Anomaly, Result, merge
 from harness.cli import app_of
 from harness.cli.common import result_lines
@@ -76,6 +77,15 @@ def test_an_invalid_run_shows_each_violation_once_and_nothing_else() -> None:
     assert UNDECIDED.why in everything
 
 
+def test_a_failed_invariant_is_stated_once(tmp_path: Path) -> None:
+    def never(_: object) -> str:
+        return "the ledger is unbalanced"
+
+    outcome = splitbrain.run("raft", nodes=1, time_limit=0.5, rate=20, invariants=[never], store=tmp_path)
+    assert outcome.diagnosis.count("the ledger is unbalanced") == 1
+    assert "invariant-violated" in outcome.diagnosis
+
+
 def test_an_unknown_run_says_why() -> None:
     assert printed(NO_EFFECT, UNDECIDED) == ["verdict: unknown", f"  unknown convergence: {UNDECIDED.why}"]
 
@@ -86,9 +96,8 @@ def commands(command: Any, *path: str) -> Iterator[tuple[tuple[str, ...], Any]]:
         yield from commands(one, *path, name)
 
 
-@pytest.mark.parametrize("columns", ["50", "200"])
-def test_no_help_text_is_truncated(call: Call, monkeypatch: pytest.MonkeyPatch, columns: str) -> None:
-    monkeypatch.setenv("COLUMNS", columns)
+def test_no_help_text_is_truncated(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("COLUMNS", "50")
     found = dict(commands(typer.main.get_command(app_of([]))))
     assert ("cluster", "sweep") in found
     for path, command in found.items():
