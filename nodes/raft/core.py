@@ -58,6 +58,8 @@ PATIENCE = 10
 """a peer that has responded to no heartbeat for this many election time-outs gets no snapshot"""
 STAMP_MS = 1000
 """the longest time between two entries while the state machine waits for a point in time, such as a lease's end"""
+SHARING_TIMEOUTS = 3
+"""for how many election timeouts a leader without a state tries to transfer leadership"""
 
 
 def _is_request(event: kernel.Event) -> bool:
@@ -264,8 +266,12 @@ class Raft:
         self._forget_writes()
         self.rounds.reset(self.quorum - self.own_vote, self.now_ns)
         self._resume_time()
-        self._append_own()
-        self._save_own()
+        if self.lacks_state:
+            for peer in self.peers:
+                self._replicate(peer)
+        else:
+            self._append_own()
+            self._save_own()
         self._tick()
 
     # --- 3.4 leader election, with pre-vote (9.6) -----------------------------------------------------------
@@ -308,6 +314,8 @@ class Raft:
         )
         answer = PreVote(self.term, m.term, granted, self._removal_of(src))
         self._out.append(Send(src, answer, self._durable(self.term_token)))
+        if self.lacks_state and self._must_share_log(src, m):
+            self._ask_for_pre_votes()
 
     def _on_pre_vote(self, src: str, m: PreVote) -> None:
         if self._heard_of_removal(m.removed):
@@ -388,7 +396,7 @@ class Raft:
 
     def _tick(self) -> None:
         """Send heartbeats, and resend to stalled followers. Step down if no majority responds any more."""
-        if self._lost_majority():
+        if self._lost_majority() or (self.lacks_state and self._gives_up_sharing()):
             self._follow(self.term, None)
             return
         if not self.peers or (self.edition < self.last_edition and self._is_new_cluster()):
@@ -514,18 +522,24 @@ class Raft:
             self._follow(m.term, None)
         if self.role is not LEADER or m.term < self.term or src not in self.peers:
             return
+        if self.lacks_state and m.lacks_state:
+            return  # this follower cannot take over
         progress = self.followers[src]
         if m.ok:
             if progress.transfer is not None and m.index >= progress.transfer.index and not m.lacks_state:
                 progress.stop_transfer()
             if progress.acknowledge(m.index):
                 self._advance_commit()
+            if m.lacks_state and progress.transfer is None and self._may_read():
+                self._send_snapshot(src)
             # Send up to two batches per acknowledgement, so that the window grows as in TCP slow start.
             for _ in range(2):
                 if progress.next <= self.log.last_index and self._may_send(src):
                     self._replicate(src)
         elif progress.reject(m.rejected, m.index):
             self._replicate(src)
+        if self.lacks_state and progress.match == self.log.last_index and not self.successor:
+            self._hand_over()
         self._send_take_over()
 
     def _count_stored(self, token: int) -> None:
@@ -705,24 +719,28 @@ class Raft:
             self._decline(client, msg_id, "no other member can be asked to lead", origin)
 
     def _hand_over(self) -> bool:
-        """Choose the most up-to-date voter as the successor. Return False if there is none.
-
-        Only a voter that has responded within an election timeout, and is not waiting for a snapshot, can take over.
-        """
+        """Choose the most up-to-date voter that can take over as the successor. Return False if there is none."""
         voters = {name: self.followers[name] for name in self.members.voters if name != self.id}
         able = {
             name: (progress.match, progress.answered_ns)
             for name, progress in voters.items()
-            if self._is_active(name) and progress.transfer is None
+            if self._can_take_over(name)
         }
         if self.edition < 1 or not able:
             return False
         self.hand_over.begin(max(able, key=able.__getitem__), self.now_ns + self._timeout_ns)
         return True
 
+    def _can_take_over(self, peer: str) -> bool:
+        """Return whether the peer has responded within an election timeout, and is not waiting for a snapshot."""
+        return self._is_active(peer) and self.followers[peer].transfer is None
+
     def _send_take_over(self) -> None:
         successor = self.hand_over.successor
-        if successor and self.followers[successor].match == self.commit == self.log.last_index:
+        if not successor or self.followers[successor].transfer is not None:
+            return
+        last = self.log.last_index
+        if self.followers[successor].match == last and (self.commit == last or self.lacks_state):
             self.hand_over.asked = True
             self._out.append(Send(successor, TakeOver(self.term)))
 
@@ -876,12 +894,12 @@ class Raft:
             or self._has_quorum_without(members, change.leaves)
         ):
             return ""
-        return f"without {change.leaves}, no majority of the voters responds"
+        return f"without {change.leaves}, no majority of the voters is responding and up to date"
 
     def _has_quorum_without(self, members: Configuration, leaves: str) -> bool:
-        """Return whether a majority of the voters other than ``leaves`` responds."""
+        """Return whether a majority of the voters other than ``leaves`` responds and needs no snapshot."""
         rest = [name for name in members.voters if name != leaves]
-        return 2 * sum(name == self.id or self._is_active(name) for name in rest) > len(rest)
+        return 2 * sum(name == self.id or self._can_take_over(name) for name in rest) > len(rest)
 
     def _is_active(self, peer: str) -> bool:
         """Return whether the peer responded to a heartbeat, or voted for this leader, within an election timeout."""
@@ -902,9 +920,14 @@ class Raft:
 
         A learner campaigns too, without a vote of its own. Another node's log may have promoted it already, and that
         node cannot win without the learner's vote, which a better log denies it.
+
+        A leader that has committed its own removal campaigns until it hears of a later term or of that commit. The
+        remaining voters may be unable to lead until it has sent them a snapshot.
         """
-        committed = self.configurations.at(max(self.commit, self.configurations.latest[0] - 1))[1]
-        return not self.removed and (self.id in self.members or self.id in committed)
+        at, latest = self.configurations.latest
+        committed = self.configurations.at(max(self.commit, at - 1))[1]
+        retiring = self.vote == self.id and latest.change is not None and latest.change.leaves == self.id
+        return not self.removed and (self.id in self.members or self.id in committed or retiring)
 
     def _hears_a_leader(self) -> bool:
         """Return whether to ignore candidates: this node leads, or heard a leader within a time-out (4.2.3)."""
@@ -1012,6 +1035,8 @@ class Raft:
     def _send_snapshot(self, peer: str) -> None:
         """Start sending a fresh snapshot to a peer, or resend the current chunk if its acknowledgement is overdue."""
         progress = self.followers[peer]
+        if self.lacks_state:
+            return
         if not self._answers(peer):
             progress.stop_transfer()  # its copy-on-write snapshot would keep growing
         elif progress.transfer is None or self._pins_log(progress.transfer):
@@ -1090,6 +1115,22 @@ class Raft:
         self._restore(state)
         self._persist((Beginning(state.index, state.term, self._members_at(state.index)),), compacts="ends")
 
+    # --- a node whose snapshots are damaged (not in the thesis) ---------------------------------------------
+
+    def _must_share_log(self, candidate: str, m: RequestPreVote) -> bool:
+        """Return whether to campaign without a state, because this node's longer log may block every election.
+
+        As leader it appends, commits and serves nothing. It replicates its log and transfers leadership.
+        """
+        behind = m.last_index >= self.log.start and not self._is_up_to_date(m.last_index, m.last_term)
+        return (
+            behind and candidate in self.members.voters and self._may_stand() and not self._hears_a_leader()
+        )
+
+    def _gives_up_sharing(self) -> bool:
+        """Return whether to step down because nobody took over. The others may have a majority of their own."""
+        return self.now_ns - self.followers.since_ns > SHARING_TIMEOUTS * self._timeout_ns
+
     # --- 6.2 clients: routing requests to the leader --------------------------------------------------------
 
     def _on_request(self, client: str, msg_id: int, body: dict[str, Any], origin: str | None) -> None:
@@ -1097,6 +1138,8 @@ class Raft:
         refusal = self._refuse(body)
         if refusal is not None:
             self._answer(client, msg_id, refusal, origin)
+        elif self.role is LEADER and self.lacks_state:
+            self._decline(client, msg_id, self._no_leader(), origin)
         elif self.role is LEADER:
             self._serve(client, msg_id, body, origin)
         elif origin is None and self.leader is not None:

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from nodes.raft.configurations import Configuration
-from nodes.raft.messages import Append, Heartbeat, InstallSnapshot, Snapshot, SnapshotArrived
+from nodes.raft.messages import Append, Heartbeat, InstallSnapshot, Snapshot, SnapshotArrived, TakeOver
 from tests.nodes.raft.paper.members import Cluster, Timed
 
 
@@ -148,6 +148,77 @@ def test_7_an_unfinished_snapshot_does_not_lend_its_configuration_to_earlier_ent
     records = [record for node, effect in cluster.writes if node == "n1" for record in effect.records]
     (first,) = [record for record in records if isinstance(record, Snapshot) and record.number == 1]
     assert (first.index, list(first.members.voters)) == (2, ["n0", "n1", "n2"])
+
+
+def pair_with_damaged_follower():
+    cluster = Timed(2, log_entries_max=10, snapshot_piece_bytes=100).boot()
+    write(cluster, 25)
+    cluster.script("kill n1", "rot n1", "restart n1")
+    return cluster
+
+
+def test_7_a_removal_is_rejected_while_the_remaining_voter_waits_for_a_snapshot():
+    cluster = pair_with_damaged_follower()
+    cluster.arrive("n1", "n0", SnapshotArrived(1, 0, 0))
+    cluster.do("request n0 c9:1 remove_member member=n0")
+    assert cluster.replies[-1].body["code"] == 11
+    assert list(cluster.core("n0").members.voters) == ["n0", "n1"]
+
+
+@pytest.mark.parametrize("outage_ms", [0, 3000])
+def test_7_a_leader_that_removes_itself_first_repairs_the_remaining_voter(outage_ms):
+    cluster = pair_with_damaged_follower()
+    cluster.do("request n0 c9:1 remove_member member=n0")
+    while not cluster.answers("c9"):
+        cluster.hop()
+    assert cluster.core("n1").lacks_state
+    if outage_ms:
+        cluster.script("drop *>*", "kill n1")
+        cluster.run(outage_ms)
+        assert cluster.leaders() == []
+        cluster.do("restart n1")
+    cluster.run(3000)
+    assert cluster.leaders() == ["n1"]
+    assert cluster.core("n1").machine.digest == cluster.core("n0").machine.digest
+
+
+def damaged_leader_with_the_longest_log(n):
+    """Return a cluster in which only n0 has the last entry, and has restarted without a readable snapshot."""
+    cluster = Timed(n, log_entries_max=10, snapshot_piece_bytes=100).boot()
+    write(cluster, 25)
+    cluster.script("request n0 c8:1 write key=last value=1", "stored n0", "drop *>*", "kill n0", "rot n0")
+    cluster.do("restart n0")
+    assert cluster.core("n0").lacks_state
+    return cluster
+
+
+@pytest.mark.parametrize("n", [2, 3])
+def test_7_a_damaged_node_with_the_longest_log_does_not_block_the_election(n):
+    cluster = damaged_leader_with_the_longest_log(n)
+    if n == 3:
+        cluster.do("kill n2")
+    cluster.run(2000)
+    assert cluster.leaders() == ["n1"]
+    assert not cluster.core("n0").lacks_state
+    assert state(cluster, "n0") == state(cluster, "n1")
+    assert cluster.core("n1").sessions.has_seen("c8", 1)
+
+
+def test_7_a_leader_without_a_state_serves_nothing_and_steps_down_if_nobody_takes_over():
+    cluster = damaged_leader_with_the_longest_log(2)
+    core = cluster.core("n0")
+    last = core.log.last_index
+    while cluster.leaders() != ["n0"]:
+        cluster.hop()
+    term = core.term
+    cluster.script("request n0 c9:1 write key=x value=1", "request n0 c9:2 read key=x")
+    assert cluster.answers("c9") == [11, 11]
+    for _ in range(5000):
+        cluster.flight[:] = [item for item in cluster.flight if not isinstance(item[2], TakeOver)]
+        cluster.hop()
+        if not cluster.leaders():
+            break
+    assert (cluster.leaders(), core.term, core.log.last_index) == ([], term, last)
 
 
 def test_7_a_removed_member_that_asks_for_a_state_gets_none():
