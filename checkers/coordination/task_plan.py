@@ -168,12 +168,15 @@ class Plan:
                 found.add(other)
         return found
 
-    def may_stop(self, name: Hashable) -> bool:
-        """Return whether a task may never get a result, because it or a dependency is cancelled or hits a limit."""
+    def may_stop(self, name: Hashable, *, by_reuse: bool = True) -> bool:
+        """Return whether a task may never get a result, because it or a dependency is cancelled or hits a limit.
+
+        With ``by_reuse``, a name that may stand for two tasks counts too.
+        """
         todo, seen = [name], {name}
         while todo:
             task = self[name := todo.pop()]
-            if task.may_fail or task.cancelled.tried(on=True) or self.is_reused(name):
+            if task.may_fail or task.cancelled.tried(on=True) or (by_reuse and self.is_reused(name)):
                 return True
             found = self.possible(name, ever=True) - seen
             seen |= found

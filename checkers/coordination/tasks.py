@@ -634,7 +634,8 @@ class Tasks(Running):
     def _report(self, kind: str, task: _Task, text: str, *ops: Op) -> None:
         """Report an anomaly of a task, unless the same kind was already reported since the task's latest claim."""
         once = kind, task.last.token if task.last is not None else None
-        if self._plan.is_reused(identity(task.name)):
+        name = identity(task.name)
+        if self._plan.is_reused(name) and (task.endings or self._plan.may_stop(name, by_reuse=False)):
             self._reused += 1
         elif once not in task.reported:
             task.reported.add(once)
@@ -656,6 +657,11 @@ class Tasks(Running):
         left = [_name(task) for task in self._open_tasks.values() if not self._may_be_finished(task)]
         if self._claimed and self._final and left and not self._given_up:
             why = f"in the end {plural(len(left), 'task')} had no result ({listing(left, 3)})"
+        if self._reused:
+            why = (
+                f"could not check {plural(self._reused, 'operation')} on tasks that may have been purged and added"
+                " again; give each task a new name"
+            )
         result = conclude(self.name, self.anomalies, self.found, coverage, why)
         result.why = result.why or "; ".join(self._untested())
         return result
@@ -664,8 +670,6 @@ class Tasks(Running):
         """Return caveats for a valid verdict: the properties that this history did not test."""
         if self._unjudged:
             yield f"two-holders is not judged under clock faults, where {plural(self._unjudged, 'lease')} ended early"
-        if self._reused:
-            yield "tasks whose name was added again after a purge are not checked"
         if not self._fenced:
             yield (
                 "the check of tokens was not tested: no serving member got a stale result for an unfinished task. "

@@ -61,3 +61,29 @@ def test_a_retry_does_not_revive_a_cancelled_claim(retried: bool, token: int, fo
         h.done(0, "claim", {"holder": "a", "lease_ms": 500}, {"name": "t", "token": 2})
     h.done(0, "done", {"token": token}, key="t")
     assert types(h.judge(Tasks())) == found
+
+
+def added_twice_before_a_purge_of_unknown_outcome() -> History:
+    h = History()
+    h.done(0, "add", {}, key="t")
+    h.done(0, "add", {}, key="t")
+    h.invoke(3, "purge", {})
+    h.op(3, "info", "purge")
+    return h
+
+
+@pytest.mark.parametrize(("at_ms", "found"), [(100, ["two-holders"]), (1000, [])])
+def test_a_purge_does_not_excuse_a_task_that_was_never_finished(at_ms: int, found: list[str]) -> None:
+    h = claimed_twice(added_twice_before_a_purge_of_unknown_outcome(), at_ms=at_ms)
+    assert types(h.judge(Tasks())) == found
+
+
+def test_a_name_that_may_stand_for_two_tasks_is_not_valid() -> None:
+    h = added_twice_before_a_purge_of_unknown_outcome()
+    h.done(0, "claim", {"holder": "a", "lease_ms": 500}, {"name": "t", "token": 1})
+    h.done(0, "done", {"token": 1}, key="t")
+    assert h.judge(Tasks()).verdict == "valid"
+    h.done(1, "claim", {"holder": "b", "lease_ms": 500}, {"name": "t", "token": 2})
+    result = h.judge(Tasks())
+    assert result.verdict == "unknown"
+    assert "may have been purged and added again" in result.why
