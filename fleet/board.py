@@ -24,7 +24,7 @@ from fleet.changes import CHANGES_MAX, Changes
 from fleet.claims import Claims
 from fleet.graph import Graph, rank
 from fleet.index import Index, with_prefix
-from fleet.records import Claim, Note, Records
+from fleet.records import Note, Records
 from fleet.requests import READS, SECOND_EDITION, STATES, TYPES, RejectedError, parse
 from fleet.stuck import STOPPED, reason
 from nodes import kernel
@@ -41,6 +41,8 @@ BLOCKERS_MAX = 10
 """how many unfinished dependencies of a task ``find`` names"""
 DEPENDENTS_MAX = 100
 """how many dependents ``task`` names. The worker of each dependent reads the task for its result"""
+HELD = ("holder", "token", "until", "since", "deadline")
+"""the fields of its claim that are shown with a task"""
 
 _encode = msgspec.json.Encoder().encode
 
@@ -198,7 +200,7 @@ class Board(Machine):
     # --- tasks ----------------------------------------------------------------------------------------------
 
     def _add(self, request: requests.Add) -> Body:
-        if request.name in self.claims.on_tasks and request.name not in self.graph.tasks:  # only in format 1
+        if self.claims.is_reserved(request.name) and request.name not in self.graph.tasks:
             raise RejectedError(
                 kernel.KEY_ALREADY_EXISTS, f"{request.name!r} is a lock, which somebody holds"
             )
@@ -236,7 +238,7 @@ class Board(Machine):
 
     def _whole(self, name: str) -> Body:
         task, claim = self.graph.get(name), self.claims.on_tasks.get(name)
-        held = dict.fromkeys(Claim.__struct_fields__) if claim is None else asdict(claim)
+        held = {field: claim and getattr(claim, field) for field in HELD}
         return {"name": name, **asdict(task), **held}
 
     def _summary(self, name: str) -> Body:

@@ -35,7 +35,13 @@ class Claims:
         for name, claim in list(self.on_tasks.items()):
             if name not in self._graph.tasks:
                 self.on_tasks.end(name)
-                self.on_locks.hold(name, claim)
+                self.on_locks.hold(name, replace(claim, reserves_name=True))
+
+    def is_reserved(self, name: str) -> bool:
+        """Return whether somebody holds a lock that was taken with ``claim``, as the first release does."""
+        if self.on_locks is self.on_tasks:
+            return name in self.on_locks and name not in self._graph.tasks
+        return name in self.on_locks and self.on_locks[name].reserves_name
 
     # --- time -------------------------------------------------------------------------------------------------
 
@@ -71,8 +77,8 @@ class Claims:
             name = graph.ranks["ready"][0][2]
         task = graph.tasks.get(name)
         if task is None:
-            return self.lock(requests.Lock(name, request.holder, request.lease_ms))
-        _check_free(self.on_tasks, name)
+            return self.lock(requests.Lock(name, request.holder, request.lease_ms), reserves_name=True)
+        _check_free(self.on_locks if request.name and self.is_reserved(name) else self.on_tasks, name)
         if task.state != "ready":
             raise RejectedError(
                 kernel.PRECONDITION_FAILED, f"task {name!r} is {task.state}", state=task.state
@@ -83,11 +89,12 @@ class Claims:
         until = self._extend(self.on_tasks, name, claim, request.lease_ms)
         return {"name": name, "token": token, "until": until, "tries": task.tries, "what": task.what}
 
-    def lock(self, request: requests.Lock) -> Body:
+    def lock(self, request: requests.Lock, *, reserves_name: bool = False) -> Body:
         name = request.name
         _check_free(self.on_locks, name)
         token = self._changes.record("claim", name, holder=request.holder)
-        until = self._extend(self.on_locks, name, Claim(request.holder, token, 0, self.now), request.lease_ms)
+        claim = Claim(request.holder, token, 0, self.now, reserves_name=reserves_name)
+        until = self._extend(self.on_locks, name, claim, request.lease_ms)
         return {"name": name, "token": token, "until": until, "tries": 1}
 
     def can_serve(self, body: Body, ahead: Sequence[str | None]) -> bool:
@@ -107,7 +114,7 @@ class Claims:
             return task.state in requests.FINISHED
         own = rank(name, task)
         earlier = bisect_left(self._graph.ranks["ready"], own) - sum(rank(n, tasks[n]) < own for n in taken)
-        return name not in taken and earlier >= unnamed
+        return name not in taken and earlier >= unnamed and not self.is_reserved(name)
 
     def locks(self, _: requests.Locks) -> Body:
         locks = [
@@ -184,11 +191,12 @@ class Claims:
     # --- the end of a claim -----------------------------------------------------------------------------------
 
     def cancel(self, request: requests.Cancel) -> Body:
-        cancelled = planning.cancel(self._graph, request)
+        cancelled, left = planning.cancel(self._graph, request)
         self.on_tasks.end(request.name)
         tasks = self._graph.tasks
         blocked = [name for name in self._graph.dependents(request.name) if tasks[name].state == "waiting"]
-        return {"revision": self._changes.revision, "cancelled": cancelled, "blocked": blocked}
+        more = {"left": left} if left else {}
+        return {"revision": self._changes.revision, "cancelled": cancelled, "blocked": blocked, **more}
 
     def _task_of(self, leases: Leases, name: str) -> Task | None:
         return self._graph.tasks.get(name) if leases is self.on_tasks else None

@@ -248,8 +248,15 @@ class AsyncFleet:
             cancelled = [each["name"] for each in chosen if each["state"] != "cancelled"]
             may_block = not dependents
         else:
-            reply = await self._send_new("cancel", name=name, reason=reason, dependents=dependents)
-            cancelled, may_block = reply["cancelled"], bool(reply["blocked"])
+            cancelled = []
+            while True:
+                reply = await self._send_new(
+                    "cancel", name=name, reason=reason, dependents=dependents, limit=PAGE_SIZE
+                )
+                cancelled += reply["cancelled"]
+                if not reply.get("left"):
+                    break
+            may_block = bool(reply["blocked"])
         waiting = (await self.tasks("waiting")).tasks if may_block else []
         return {"cancelled": cancelled, "blocked": downstream(needed_by(waiting), [name])}
 

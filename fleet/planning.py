@@ -97,8 +97,11 @@ def postpone(graph: Graph, request: requests.Postpone) -> Body:
     return {"revision": revision, "state": graph.tasks[name].state}
 
 
-def cancel(graph: Graph, request: requests.Cancel) -> list[str]:
-    """Cancel a task, and return the names of all that this cancelled. The caller removes the task's claim."""
+def cancel(graph: Graph, request: requests.Cancel) -> tuple[list[str], int]:
+    """Cancel a task. Return the names of all that this cancelled, and how many ``limit`` left over.
+
+    Those cannot run meanwhile, as they wait for a cancelled task. The caller removes the task's claim.
+    """
     if (task := graph.get(request.name)).state == "done":
         raise _wrong_state(request.name, task, "it cannot be cancelled any more")
     names, seen = [request.name], {request.name}
@@ -107,12 +110,13 @@ def cancel(graph: Graph, request: requests.Cancel) -> list[str]:
         names += found
         seen.update(found)
     names = [name for name in names if graph.tasks[name].state != "cancelled"]
+    names, left = names[: request.limit], len(names[request.limit :]) if request.limit else 0
     for name in names:
         task = graph.tasks[name]
         reason = request.reason if name == request.name else cancelled_with(request.name)
         result = reason or (task.result if task.state == "failed" else None)
         graph.set(name, replace(task, result=result, not_before=0), "cancelled")
-    return names
+    return names, left
 
 
 def purge(graph: Graph, request: requests.Purge) -> Body:

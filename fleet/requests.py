@@ -198,6 +198,8 @@ class Cancel(Request, frozen=True):
     name: Name
     reason: str = ""
     dependents: bool = False
+    limit: Annotated[int, Meta(ge=1, le=BATCH_MAX)] | None = None
+    """the most tasks to cancel, so that a large graph does not stall the node; repeat the request for the rest"""
 
 
 class Postpone(Request, frozen=True):

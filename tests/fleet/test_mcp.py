@@ -287,6 +287,15 @@ def test_a_cancelled_claim_stops_waiting_and_takes_nothing(agents, fleet, member
     assert agent.tool("task_complete", name="after the cancellation")["success"]
 
 
+def test_the_client_cancels_all_pages_of_dependents(fleet, monkeypatch):
+    monkeypatch.setattr("fleet.client.PAGE_SIZE", 2)
+    names = [f"paged/{n}" for n in range(5)]
+    for n, name in enumerate(names):
+        fleet.add(name, after=names[:n][-1:])
+    assert fleet.cancel(names[0], dependents=True) == {"cancelled": names, "blocked": []}
+    fleet.purge(names)
+
+
 def test_calls_that_the_first_release_accepted_still_add_their_task(agents, fleet):
     agent = agents()
     for name, priority, needs in (("r/a", "urgent", None), ("r/b", None, "r/a")):

@@ -217,8 +217,29 @@ def test_a_lock_from_format_1_is_still_held_after_the_migration(ask):
     assert ask("lock", name="main", holder="b", lease_ms=1)["holder"] == "a"
     ask.board = copied(ask.board)
     assert ask.board.figures[0] == 2
-    assert ask("add", name="main")["type"] == "add_ok"
+    assert ask("add", name="main")["code"] == 21, "as in the first release"
     assert ask("renew", name="main", token=token, lease_ms=2000)["until"] == 2000
+
+
+@pytest.mark.parametrize(("kind", "reserved"), [("claim", True), ("lock", False)])
+def test_a_lock_of_an_earlier_client_cannot_be_taken_again_as_a_task(ask, kind, reserved):
+    ask("purge")  # format 2
+    ask(kind, name="x", holder="a", lease_ms=500)
+    ask.board = copied(ask.board)
+    assert (ask("add", name="x")["type"] == "error") == reserved
+    create(ask, x="")
+    assert ask.board.can_serve({"type": "claim", "name": "x"}, []) != reserved
+    assert (ask.claim("b", name="x")["type"] == "error") == reserved
+    assert ask.at(5000).claim("b", name="x")["type"] == "claim_ok"
+
+
+def test_a_large_cancellation_goes_in_pages_and_frees_no_dependent(ask):
+    create(ask, a="", b="a", c="a", d="bc", e="d")
+    replies = [ask("cancel", name="a", dependents=True, limit=2) for _ in range(2)]
+    assert [(reply["cancelled"], reply["left"]) for reply in replies] == [(["a", "b"], 3), (["c", "d"], 1)]
+    assert ask.states()["e"] == "waiting"
+    assert "left" not in ask("cancel", name="a", dependents=True, limit=2)
+    assert set(ask.states().values()) == {"cancelled"}
 
 
 def random_request(draws, tokens, *, first_edition=False):
