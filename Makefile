@@ -7,6 +7,7 @@ STAMP := $(VENV)/.ready
 SEED ?= 7
 BUG ?= no-sessions
 TESTS ?=
+STEPS ?=
 BENCH ?= simulation linearizability transactions process_cluster tcp_cluster
 
 .DEFAULT_GOAL := help
@@ -16,7 +17,7 @@ help:
 	@echo "make demo [SEED=n]  see a cluster split, killed and judged"
 	@echo "make fleet-demo     agents share notes and tasks, and die: is all there in the end? (3 min)"
 	@echo "make test           the tests that each change needs"
-	@echo "make nightly        all of them, and more; root on Debian"
+	@echo "make nightly        run the long checks (root on Debian); STEPS='a b' picks from .ci/nightly --list"
 	@echo "make lint           formatter, linter, types, import arrows"
 	@echo "make bench          benchmarks that take minutes; BENCH=growth: that one in benchmarks/"
 	@echo "make quick          the quick campaign;  make bugs: the planted bugs"
@@ -47,7 +48,7 @@ test: $(STAMP)
 	PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest -n auto -m 'not nightly' $(TESTS)
 
 nightly:
-	.ci/nightly
+	.ci/nightly $(STEPS)
 
 lint: $(STAMP)
 	$(BIN)/ruff check
