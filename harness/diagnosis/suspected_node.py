@@ -46,10 +46,12 @@ def fallback_suspicion(incident: Incident, run: Evidence, *, is_first: bool = Fa
     if incident.lacking:
         return _diagnose_loss(incident, run, who, rival, is_first=is_first)
     if incident.wrong is None:
-        found = from_leadership(incident, run) or Suspicion(how=f"It was seen at {who}{rival}.")
+        done = (o.complete.time for o in incident.operations if o.complete and o.complete.type == "ok")
+        lost = from_power_loss(min(done, default=incident.seen), incident.seen, "", run)
+        found = lost or from_leadership(incident, run) or Suspicion(how=f"It was seen at {who}{rival}.")
         # The explanation of a cycle is too long to quote, and the report draws it.
         evidence = "" if "cycle" in incident.anomaly.data else incident.quote
-        how = f"{evidence} {found.how}".lstrip()
+        how = f"{evidence} {found.how.lstrip()}".lstrip()
         return msgspec.structs.replace(found, how=how, decisive=frozenset(incident.ops))
     nodes = frozenset(incident.answered)
     if incident.type in _MISREAD_DIAGNOSES and incident.written:

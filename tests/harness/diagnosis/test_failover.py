@@ -95,6 +95,18 @@ def test_the_node_that_lost_the_write_unsynced_is_the_suspect(tmp_path, synced_m
     assert run.write(tmp_path, invalid("linearizability", found))[-2] == f"Suspect: {suspect}"
 
 
+@pytest.mark.parametrize(("synced_ms", "blamed"), [(900, True), (1500, False)])
+def test_an_unsynced_loss_also_explains_conflicting_responses(tmp_path, synced_ms, blamed):
+    run = Run()
+    run.event(synced_ms * MS, "n2", "synced", events=1)
+    write = run.does(1 * S, 1 * S + MS, "n0", "write", 2)
+    run.fault(0, 2 * S, "start", "power-loss", targets=["n2"])
+    run.fault(0, 3 * S, "stop", "power-loss", evidence={"nodes": {"n2": {"lost_bytes": 9}}})
+    wrong = run.does(4 * S, 5 * S, "n0", "read", None, 1)
+    lines = run.write(tmp_path, invalid("sessions", Anomaly("read-your-writes", write + wrong)))
+    assert ("Suspect: n2" in lines) == blamed
+
+
 @pytest.mark.parametrize(("recovers", "extent"), [(False, "19 s, up to the end of the run"), (True, "18 s")])
 def test_an_outage_is_told_whole_and_blamed_on_the_fault_that_lasted(tmp_path, recovers, extent):
     run = Run()
