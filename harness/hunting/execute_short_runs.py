@@ -7,18 +7,19 @@ from __future__ import annotations
 
 import gc
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext, suppress
 
 import msgspec
 
 from checkers.faults import PHASE
+from checkers.history import Op
 from checkers.result import Result
 from harness.campaigns.hunt_coverage import Reason, ShortRuns, add_counts
 from harness.campaigns.limits import Limits, SpentError, within
 from harness.diagnosis.severity import signs
 from harness.hunting import code_coverage
-from harness.hunting.frontier import Frontier
+from harness.hunting.frontier import Frontier, Start
 from harness.hunting.generate_long_run import drawn
 from harness.hunting.generate_short_run import short_run
 from harness.hunting.mutate_run import FAULTS_MAX, RECOVERIES_MAX, derived_run
@@ -115,7 +116,31 @@ def _explored(spec: RunSpec, new_ms: int, made: Made, draws: Stream) -> str | No
         made.frontier.add(
             spec, situations, origin_ns, range(new_ms, RECOVERIES_MAX * spec.short_ns // MS), draws
         )
+        if early := next(_early_acknowledgements(planned, recording.history, situations), None):
+            op, unsynced = early
+            run, ms = msgspec.msgpack.encode(spec), (op.time - origin_ns) // MS
+            made.frontier.challenge(
+                op.f, spec.seed, Start(run, len(situations), ms, unsynced[0], "", (), unsynced)
+            )
     return sign
+
+
+def _early_acknowledgements(
+    planned: Plan, history: Iterable[Op], situations: Situations
+) -> Iterator[tuple[Op, tuple[str, ...]]]:
+    """Yield each write during which a majority of a quorum system synced nothing, with these nodes."""
+    assert planned.system is not None
+    nodes, syncs = planned.spec.member_names(), situations.syncs()
+    if not syncs or planned.spec.spares or 2 * planned.system.may_fail(len(nodes)) >= len(nodes):
+        return
+    invoked: dict[object, int] = {}
+    for op in history:
+        if op.type == "invoke":
+            invoked[op.process] = op.time
+        elif op.type == "ok" and op.f not in planned.workload.reads:
+            synced = {node for time, node in syncs if invoked[op.process] <= time <= op.time}
+            if 2 * len(synced) < len(nodes):
+                yield op, tuple(node for node in nodes if node not in synced)
 
 
 def _counted(planned: Plan, recording: Recording, situations: Situations, totals: ShortRuns) -> str | None:

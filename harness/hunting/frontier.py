@@ -19,6 +19,8 @@ SITUATIONS_MAX = 4_000
 """how many situations of each kind are remembered"""
 RIVALS = (1, 4, 16, 64)
 """A choice takes the least tried of this many situations, so most choices go to rare ones, but not all."""
+CHALLENGES_MAX = 24
+"""how often a series tests early acknowledgements of one operation; some operations need no sync"""
 
 
 class Start(msgspec.Struct, array_like=True, gc=False):
@@ -30,6 +32,8 @@ class Start(msgspec.Struct, array_like=True, gc=False):
     node: str
     message: str
     members: tuple[str, ...]
+    unsynced: tuple[str, ...] = ()
+    """if the moment is an early acknowledgement: the nodes that have synced nothing since the request"""
 
     def spec(self) -> RunSpec:
         return msgspec.msgpack.decode(self.run, type=RunSpec)
@@ -100,6 +104,9 @@ class Frontier:
 
     def __init__(self) -> None:
         self.tables = (Table(), Table())
+        self._challenges: list[Start] = []
+        self._challenged: dict[str, set[int]] = {}
+        """operation -> the seeds of the runs in which its early acknowledgement was tested"""
 
     def add(
         self, spec: RunSpec, situations: Situations, origin_ns: int, within: range, draws: Stream
@@ -110,7 +117,19 @@ class Frontier:
         for table, of_table in zip(self.tables, found, strict=True):
             table.add(of_table, run, len(situations), origin_ns, draws)
 
+    def challenge(self, function: str, seed: int, start: Start) -> None:
+        """Go on next from ``start``, where a write was acknowledged that a majority of the nodes had not synced.
+
+        Each seed gets one try, because it also decides which unsynced writes survive a power loss.
+        """
+        seeds = self._challenged.setdefault(function, set())
+        if seed not in seeds and len(seeds) < CHALLENGES_MAX:
+            seeds.add(seed)
+            self._challenges.append(start)
+
     def choose(self, draws: Stream) -> Start | None:
         """Return where to add a fault next, or None if no run has reached anything yet."""
+        if self._challenges:
+            return self._challenges.pop()
         tables = [table for table in self.tables if table.entries]
         return draws.choice(tables).choose(draws) if tables else None

@@ -57,9 +57,12 @@ of ``OPERATIONS``
 """
 LOST_DISK, LOST_DISK_PPM = "disk:lost", 120_000
 """the share of the runs in which a node loses its disk late in the run, if the system tolerates that"""
+SLOW_DISK, SLOW_DISK_PPM = "disk:slow", 250_000
+"""the share of the runs with slow syncs throughout, if the system's timeouts cannot be tuned to slow disks"""
 UNRELIABLE_PPM = 250_000
 """the share of the runs in which every message may be lost, late or duplicated"""
-REORDER_US_MAX = 1_000_000
+DELAY_US_MAX = 1_000_000
+"""the longest delay of a reordered message or a slow sync"""
 PERMANENT_PPM = 300_000
 KEY_OPTIONS = ("keys", "key_count")
 """workload options that count keys"""
@@ -162,7 +165,7 @@ def unreliable(draws: Stream, start_ms: int, stop_ms: int, recovery_ms: int) -> 
         "loss_ppm": draws.choice((0, 100_000, 300_000)),
         "duplicate_ppm": draws.choice((0, 300_000, 700_000)),
         "reorder_ppm": draws.choice((200_000, 500_000)),
-        "reorder_us_max": min(REORDER_US_MAX, span_ms(draws, recovery_ms) * 250),
+        "reorder_us_max": min(DELAY_US_MAX, span_ms(draws, recovery_ms) * 250),
     }
     return Fault(
         start_ms=start_ms, stop_ms=stop_ms, family="link", shape="mixed", target="all", parameters=parameters
@@ -197,6 +200,7 @@ class _Schedule:
         self._limit_ms = limit_ms
         self._shapes = _shapes(tuple(name for names in space.faults.values() for name in names), nodes)
         self._loses_disks = LOST_DISK in space.faults.get("disk", ()) and nodes >= NODES_MIN
+        self._slows_disks = SLOW_DISK in space.faults.get("disk", ()) and system.tuned is no_tuning
         self._liars = tuple(sorted(draws.shuffle(self._nodes)[: system.may_lie(nodes)]))
 
     def drawn(self, *, spares: int, lagging: bool) -> list[Fault]:
@@ -209,6 +213,8 @@ class _Schedule:
             *first,
             *self._lasting(0 if first and self._draws.below(2) else weighted(self._draws, LASTING)),
         ]
+        if self._slows_disks and self._draws.chance(SLOW_DISK_PPM):
+            faults = [self._slow_disks(), *(fault for fault in faults if fault.family != "disk")]
         faults += [*self._traps(), *self._requests()]
         # With a change of the members and a lost disk, a permanent fault could take the last copy of the data.
         if not (spares and any(f"{fault.family}:{fault.shape}" == LOST_DISK for fault in faults)):
@@ -252,6 +258,21 @@ class _Schedule:
         start = self._draws.between(self._limit_ms // 2, self._limit_ms - 1)
         return list(
             shape.bout(family.name, shape, Slot(start, self._limit_ms - start, self._nodes, self._draws))
+        )
+
+    def _slow_disks(self) -> Fault:
+        """Draw syncs that take longer than messages and some timers, on all nodes or on all but one."""
+        draws = self._draws
+        target = tuple(sorted(draws.shuffle(self._nodes)[draws.below(2) :])) or self._nodes
+        family, _, shape = SLOW_DISK.partition(":")
+        parameters: dict[str, int | str] = {"delay_us": min(DELAY_US_MAX, self._span() * 1000 // 8)}
+        return Fault(
+            start_ms=0,
+            stop_ms=self._limit_ms,
+            family=family,
+            shape=shape,
+            target=target,
+            parameters=parameters,
         )
 
     def _lasting(self, count: int) -> Iterator[Fault]:

@@ -36,6 +36,8 @@ TRIES = 8
 
 def derived_run(space: SearchSpace, start: Start, draws: Stream) -> RunSpec | None:
     """Return the run of ``start`` with more faults from its moment on, or None if none fits."""
+    if start.unsynced:
+        return _challenged(space, start, draws)
     calm = draws.chance(CALM_PPM)
     start = _calm(start, draws) if calm else start
     at = _At(space, start, draws)
@@ -62,6 +64,18 @@ def derived_run(space: SearchSpace, start: Start, draws: Stream) -> RunSpec | No
     # A fault's random choices depend on its place in the list, which stays the same if the list is sorted.
     faults = sorted([*kept, *added], key=lambda fault: fault.start_ms)
     return replace(spec, faults=faults, time_limit=limit_ms / 1000)
+
+
+def _challenged(space: SearchSpace, start: Start, draws: Stream) -> RunSpec | None:
+    """Return the run of ``start`` in which an early acknowledgement is followed by a power loss."""
+    at = _At(space, start, draws)
+    added = at.supported(at.lose_unsynced(start.unsynced))
+    if not added:
+        return None
+    ended = [f for f in at.spec.faults if f.start_ms <= start.ms and not f.permanent]
+    limit_ms = max(fault.stop_ms for fault in added)
+    kept = [_ended_by(f, limit_ms if _is_throughout(f) else added[0].stop_ms) for f in ended]
+    return replace(at.spec, faults=[*kept, *added], time_limit=limit_ms / 1000)
 
 
 def _calm(start: Start, draws: Stream) -> Start:
@@ -170,6 +184,16 @@ class _At:
         cut = replace(crashes[0], family="partition", target=(spared,), stop_ms=stop_ms)
         stalls = [replace(stall, target=(node,)) for node in whom]
         return [*stalls, *crashes, *([cut] if whom is most and spared not in most else [])]
+
+    def lose_unsynced(self, whom: tuple[str, ...]) -> list[Fault]:
+        """Cut the power of these nodes, and isolate the others, so that they must go on with what they have kept."""
+        crash = self._lasting(step.POWER_LOSS, whom, shorter=6)
+        others = tuple(node for node in self._members if node not in whom)
+        stop_ms = crash.stop_ms + self.recovery_ms * self._draws.between(3, 4) // 2
+        return [
+            crash,
+            *([replace(crash, family="partition", target=others, stop_ms=stop_ms)] if others else []),
+        ]
 
     def crash_on_write(self) -> list[Fault]:
         return [self._trap(step.CRASH_ON_WRITE, during=step.ANY)]

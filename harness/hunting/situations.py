@@ -80,6 +80,10 @@ class Situations:
     def __len__(self) -> int:
         return len(self._steps)
 
+    def syncs(self) -> list[tuple[int, str]]:
+        """Return the time and the node of each completed sync."""
+        return [(time, node) for time, node, kind, _ in self._steps if kind == "synced"]
+
     def between(self, first: int, last: int) -> tuple[dict[Situation, list[Moment]], ...]:
         """Return the steps and the states that occurred in an interval, each with its moments."""
         steps: dict[Situation, list[Moment]] = {}

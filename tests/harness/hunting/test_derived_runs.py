@@ -9,7 +9,8 @@ import msgspec
 
 from checkers.faults import faults
 from harness.hunting.execute_short_runs import batch
-from harness.hunting.frontier import SITUATIONS_MAX, Table
+from harness.hunting.frontier import CHALLENGES_MAX, SITUATIONS_MAX, Frontier, Start, Table
+from harness.hunting.generate_short_run import short_run
 from harness.hunting.mutate_run import derived_run
 from harness.hunting.situations import Moment, Situations
 from harness.hunting.space import search_space
@@ -86,3 +87,27 @@ def test_some_derived_runs_crash_a_healthy_majority_during_stalled_syncs():
     kinds = [[(f.family, f.shape) for f in run.faults if f.family != "request"] for run in runs]
     stall = ("step", "stall")
     assert [stall, stall, ("power-loss", "explicit"), ("partition", "explicit")] in kinds
+
+
+def test_an_early_acknowledgement_is_followed_by_a_power_loss_of_the_nodes_that_did_not_sync():
+    run = msgspec.msgpack.encode(
+        msgspec.structs.replace(short_run(SPACE, 1), faults=[], nodes=3, spares=None)
+    )
+    frontier, draws = Frontier(), Streams(1).stream("test")
+    for seed in (*range(2 * CHALLENGES_MAX), 0):
+        frontier.challenge("write", seed, Start(run, 100, 500, "n0", "", (), ("n0", "n2")))
+    starts = list(iter(lambda: frontier.choose(draws), None))
+    assert len(starts) == CHALLENGES_MAX
+    added = [(f.family, f.start_ms, f.target) for f in derived_run(SPACE, starts[0], draws).faults]
+    assert added == [("power-loss", 501, ("n0", "n2")), ("partition", 501, ("n1",))]
+
+
+def test_only_a_system_that_acknowledges_early_is_challenged(monkeypatch):
+    challenged = Counter()
+    monkeypatch.setattr(
+        Frontier, "challenge", lambda _, __, ___, start: challenged.update([start.spec().bug])
+    )
+    for bug in (None, "acknowledges-before-sync"):
+        base = RunSpec(bug=bug)
+        batch(msgspec.structs.replace(SPACE, base=base), NOTHING, range(40))
+    assert set(challenged) == {"acknowledges-before-sync"}

@@ -94,6 +94,8 @@ def test_a_description_without_settings_gets_runs_that_it_can_pass(monkeypatch):
     assert all(
         "latency" not in draw(space, seed).options for draw in (short_run, drawn) for seed in range(20)
     )
+    faults = (fault for seed in range(20) for fault in short_run(space, seed).faults)
+    assert any((fault.family, fault.shape, fault.start_ms) == ("disk", "slow", 0) for fault in faults)
     result = batch(space, NOTHING, range(20))
     assert (result.failed, result.totals.valid > 12) == ([], True)
 
