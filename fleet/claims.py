@@ -77,7 +77,8 @@ class Claims:
             name = graph.ranks["ready"][0][2]
         task = graph.tasks.get(name)
         if task is None:
-            return self.lock(requests.Lock(name, request.holder, request.lease_ms), reserves_name=True)
+            separate = self.on_locks is not self.on_tasks
+            return self.lock(requests.Lock(name, request.holder, request.lease_ms), reserves_name=separate)
         _check_free(self.on_locks if request.name and self.is_reserved(name) else self.on_tasks, name)
         if task.state != "ready":
             raise RejectedError(

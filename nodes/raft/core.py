@@ -924,10 +924,14 @@ class Raft:
         A leader that has committed its own removal campaigns until it hears of a later term or of that commit. The
         remaining voters may be unable to lead until it has sent them a snapshot.
         """
-        at, latest = self.configurations.latest
-        committed = self.configurations.at(max(self.commit, at - 1))[1]
-        retiring = self.vote == self.id and latest.change is not None and latest.change.leaves == self.id
-        return not self.removed and (self.id in self.members or self.id in committed or retiring)
+        change = self.members.change
+        retiring = self.vote == self.id and change is not None and change.leaves == self.id
+        return self._belongs() or (retiring and not self.removed)
+
+    def _belongs(self) -> bool:
+        """Return whether this node is a member, as far as it knows, or its removal may be uncommitted."""
+        committed = self.configurations.at(max(self.commit, self.configurations.latest[0] - 1))[1]
+        return not self.removed and (self.id in self.members or self.id in committed)
 
     def _hears_a_leader(self) -> bool:
         """Return whether to ignore candidates: this node leads, or heard a leader within a time-out (4.2.3)."""
@@ -1157,7 +1161,7 @@ class Raft:
             return f"{self.id} is a spare: it belongs to no cluster yet"
         if self.lacks_state:
             return f"no leader is known, and {self.id} cannot lead: its snapshots are damaged"
-        return "no leader is known" if self._may_stand() else f"{self.id} was removed from the cluster"
+        return "no leader is known" if self._belongs() else f"{self.id} was removed from the cluster"
 
     def _serve(self, client: str, msg_id: int, body: dict[str, Any], origin: str | None) -> None:
         if body["type"] == TRANSFER:

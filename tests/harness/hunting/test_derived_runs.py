@@ -6,9 +6,11 @@ import pickle
 from collections import Counter
 
 import msgspec
+import pytest
 
 from checkers.faults import faults
-from harness.hunting.execute_short_runs import batch
+from checkers.history import Op
+from harness.hunting.execute_short_runs import _early_acknowledgements, batch
 from harness.hunting.frontier import CHALLENGES_MAX, SITUATIONS_MAX, Frontier, Start, Table
 from harness.hunting.generate_short_run import short_run
 from harness.hunting.mutate_run import derived_run
@@ -102,12 +104,19 @@ def test_an_early_acknowledgement_is_followed_by_a_power_loss_of_the_nodes_that_
     assert added == [("power-loss", 501, ("n0", "n2")), ("partition", 501, ("n1",))]
 
 
-def test_only_a_system_that_acknowledges_early_is_challenged(monkeypatch):
-    challenged = Counter()
-    monkeypatch.setattr(
-        Frontier, "challenge", lambda _, __, ___, start: challenged.update([start.spec().bug])
-    )
-    for bug in (None, "acknowledges-before-sync"):
-        base = RunSpec(bug=bug)
-        batch(msgspec.structs.replace(SPACE, base=base), NOTHING, range(40))
-    assert set(challenged) == {"acknowledges-before-sync"}
+@pytest.mark.parametrize(
+    ("system", "function", "synced", "found"),
+    [
+        ("raft", "write", {"n1": 15, "n2": 21}, [("n0", "n2")]),
+        ("raft", "write", {"n1": 15, "n2": 20}, []),
+        ("raft", "read", {"n1": 15}, []),
+        ("gossip", "write", {"n1": 15}, []),
+    ],
+)
+def test_an_acknowledgement_is_early_if_a_needed_majority_synced_nothing(system, function, synced, found):
+    situations = Situations(RAFT)
+    for node, time in synced.items():
+        situations.observe(0, time, node, "synced", {})
+    history = [Op(0, 10, 0, "invoke", function), Op(1, 20, 0, "ok", function)]
+    planned = make_plan(RunSpec(system=system, nodes=3, workload="lww-register"))
+    assert [nodes for _, nodes in _early_acknowledgements(planned, history, situations)] == found
