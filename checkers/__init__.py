@@ -105,7 +105,7 @@ def check(
 
         def once(given: Options) -> Checked:
             if given.get("model") != model and judge.name != "linearizability":
-                raise ValueError(f"{judge.name} has no such model")
+                raise ValueError(f"the checker {judge.name} does not support this model")
             return attempt(read(given), (judge,), given, run)
 
         found = settle(once, options)

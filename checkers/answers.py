@@ -85,14 +85,17 @@ def unused(
         if (answers := values.answers(f)).values:
             found += _of_update(answers, values, model, users, guessed=guessed)
         elif model == "counter" and answers.echoes and not len(values.answered("read")):
-            what = f"nothing was checked: no read succeeded, and {f} returns its argument, unless that is the total"
+            what = (
+                f"nothing was checked: no read succeeded, and {f} seems to return its argument rather than the "
+                "new total"
+            )
             found.append(Unused(what, frozenset({"unknown"}), Then.ASK, [{"returns": {f: NEW}}], quiet=True))
     if model in REGISTERS:
         found += _of_registers(values, options)
     if "keys" not in options and any(values.has_arguments(f) for f in ("acquire", "lock")):
         found.append(
             Unused(
-                "the values of acquire may name different locks",
+                "the arguments of acquire may be the names of different locks",
                 INVALID,
                 Then.ASK,
                 [{"keys": True}],
@@ -191,7 +194,7 @@ def _of_update(
     elif words == {"ok"}:
         return
     elif None not in words and not values.written.keys() & map(canonical, answers.values):
-        yield Unused(f"{answers}, though its type is ok", ANY, Then.ASK, ignore=ignore)
+        yield Unused(f"{answers}, although the op's type is ok", ANY, Then.ASK, ignore=ignore)
     elif kind == "acquire" and model in FENCED and _are_tokens(answers):
         what = f"{answers}, which look like fencing tokens"
         yield Unused(what, NOT_INVALID, Then.USE if guessed else Then.TELL, [{"model": FENCED[model]}])
@@ -226,7 +229,7 @@ def _of_booleans(
     elif kind in ("add", "delete") and model != "set" and not COUNTERS & {*users}:
         then = Then.HINT if not varies else Then.USE if guessed else Then.TELL
         yield Unused(
-            f"{answers}, which may say whether the set changed", NOT_INVALID, then, [{"model": "set"}]
+            f"{answers}, which may indicate whether the set changed", NOT_INVALID, then, [{"model": "set"}]
         )
 
 
@@ -257,7 +260,7 @@ def _of_state(answers: _Answers, values: _Values) -> Unused:
         and not any(known)
         and (answers.count > 1 or type(first) is not int or first in (0, 1))
     ):
-        return Unused(f"{f} always returns {_shown(first)}, which is taken as an acknowledgement")
+        return Unused(f"{f} always returns {_shown(first)}, which is treated as an acknowledgement")
     counts = kind in ("cas", "delete") and all(type(v) is int and v in (0, 1) for v in answers.values)
     types = {type(value) for value in written.values()} | ({list} if kind == "append" else set())
     is_flag = kind == "cas" and (has_flag or not isinstance(first, dict))
@@ -280,8 +283,8 @@ def _of_state(answers: _Answers, values: _Values) -> Unused:
 def _of_another(answers: _Answers) -> Unused:
     """Describe a result that differs from its request, where results repeat requests."""
     what = (
-        f"op {answers.first.index}: the answer to another {answers.f}: {answers.first.value!r}, but op "
-        f"{answers.asked.index} asked for {answers.asked.value!r}; expected the same, or no value"
+        f"op {answers.first.index}: this {answers.f} completed with {answers.first.value!r}, but was invoked "
+        f"at op {answers.asked.index} with {answers.asked.value!r}; expected the same value or none"
     )
     return Unused(what, ANY, Then.REFUSE, ignore={"returns": {answers.f: IGNORED}})
 

@@ -65,7 +65,9 @@ def attempt(
         unused += initial_state.stated(history, names, spec if isinstance(spec, Model) else None)
     name = None
     if not history.has_processes and ("lock" in names or (isinstance(spec, Model) and spec.owned)):
-        unused.append(Unused("no op has a process, so the holders of locks are unknown", INVALID, Then.ASK))
+        unused.append(
+            Unused("no op has a process field, so lock holders cannot be identified", INVALID, Then.ASK)
+        )
     try:
         is_built_in = isinstance(spec, Model) and MODELS.get(spec.name) is spec
         if all(name in registry.BUILT_IN for name in names) and (is_built_in or LINEARIZABILITY not in names):
@@ -85,7 +87,7 @@ def stated_model(history: History, model: object, *, guessed: bool) -> Iterator[
     field, name = history.stated.get("model", ("", None))
     if name is None or name == model:
         return
-    what = f"the file gives the {field} {name!r:.40}"
+    what = f"the file specifies the {field} {name!r:.40}"
     known = MODELS[name].functions if name in MODELS else frozenset()
     used = np.unique(history.f[history.process != NEMESIS]).tolist()
     if guessed and known and all(synonym(history.fs[f], known) for f in used):

@@ -63,5 +63,5 @@ def rewrite(page: str) -> str:
     before, begin, rest = page.partition(BEGIN)
     _, end, after = rest.partition(END)
     if not begin or not end:
-        raise ValueError(f"the page lacks the marks {BEGIN!r} and {END!r}")
+        raise ValueError(f"the page is missing the markers {BEGIN!r} and {END!r}")
     return f"{before}{BEGIN}\n{markdown()}\n{END}{after}"

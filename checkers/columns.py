@@ -93,7 +93,7 @@ class History(Sequence[Op]):
     """``model`` and ``initial``, if the source file states them: the field that does, and its value"""
     form = ""
     """the format of the source file"""
-    order = "real time, by the order of the ops in the file"
+    order = "real time, from the order of the ops in the file"
     """what is assumed about the order of the operations"""
     has_processes = True
     """false if the source file names no processes, so that each operation was given its own"""
@@ -300,7 +300,7 @@ class HistoryBuilder:
         try:
             self._taken.take(ops)
         except OverflowError as e:
-            raise MalformedHistoryError("an index, time or process is beyond 64 bits") from e
+            raise MalformedHistoryError("an index, time or process does not fit in 64 bits") from e
 
     def history(self) -> History:
         """Return all ops so far as a history."""

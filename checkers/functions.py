@@ -73,14 +73,16 @@ def renamed(history: History, names: Any) -> History:
     if not isinstance(names, Mapping) or not all(
         isinstance(one, str) and isinstance(other, str | None) for one, other in names.items()
     ):
-        raise ValueError(f"{NAMES}: expected a map of functions to names, or null, got {names!r}")
+        raise ValueError(f"{NAMES}: expected a map from function names to new names or null, got {names!r}")
     client = history.process != NEMESIS
     fs, codes = list(history.fs), np.arange(len(history.fs), dtype=np.int32)
     gone = []
     for name, other in names.items():
         code = history.code_of(name)
         if code < 0:
-            raise ValueError(f"{NAMES}: the history has no {name!r}; it has {', '.join(sorted(history.fs))}")
+            raise ValueError(
+                f"{NAMES}: the history has no function {name!r}; its functions are {', '.join(sorted(history.fs))}"
+            )
         if other is None:
             gone.append(code)
             continue
@@ -185,8 +187,8 @@ def _check_ambiguous_keys(history: History) -> None:
         if len(firsts) > 1 and not _echoes_argument(history, name):
             named = [str(op.value) for op in history.picked(firsts)]
             raise MalformedHistoryError(
-                f"op {history.index[firsts[0]]}: {name} has values, {listing(named, 3)}: are they keys? The option "
-                f"{KEYS}=true says so, {KEYS}=false that all is one object's"
+                f"op {history.index[firsts[0]]}: {name} has arguments ({listing(named, 3)}) that may be keys; "
+                f"set the option {KEYS}=true if they are, or {KEYS}=false if all operations are on one object"
             )
 
 
@@ -212,8 +214,9 @@ def _check_known(history: History, judge: Any, known: Collection[str]) -> None:
         if isinstance(op.value, dict) and getattr(judge, "bearing", None) in op.value:
             continue
         raise ValueError(
-            f"op {op.index}: {judge.name} does not know {name!r}, only {', '.join(sorted(known))}; "
-            f"{proposal([name], known)} says what it is, null leaves it out"
+            f"op {op.index}: {judge.name} does not support the function {name!r} (supported: "
+            f"{', '.join(sorted(known))}); rename it with {proposal([name], known)}, or map it to null to "
+            "ignore it"
         )
 
 
@@ -275,7 +278,7 @@ def _fill_write_values(history: History, pairs: Pairs, puts: list[str]) -> Histo
     if unknown.any():
         op = history[int(pairs.begin[np.argmax(unknown)])]
         raise MalformedHistoryError(
-            f"op {op.index}: nobody knows the value of this {op.f}: it has none, and no answer that names one"
+            f"op {op.index}: the value of this {op.f} is unknown: neither its invocation nor a response has one"
         )
     result = copy(history)
     nothing = done & silent & (kind[pairs.end] == NIL) & (history.f[pairs.begin] == history.code_of(REMOVE))
@@ -294,7 +297,7 @@ def _check_written(history: History, pairs: Pairs, puts: list[str]) -> None:
     if len(begin) and not history.value.kind[history.process != NEMESIS].any():
         op = history[int(begin[0])]
         raise MalformedHistoryError(
-            f"op {op.index}: no {op.f} has a value, and nothing was read; expected values"
+            f"op {op.index}: no {op.f} has a value, and no read returned one; expected ops with values"
         )
 
 

@@ -56,7 +56,7 @@ def read(path: Path) -> Iterator[Op]:
             try:
                 yield _decoder.decode(line)
             except msgspec.MsgspecError as e:
-                raise MalformedHistoryError(f"{path}:{number}: not an op of a history: {e}") from e
+                raise MalformedHistoryError(f"{path}:{number}: not a valid history op: {e}") from e
 
 
 def write(path: Path, ops: Iterable[Op]) -> None:

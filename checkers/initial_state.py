@@ -25,7 +25,7 @@ def stated(history: History, checkers: Sequence[str], model: Model | None) -> It
     is_counter = bool(COUNTERS & {*checkers})
     if initial in (None, [], {}) or initial == (thaw(model.initial) if model else 0 if is_counter else None):
         return
-    what = f"the file gives the initial state {shown(initial)}"
+    what = f"the file specifies the initial state {shown(initial)}"
     if _can_begin(checkers, model, initial):
         yield Unused(what, ANY, Then.USE, [{"initial": initial}])
     else:
@@ -54,7 +54,10 @@ def of_registers(history: History) -> Iterator[Unused]:
         yield _may_be(early[0], Then.ASK)
         return
     if early:
-        what = "no read returns nil, and keys hold values before any write, so they may be left from an earlier run"
+        what = (
+            "no read returns nil and keys have values before any write, so the data may be left over from an "
+            "earlier run"
+        )
         yield Unused(what, INVALID, Then.ASK, [{"prefilled": True}], quiet=True)
     empty = history.strings.index("") if "" in history.strings else -1
     for value, those in ((0, (kind == INT) & (word == 0)), ("", (kind == STR) & (word == empty))):

@@ -29,6 +29,6 @@ def check_keys(history: History, keys: Column, op_of: Callable[[int], Any] = int
         if text in places:
             one, other = (int(history.index[op_of(m)]) for m in (texts[at], places[text]))
             raise MalformedHistoryError(
-                f'op {one}: the key "{text}" is a text, and that of op {other} the number {text}; '
-                "expected one or the other"
+                f'op {one}: the key "{text}" is a string, but op {other} uses the number {text}; expected the '
+                "same type in both"
             )

@@ -29,7 +29,7 @@ from checkers.words import canonical
 KIND = "disk_lost"
 """the trace event of a member that lost its disk"""
 FAULT = "disk:lost"
-EXCUSES = WIPED, STRANDED = "it went with a lost disk", "it may have stayed with a node that never came back"
+EXCUSES = WIPED, STRANDED = "lost with a wiped disk", "possibly stored only on a node that never came back"
 """the errors of operations that succeeded, and whose outcome was made unknown"""
 FOREVER = 1 << 62
 

@@ -49,8 +49,8 @@ def outcome(invoke: Op, op: Op) -> list[MicroOp]:
         len(invoked) == len(completed) and all(map(_matches, completed, invoked))
     ):
         raise MalformedHistoryError(
-            f"op {op.index} answers another {invoke.f} than op {invoke.index} asked for: {op.value!r}, not "
-            f"{invoke.value!r}"
+            f"op {op.index}: this {invoke.f} does not match its invocation (op {invoke.index}): got "
+            f"{op.value!r}, expected {invoke.value!r}"
         )
     return completed
 
@@ -80,7 +80,7 @@ def _transaction(op: Op) -> list[MicroOp]:
         kind = KINDS.get(micro[0]) if isinstance(micro, list | tuple) and len(micro) == 3 else None
         if kind is None:
             raise MalformedHistoryError(
-                f"op {op.index}: a transaction is a list of [r | w | append, key, value], not {op.value!r}"
+                f"op {op.index}: expected a transaction as a list of [r | w | append, key, value], got {op.value!r}"
             )
         found.append((kind, micro[1], micro[2]))
     return found

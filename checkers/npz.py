@@ -135,7 +135,9 @@ def _loaded(path: Path) -> tuple[History, dict[str, Any]]:
     except OSError as e:
         if e.errno != errno.EINVAL:
             raise
-        raise MalformedHistoryError(f"{path}: not a columnar history: a member lies outside of it") from e
+        raise MalformedHistoryError(
+            f"{path}: not a columnar history: an archive entry points outside the file"
+        ) from e
     wrong = _wrong(history)
     if wrong:
         raise MalformedHistoryError(f"{path}: not a columnar history: {wrong}")
@@ -159,9 +161,9 @@ def _wrong(history: History) -> str:
     columns = [history.key, history.value, history.error]
     sizes |= {len(part) for column in columns for part in column}
     if len(sizes) != 1 or len(history.pool.kind) != len(history.pool.word):
-        return "columns of different lengths"
+        return "the columns have different lengths"
     if not history.names or history.names[0] != "nemesis":
-        return "its first name is not nemesis"
+        return "the first process name is not nemesis"
     tables = (
         ("type", history.type, 0, 4),
         ("f", history.f, 0, len(history.fs)),
@@ -170,7 +172,7 @@ def _wrong(history: History) -> str:
     )
     for name, array, low, high in tables:
         if len(array) and not (low <= int(array.min()) and int(array.max()) < high):
-            return f"{name} out of range"
+            return f"the column {name} has a value out of range"
     for column in (*columns, history.pool):
         for kind, least, most in (
             (STR, 0, len(history.strings)),
@@ -181,9 +183,9 @@ def _wrong(history: History) -> str:
         ):
             words = column.word[column.kind == kind]
             if len(words) and not (least <= int(words.min()) and int(words.max()) < most):
-                return "a value out of range"
+                return "a value is out of range"
         if len(column.kind) and int(column.kind.max()) > LEN:
-            return "a kind out of range"
+            return "a type tag is out of range"
     return _wrong_pool(history.pool, columns)
 
 
@@ -194,7 +196,7 @@ def _wrong_pool(pool: Column, columns: list[Column]) -> str:
     """
     for column in columns:
         if bool((column.kind == LEN).any()):
-            return "a length outside of the pool"
+            return "a length header is outside the value pool"
     starts = np.flatnonzero(pool.kind == LEN)
     for kind, entries in ((LIST, 1), (MAP, 2)):
         for column in (*columns, pool):
@@ -202,17 +204,17 @@ def _wrong_pool(pool: Column, columns: list[Column]) -> str:
             if not len(places):
                 continue
             if bool((pool.kind[places] != LEN).any()):
-                return "a list that does not begin with its length"
+                return "a list does not start with its length"
             lengths = pool.word[places]
             if int(lengths.min()) < 0 or int(lengths.max()) > len(pool.kind):
-                return "a list outside of the pool"
+                return "a list extends outside the value pool"
             if int((places + lengths * entries).max()) >= len(pool.kind):
-                return "a list outside of the pool"
+                return "a list extends outside the value pool"
     if len(starts):
         held = (pool.kind == LIST) | (pool.kind == MAP)
         inside = np.flatnonzero(held)
         if bool((pool.word[inside] >= inside).any()):
-            return "a list that holds itself"
+            return "a list contains itself"
     return ""
 
 

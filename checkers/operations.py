@@ -85,11 +85,11 @@ def _pairing_error(history: History, pairs: Pairs, problem: int, position: int) 
     op = history[position]
     here = f"op {op.index}: process {op.process}"
     if problem == pairing.NOTHING_OPEN:
-        return f"{here} completes ({op.type}) {op.f} but had not invoked anything"
+        return f"{here} completes {op.f} ({op.type}) without having invoked anything"
     own = np.flatnonzero(history.process[pairs.begin] == history.process[position])
     opened = history[int(pairs.begin[own[-1]])]
     if problem == pairing.STILL_OPEN:
-        return f"{here} invokes {op.f} while its {opened.f} of op {opened.index} is still open"
+        return f"{here} invokes {op.f} while its {opened.f} (op {opened.index}) is still pending"
     return f"{here} completes {op.f}, but had invoked {opened.f} at op {opened.index}"
 
 
@@ -104,8 +104,8 @@ def _same_keys(history: History, pairs: Pairs) -> None:
         invoked, completed = history[int(begin[at])], history[int(end[at])]
         if invoked.key != completed.key or type(invoked.key) is not type(completed.key):
             raise MalformedHistoryError(
-                f"op {completed.index}: process {completed.process} completes {completed.f} of key "
-                f"{completed.key!r}, but had invoked it of key {invoked.key!r} at op {invoked.index}"
+                f"op {completed.index}: process {completed.process} completes {completed.f} on key "
+                f"{completed.key!r}, but had invoked it on key {invoked.key!r} at op {invoked.index}"
             )
 
 
@@ -168,7 +168,7 @@ def operations(history: Iterable[Op]) -> list[Operation]:
             if process in pending:
                 first = pending[process].invoke.index
                 raise MalformedHistoryError(
-                    f"op {op.index}: process {process} invokes {op.f} while its op {first} is not completed"
+                    f"op {op.index}: process {process} invokes {op.f} while its op {first} is still pending"
                 )
             pending[process] = operation = Operation(op, position)
             found.append(operation)
@@ -176,7 +176,7 @@ def operations(history: Iterable[Op]) -> list[Operation]:
             open_operation = pending.pop(process, None)
             if open_operation is None:
                 raise MalformedHistoryError(
-                    f"op {op.index}: {op.type} of process {process} completes no invocation"
+                    f"op {op.index}: process {process} has a completion ({op.type}) without an invocation"
                 )
             open_operation.completion = op
             open_operation.end = position

@@ -37,13 +37,13 @@ TEXTS = OptionType("a list of names", _texts)
 LIST = OptionType("a list", lambda value: isinstance(value, list | tuple))
 DRAINED = OptionType("true, false or auto", lambda value: isinstance(value, bool) or value == "auto")
 COUNTS = OptionType(
-    "a number of nodes, or a list with one for each size of the cluster",
+    "a number of nodes, or a list with one number for each cluster size",
     lambda value: all(
         type(n) is int and n >= 0 for n in (value if value and isinstance(value, list | tuple) else [value])
     ),
 )
 RETURNS = OptionType(
-    f"a map of functions to {', '.join(MEANINGS)}",
+    f"a map from function names to one of {', '.join(MEANINGS)}",
     lambda value: isinstance(value, Mapping) and all(meaning in MEANINGS for meaning in value.values()),
 )
 ANYTHING = OptionType("a value", lambda _: True)
@@ -165,7 +165,7 @@ def check(options: Mapping[str, Any], checkers: Iterable[str]) -> None:
         wanted = OPTIONS.get(name)
         if wanted is None and ours:
             near = get_close_matches(str(name), OPTIONS, 1, 0.6)
-            hint = f"did you mean {near[0]!r}?" if near else f"known are {', '.join(sorted(OPTIONS))}"
+            hint = f"did you mean {near[0]!r}?" if near else f"known options: {', '.join(sorted(OPTIONS))}"
             raise ValueError(f"{name}: no checker has this option; {hint}")
         if wanted is not None and not wanted.fits(value):
             raise ValueError(f"{name}: expected {wanted.what}, got {value!r}")
@@ -183,4 +183,4 @@ def check_read(options: Iterable[str], checkers: Iterable[str]) -> None:
     for option in options:
         if option not in known and option not in BUDGETS:
             others = ", ".join(name for name, read in READ.items() if option in read)
-            raise ValueError(f"{option}: no option of {', '.join(chosen)}, but of {others}")
+            raise ValueError(f"{option}: not an option of {', '.join(chosen)}; it applies to {others}")

@@ -46,7 +46,7 @@ class OwnCheck:
         return Result(
             "valid" if done else "unknown",
             self.name,
-            why="" if done else "nothing was done",
+            why="" if done else "no operation succeeded",
             coverage=coverage,
         )
 
@@ -58,7 +58,8 @@ class OwnCheck:
             )
         except (TypeError, ValueError, AttributeError) as e:
             raise OwnFileError(
-                f"{self._path}: check yielded {finding!r}; expected a name, a list of operations, and a sentence"
+                f"{self._path}: check yielded {finding!r}; expected an anomaly name, a list of operations and "
+                "an explanation"
             ) from e
 
 

@@ -97,8 +97,8 @@ def create(name: str) -> Checker:
         checker: Checker = factory()
         return checker
     near = get_close_matches(name, names(), 1, 0.4)
-    hint = f"did you mean {near[0]}?" if near else f"there are {', '.join(names())}"
-    raise UnknownCheckerError(f"no checker is called {name!r}; {hint}")
+    hint = f"did you mean {near[0]}?" if near else f"available checkers: {', '.join(names())}"
+    raise UnknownCheckerError(f"unknown checker {name!r}; {hint}")
 
 
 def is_online(name: str) -> bool:

@@ -99,7 +99,7 @@ def _with_operations(anomaly: Anomaly, known: dict[str, Operation]) -> Anomaly:
 _ENDS = {
     "ok": "and was told at {end} that it succeeded",
     "fail": "and was told at {end} that it failed",
-    "info": "and never learned whether that happened",
+    "info": "and never learned the outcome",
 }
 
 
@@ -108,7 +108,9 @@ def _sentence(identity: str, operation: Operation) -> str:
     done = operation.completion
     end = _ENDS[operation.type].format(end=seconds(done.time) if done is not None else "")
     began = seconds(operation.invoke.time)
-    return f"Entry {identity} is {deed(operation.invoke)}: {who(operation.invoke)} asked for it at {began}, {end}"
+    return (
+        f"Entry {identity} is {deed(operation.invoke)}: {who(operation.invoke)} invoked it at {began} {end}"
+    )
 
 
 def _text(value: Any) -> str:

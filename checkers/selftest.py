@@ -79,9 +79,11 @@ def cases(name: str) -> list[Case]:
         raise PairsError(f"pairs/{name}.yaml: {' '.join(str(e).split())}") from e
     for number, case in enumerate(found):
         if len(case.twin) + len(case.twin_trace) != 1:
-            raise PairsError(f"pairs/{name}.yaml: case {number}: a twin differs in exactly one place")
+            raise PairsError(
+                f"pairs/{name}.yaml: case {number}: the twin must differ in exactly one op or event"
+            )
         if not case.anomaly and case.verdict != "unknown":
-            raise PairsError(f"pairs/{name}.yaml: case {number}: name an anomaly, or the verdict unknown")
+            raise PairsError(f"pairs/{name}.yaml: case {number}: expected an anomaly, or the verdict unknown")
     return found
 
 
@@ -112,7 +114,7 @@ def records(case: Case) -> tuple[Record, Record]:
 def _with(rows: Sequence[list[Any]], changes: Mapping[int, list[Any] | None]) -> list[list[Any] | None]:
     for at in changes:
         if not 0 <= at < len(rows):
-            raise PairsError(f"a twin changes place {at}, of {len(rows)}")
+            raise PairsError(f"the twin changes row {at}, but there are only {len(rows)} rows")
     return [changes.get(at, row) for at, row in enumerate(rows)]
 
 
@@ -179,20 +181,20 @@ def problem_of(name: str, case: Case) -> str:
     for how, result in judged(name, accepted):
         if result.verdict != "valid":
             shown = ", ".join(sorted({a.type for a in result.anomalies})) or result.why
-            return f"{how}: the accepted record is {result.verdict} ({shown})"
+            return f"{how}: the record that should be valid is {result.verdict} ({shown})"
     for how, result in judged(name, rejected):
         types = sorted({a.type for a in result.anomalies})
         if result.verdict != case.verdict:
             return f"{how}: the twin is {result.verdict} instead of {case.verdict} ({', '.join(types) or result.why})"
         if case.anomaly and types != [case.anomaly]:
-            return f"{how}: the twin shows {', '.join(types) or 'nothing'} instead of {case.anomaly} alone"
+            return f"{how}: the twin shows {', '.join(types) or 'nothing'} instead of only {case.anomaly}"
         if case.reason and case.reason != result.reason:
             return f"{how}: the twin is unknown for the reason {result.reason!r}, not {case.reason!r}"
         if case.why and case.why not in result.why:
             return f"{how}: the twin is unknown because {result.why!r}, not {case.why!r}"
         witnesses = [a for a in result.anomalies if a.op_indexes or a.trace_indexes]
         if case.anomaly and not (witnesses and all(a.explanation for a in result.anomalies)):
-            return f"{how}: an anomaly without witnesses or words"
+            return f"{how}: an anomaly has no witness ops or events, or no explanation"
     return ""
 
 

@@ -160,7 +160,8 @@ def integer(event: TraceEvent, name: str) -> int:
     value = event.data.get(name)
     if type(value) is not int:
         raise MalformedHistoryError(
-            f"trace event {event.index}: {event.kind} of {event.node}: expected an integer {name}, got {value!r}"
+            f"trace event {event.index}: {event.kind} of {event.node}: expected {name} to be an integer, got "
+            f"{value!r}"
         )
     return value
 

@@ -66,7 +66,7 @@ def perhaps_initial(value: Any) -> str:
     """
     if type(value) not in (int, str) or value not in (0, ""):
         return ""
-    return f" If it was there from the beginning, the option initial={canonical(value).decode()} says so."
+    return f" If that is the initial value, set the option initial={canonical(value).decode()}."
 
 
 def plural(count: int, noun: str) -> str:

@@ -102,7 +102,7 @@ class Accountability(Testimony):
     def result(self) -> Result:
         self._found, self._counts = [], {}
         if self.chain is None or not self._events:
-            return self._verdict({"events": self._events}, "no honest member told of a signed statement")
+            return self._verdict({"events": self._events}, "no honest node reported a signed statement")
         try:
             return self._judged(self.chain)
         except NoCryptographyError as e:
@@ -140,10 +140,12 @@ class Accountability(Testimony):
             "anomalies": dict(sorted(self._counts.items())),
         }
         if forks and len(told_to_lie) >= chain.quorum:
-            return self._verdict(coverage, "so many members lied that a fork need not leave any proof")
+            return self._verdict(
+                coverage, "the Byzantine nodes form a quorum, so a fork may leave no evidence"
+            )
         result = self._verdict(coverage, "")
         if result.verdict == "valid":
-            result.why = "; ".join(f"{who} lied: it {proof}" for who, proof in sorted(guilty.items()))
+            result.why = "; ".join(f"{who} is Byzantine: it {proof}" for who, proof in sorted(guilty.items()))
         return result
 
     def _authentic(self, chain: Chain, height: int, heard: Heard) -> list[Statement]:
@@ -161,7 +163,7 @@ class Accountability(Testimony):
                 "forged",
                 [],
                 [index],
-                f"{member} took notice of {stmt} of height {height}, which {stmt.by} did not sign in this form",
+                f"{member} accepted {stmt} at height {height}, which {stmt.by} did not sign in this form",
                 node=member,
                 height=height,
             )
@@ -172,7 +174,7 @@ class Accountability(Testimony):
             proof.offence,
             [],
             self._places(proof),
-            f"{proof.guilty} {proof}, and nobody had told it to lie",
+            f"{proof.guilty} {proof}, although no Byzantine fault was injected on it",
             node=proof.guilty,
             height=proof.first.height,
         )
@@ -193,8 +195,9 @@ class Accountability(Testimony):
                     "unproved",
                     [],
                     [by[stmt.by]],
-                    f"{stmt.by} gave {stmt} of height {height}, and only {listing(sorted(voters)) or 'nobody'} "
-                    f"had prevoted that in round {stmt.valid_round}: it believed a proposal without the proof",
+                    f"{stmt.by} cast {stmt} at height {height}, but that value had no quorum of prevotes in "
+                    f"round {stmt.valid_round} (prevoted by: {listing(sorted(voters)) or 'nobody'}), so it "
+                    "accepted a proposal without proof",
                     node=stmt.by,
                     height=height,
                 )
@@ -209,24 +212,24 @@ class Accountability(Testimony):
             "unaccounted",
             [],
             sorted(min(by.values()) for by in decisions.values()),
-            f"at height {height} {told}; it takes {chain.may_lie + 1} liars at least to do this; "
-            f"proved guilty: {listing(guilty) or 'nobody'}",
+            f"at height {height}, {told}; such a fork requires at least {chain.may_lie + 1} Byzantine nodes, "
+            f"but the evidence convicts {listing(guilty) or 'nobody'}",
             height=height,
         )
 
     def _examine(self, chain: Chain, event: TraceEvent, first: Statement, second: Statement) -> None:
         """Report ``framed`` if a member's accusation cites two statements that are forged or do not conflict."""
         if offence(first, second) is None and offence(second, first) is None:
-            why = "which honest members may both sign"
+            why = "but an honest node may sign both"
         elif not (chain.signed(first) and chain.signed(second)):
-            why = "not both of which it signed"
+            why = "but the accused did not sign both"
         else:
             return
         self._report(
             "framed",
             [],
             [event.index],
-            f"{event.node} accuses {first.by} of {first} and {second} of height {first.height}, {why}",
+            f"{event.node} accuses {first.by} of signing {first} and {second} at height {first.height}, {why}",
             node=event.node,
             height=first.height,
         )

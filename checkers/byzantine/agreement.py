@@ -111,7 +111,10 @@ class BftAgreement(Testimony):
         last = self._last.get(node, height - 1)
         self._last[node] = max(height, last)
         if height > last + 1:
-            text = f"{node} decided height {height} at {seconds(event.time)}, and its last was {last}"
+            text = (
+                f"{node} decided height {height} at {seconds(event.time)}, but the last height it had decided "
+                f"was {last}"
+            )
             self._report("gap", [], [event.index], text, node=node, height=height)
         self._certify(event, decision)
         known = self._known.get(height)
@@ -131,8 +134,8 @@ class BftAgreement(Testimony):
             "fork" if known.node != event.node else "redecided",
             [],
             [known.event, event.index],
-            f"at height {decision.height} {event.node} decided {short(decision.id)} (round {decision.round}, "
-            f"{seconds(event.time)}), and {'it' if known.node == event.node else known.node} had decided "
+            f"{event.node} decided {short(decision.id)} at height {decision.height} (round {decision.round}, "
+            f"{seconds(event.time)}), but {'it' if known.node == event.node else known.node} had decided "
             f"{short(known.value)} (round {known.round})",
             nodes=list(dict.fromkeys((known.node, event.node))),
             height=decision.height,
@@ -157,9 +160,9 @@ class BftAgreement(Testimony):
                 "uncertified",
                 [],
                 [event.index],
-                f"{event.node} decided {short(decision.id)} at height {decision.height} by the precommits of "
-                f"{plural(len(votes), 'member')}, of which {signed} signed; it takes {self.chain.quorum} of "
-                f"{len(self.chain.keys)}",
+                f"{event.node} decided {short(decision.id)} at height {decision.height} with precommits from "
+                f"{plural(len(votes), 'node')}, {signed} of them validly signed; a quorum is "
+                f"{self.chain.quorum} of {len(self.chain.keys)}",
                 node=event.node,
                 height=decision.height,
             )
@@ -184,11 +187,11 @@ class BftAgreement(Testimony):
             return
         signed = [decision.batch, decision.state] if decision.state else decision.batch
         if sha256(canonical(signed)).hexdigest() != decision.id:
-            wrong = "a batch that is not the one whose hash the quorum signed"
+            wrong = "a batch that does not match the hash that the quorum signed"
         else:
             wrong = self._unasked(decision)
         if wrong:
-            text = f"{event.node} decided at height {decision.height} {wrong}"
+            text = f"at height {decision.height}, {event.node} decided {wrong}"
             self._report("unasked", [], [event.index], text, node=event.node, height=decision.height)
 
     def _unasked(self, decision: _Decision) -> str:
@@ -211,9 +214,9 @@ class BftAgreement(Testimony):
         }
         unknown = ""
         if not self._events:
-            unknown = "no honest member decided anything"
+            unknown = "no honest node decided anything"
         elif not self._compared:
-            unknown = "no height was decided by two honest members"
+            unknown = "no height was decided by two honest nodes"
         return self._verdict(coverage, unknown or self._unverified, self._unproposed())
 
     def _unproposed(self) -> list[Anomaly]:
@@ -222,8 +225,8 @@ class BftAgreement(Testimony):
                 "unproposed",
                 [],
                 [event.index],
-                f"{event.node} decided {short(value)} at height {height} ({seconds(event.time)}), and no honest "
-                "member ever heard of its proposal",
+                f"{event.node} decided {short(value)} at height {height} ({seconds(event.time)}), but no "
+                "honest node ever saw a proposal for it",
                 {"node": event.node, "height": height},
             )
             for (height, value), event in self._orphans.items()

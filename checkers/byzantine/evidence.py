@@ -1,4 +1,4 @@
-"""Reading and writing ``evidence.json``, a self-contained proof that members lied.
+"""Reading and writing ``evidence.json``, a self-contained proof that nodes were Byzantine.
 
 For each guilty member, the file holds its public key and two conflicting statements that it signed:
 
@@ -80,16 +80,16 @@ def verify(data: bytes) -> list[tuple[Guilty, Conviction]]:
     """
     if not (data.startswith(_BEGIN) or (data.endswith(_END) and b"splitbrain-bft/1 " in data)):
         raise NoEvidenceError(
-            "no file of evidence; expected the evidence.json of a run in which members lied"
+            "not an evidence file; expected the evidence.json of a run with Byzantine nodes"
         )
     try:
         found = msgspec.json.decode(data, type=_File)
     except (msgspec.MsgspecError, UnicodeDecodeError) as e:
-        raise NotProvedError(f"it is damaged: {e}") from e
+        raise NotProvedError(f"the file is corrupt: {e}") from e
     if write(found.guilty) != data:
-        raise NotProvedError("it was changed after it was written")
+        raise NotProvedError("the file was modified after it was written")
     if not found.guilty:
-        raise NotProvedError("it names nobody")
+        raise NotProvedError("the file does not accuse any node")
     return [(guilty, _proved(guilty)) for guilty in found.guilty]
 
 
@@ -100,7 +100,8 @@ def _proved(guilty: Guilty) -> Conviction:
             raise NotProvedError(f"{guilty.member} did not sign {signed.text!r}")
     if chain != other or offence(first, second) != guilty.offence:
         raise NotProvedError(
-            f"what {guilty.member} signed is no {guilty.offence}: an honest member may sign both"
+            f"the statements that {guilty.member} signed do not prove {guilty.offence}: an honest node may "
+            "sign both"
         )
     return Conviction(guilty.offence, first, second)
 
@@ -109,7 +110,7 @@ def read(member: str, signed: Signed) -> tuple[str, Statement]:
     """Parse a text signed by ``member`` into (chain name, statement). Raises NotProvedError if it is malformed."""
     match = TEXT.fullmatch(signed.text)
     if match is None:
-        raise NotProvedError(f"{signed.text!r} is no statement of a member")
+        raise NotProvedError(f"{signed.text!r} is not a valid proposal or vote")
     said = {**match.groupdict(), "by": member, "signature": signed.signature}
     return match[1], msgspec.convert(
         {**said, "value": said["value"].replace("nil", "") or None}, Statement, strict=False

@@ -71,14 +71,14 @@ class BftProgress(Testimony):
                         "too-many-rounds",
                         [],
                         [begin, end],
-                        f"height {height} took {count} rounds more from {seconds(since)} to {seconds(until)}, "
-                        f"while nothing disturbed the network; {most} must be enough",
+                        f"height {height} took {count} extra rounds between {seconds(since)} and "
+                        f"{seconds(until)}, although the network was healthy; the limit is {most}",
                         height=height,
                     )
         coverage = {"events": self._events, "rounds_wasted": longest, "rounds_max": most}
         unknown = ""
         if not self._events or not members:
-            unknown = "no member told of its rounds"
+            unknown = "no node reported its rounds"
         elif not any(f.permanent for f in faults) and any(self._decided <= last for _, last in disturbed):
-            unknown = "nothing was decided once the last fault was healed"
+            unknown = "nothing was decided after the last fault was healed"
         return self._verdict(coverage, unknown)

@@ -55,7 +55,7 @@ def is_signed(key: str, text: str, signature: str) -> bool:
         from cryptography.exceptions import InvalidSignature  # noqa: PLC0415 (only signed chains need it)
         from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey  # noqa: PLC0415
     except ImportError as e:
-        raise NoCryptographyError("verifying signatures needs the package cryptography") from e
+        raise NoCryptographyError("verifying signatures requires the cryptography package") from e
     try:
         Ed25519PublicKey.from_public_bytes(bytes.fromhex(key)).verify(bytes.fromhex(signature), text.encode())
     except (ValueError, InvalidSignature):

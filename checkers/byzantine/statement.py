@@ -83,7 +83,7 @@ class Conviction(NamedTuple):
 
     def __str__(self) -> str:
         """Describe the two conflicting statements, their height and the offence."""
-        return f"signed {self.first} and {self.second} of height {self.first.height} ({self.offence})"
+        return f"signed {self.first} and {self.second} at height {self.first.height} ({self.offence})"
 
 
 def offence(first: Statement, second: Statement) -> Offence | None:

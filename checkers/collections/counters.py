@@ -205,14 +205,16 @@ class PnCounter(Running):
         done = read.done
         assert done is not None
         if type(done.value) is not int:
-            raise MalformedHistoryError(f"op {done.index}: a counter reads as an integer, not {done.value!r}")
+            raise MalformedHistoryError(
+                f"op {done.index}: a read of a counter must return an integer, got {done.value!r}"
+            )
         if not self._check_all_reads:
             node = done.node or read.invoke.node or f"process {done.process}"
             if self._final:
                 key.final[node] = read
             elif not key.tried[0] <= done.value <= key.tried[1] and self._count_anomaly(read, self.found):
                 bounds = f"{key.tried[0]} to {key.tried[1]}"
-                self._report(self.found, read, f"all additions begun so far allow only {bounds}")
+                self._report(self.found, read, f"the additions invoked so far allow only {bounds}")
             key.late[node] = read
             return
         self._judged += 1
@@ -251,13 +253,16 @@ class PnCounter(Running):
     def _explain_allowed_sums(self, read: _Read) -> str:
         sums = self._sums(read, [])
         count = sum(1 for _ in read.maybe)
-        open_ = f" with {plural(count, 'addition')} under way" if count else ""
+        open_ = f", with {plural(count, 'addition')} in flight" if count else ""
         past = (
-            f", and some whose outcome is unknown ({read.crashed.shown(0)})"
+            f", plus indeterminate additions (possible sums: {read.crashed.shown(0)})"
             if read.crashed.low or read.crashed.high
             else ""
         )
-        return f"{read.certain} was acknowledged before{open_}{past}, so only {sums.shown(read.certain)} is possible"
+        return (
+            f"the additions acknowledged before the read total {read.certain}{open_}{past}, so the value can "
+            f"only be {sums.shown(read.certain)}"
+        )
 
     def _count_anomaly(self, read: _Read, found: Findings) -> bool:  # noqa: ARG002
         return found.room(self.anomalies[0])
@@ -270,7 +275,7 @@ class PnCounter(Running):
         assert done is not None
         key = "the counter" if done.key is None else f"counter {canonical(done.key).decode()}"
         adds = [add.invoke.index for add in read.maybe][:8]
-        text = f"{who(done)} read {done.value} of {key} at {moment(done)}, but {why}"
+        text = f"{who(done)} read {done.value} from {key} at {moment(done)}, but {why}"
         sums = self._sums(read, [])
         over, under = done.value > read.certain + sums.high, done.value < read.certain + sums.low
         data = {"kind": "counter-overshoot" if over else "counter-undershoot"} if over or under else {}
@@ -304,10 +309,11 @@ class PnCounter(Running):
         if self.exact:
             coverage["judged_by_bounds_only"] = self._bounds_only_checks
         self._bounds_only_checks = coarse
-        none = "no read was ok" if self._check_all_reads else "no read of the final phase was ok"
+        none = "no read succeeded" if self._check_all_reads else "no read succeeded in the final phase"
         if not self._check_all_reads and not self._final and any(key.late for key in self._keys.values()):
             none = (
-                "the last reads do not show everything, and nothing says that they are final (option quiet)"
+                "the last reads do not reflect every addition, but they are not marked as final (set the "
+                "option quiet if they are)"
             )
         return conclude(self.name, self.anomalies, found, coverage, "" if judged else none)
 
@@ -348,5 +354,5 @@ def _delta(op: Op) -> int:
     if value is None and op.f != "add":
         value = 1
     if type(value) is not int:
-        raise MalformedHistoryError(f"op {op.index}: {op.f} of a counter takes an integer, not {value!r}")
+        raise MalformedHistoryError(f"op {op.index}: {op.f} on a counter requires an integer, got {value!r}")
     return SIGNS[op.f] * value

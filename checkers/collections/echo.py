@@ -43,7 +43,7 @@ class Echo:
             why = f"{violations} of {checked} replies differ from what was sent"
             return Result("invalid", self.name, wrong, why, coverage)
         if not checked:
-            return Result("unknown", self.name, why="no echo was ok", coverage=coverage)
+            return Result("unknown", self.name, why="no echo request succeeded", coverage=coverage)
         return Result("valid", self.name, coverage=coverage)
 
 

@@ -124,7 +124,7 @@ class Kafka(Running):
         strange = sorted(self._allowed - set(self.anomalies))
         if strange:
             raise ValueError(
-                f"kafka: no anomaly is called {strange[0]!r}; there are {', '.join(self.anomalies)}"
+                f"kafka: unknown anomaly {strange[0]!r}; expected one of {', '.join(self.anomalies)}"
             )
         self._tolerated: dict[str, int] = {}
         self._logs: dict[str, Log] = {}
@@ -233,7 +233,8 @@ class Kafka(Running):
                 self._report(
                     "precommitted-read",
                     [by],
-                    f"{_describe_operation(by)} polled {_describe_message(message)}, which it was sending itself",
+                    f"{_describe_operation(by)} polled {_describe_message(message)}, which the same "
+                    "transaction was still sending",
                 )
             self._poll(log, message, name, by)
             self._precedence.polled(invoke, message.key, name)
@@ -288,7 +289,7 @@ class Kafka(Running):
             self._report(
                 "unwritten-message",
                 [by],
-                f"{_describe_operation(by)} polled {_describe_message(message)}, which nobody had sent",
+                f"{_describe_operation(by)} polled {_describe_message(message)}, which was never sent",
             )
         elif send.type == "fail":
             self._report_aborted_read(log, send, by)
@@ -358,11 +359,10 @@ class Kafka(Running):
             if skipped:
                 values = [_value(_value_at(log, offset)) for offset in skipped]
                 text = (
-                    f"{_describe_operation(pair.then.by)} {VERBS[kind]} "
-                    f"{_describe_message(pair.then.message)} at offset "
-                    f"{then} next after offset {first}"
-                    + ("" if pair.prefix else f", where it was at {moment(pair.first.by.done)}")
-                    + f", and left out {plural(len(skipped), 'message')}: {listing(values)}"
+                    f"{_describe_operation(pair.then.by)} {VERBS[kind]} {_describe_message(pair.then.message)} "
+                    f"at offset {then} directly after offset {first}"
+                    + ("" if pair.prefix else f" (its position at {moment(pair.first.by.done)})")
+                    + f", skipping {plural(len(skipped), 'message')}: {listing(values)}"
                 )
                 tell(f"{pair.prefix}{kind}-skip", [pair.first.by, pair.then.by], text)
         for log in self._logs.values():
@@ -383,14 +383,14 @@ class Kafka(Running):
             if offset <= bound:
                 assert send.done is not None
                 how = (
-                    "acknowledged"
+                    "was acknowledged"
                     if send.type == "ok"
-                    else "sent, as another message of its operation was polled,"
+                    else "must have been written, since another message of the same operation was polled,"
                 )
                 text = (
-                    f"message {_value(send.value)} of key {log.key} was {how} at offset {offset} to "
-                    f"{who(send.done)} at {moment(send.done)} and never polled, though offset {bound} was, by "
-                    f"{_describe_operation(by)}"
+                    f"message {_value(send.value)} of key {log.key} (offset {offset}, sent by {who(send.done)} "
+                    f"at {moment(send.done)}) {how} but was never polled, although offset {bound} was polled "
+                    f"by {_describe_operation(by)}"
                 )
                 tell("lost-write", [Witness(send.invoke, send.done), by], text)
 
@@ -457,8 +457,8 @@ def _check_answer(invoke: Op, op: Op, found: Sequence[Message]) -> None:
     )
     if requested != answered:
         raise MalformedHistoryError(
-            f"op {op.index} answers another {invoke.f} than op {invoke.index} asked for: {op.value!r}, not "
-            f"{invoke.value!r}"
+            f"op {op.index}: this {invoke.f} does not match its invocation (op {invoke.index}): got "
+            f"{op.value!r}, expected {invoke.value!r}"
         )
 
 

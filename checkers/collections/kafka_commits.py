@@ -99,22 +99,25 @@ class Commits:
             if got.get(key, -1) < low:
                 shown = f"offset {got[key]}" if key in got else "no offset"
                 self._report(
-                    "lost-commit", by, f"was told {shown} for key {key}, but {low} or more was committed"
+                    "lost-commit",
+                    by,
+                    f"read {shown} as committed for key {key}, but an offset of at least {low} had been "
+                    "committed",
                 )
         for key, offset in got.items():
             state = self._keys.get(key)
             # Offset 0 is always valid: a client with no commits starts at the beginning of the log.
             if offset > max(0, state.greatest if state is not None else 0):
-                most = "nothing" if state is None else f"no more than {state.greatest}"
+                most = "nothing" if state is None else f"no offset above {state.greatest}"
                 self._report(
                     "unexpected-commit",
                     by,
-                    f"was told offset {offset} for key {key}, but {most} was committed",
+                    f"read offset {offset} as committed for key {key}, but {most} had been committed",
                 )
 
 
 def _offsets(op: Op) -> dict[str, int]:
     value: Any = op.value if op.value is not None else {}
     if not isinstance(value, dict) or any(type(offset) is not int for offset in value.values()):
-        raise MalformedHistoryError(f"op {op.index}: expected a map of key to offset, not {value!r}")
+        raise MalformedHistoryError(f"op {op.index}: expected a map from keys to offsets, got {value!r}")
     return {str(key): offset for key, offset in value.items()}

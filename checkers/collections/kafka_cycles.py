@@ -113,7 +113,7 @@ class Precedence:
         for cycle in found.cycles:
             by = [self._witness(edge[0]) for edge in cycle.edges]
             words = [self._explain_edge(*edge, keys.get(edge, "")) for edge in cycle.edges]
-            cycles.append(Cycle(cycle.name, by, "; ".join(words) + ": none of them can have come first"))
+            cycles.append(Cycle(cycle.name, by, "; ".join(words) + ": these dependencies form a cycle"))
         return cycles, dict(found.counts)
 
     def _spans(self) -> Spans:
@@ -162,9 +162,9 @@ class Precedence:
         if cls == WR:
             return f"{two} polled what {one} sent to key {key}"
         if cls == WW:
-            return f"{one} sent a message to key {key} and {two} the next"
+            return f"{one} sent a message to key {key} and {two} sent the next one"
         return (
-            f"{one} came before {two} of its process"
+            f"{one} came before {two} in the same process"
             if cls == PROCESS
             else f"{one} had ended before {two} began"
         )

@@ -39,7 +39,7 @@ def messages(op: Op) -> list[Message]:
             found += _polled(op, micro[1] if len(micro) == 2 else None)
         else:
             raise MalformedHistoryError(
-                f'op {op.index}: expected a list of ["send", key, value] and ["poll"], not {op.value!r}'
+                f'op {op.index}: expected a list of ["send", key, value] and ["poll"], got {op.value!r}'
             )
     return found
 
@@ -49,7 +49,7 @@ def _sent(op: Op, micro: Any) -> Message:
     if op.type == "ok" and isinstance(value, list | tuple) and len(value) == 2:
         offset = value[0]
         if offset is not None and type(offset) is not int:
-            raise MalformedHistoryError(f"op {op.index}: an offset is an integer, not {offset!r}")
+            raise MalformedHistoryError(f"op {op.index}: an offset must be an integer, got {offset!r}")
         return Message(SEND, key, offset, value[1])
     return Message(SEND, key, None, value)
 
@@ -81,11 +81,13 @@ def _polled(op: Op, got: Any) -> list[Message]:
         ]
     except (AttributeError, TypeError, ValueError) as e:
         raise MalformedHistoryError(
-            f"op {op.index}: a poll returns a map of key to [[offset, value], ...], not {got!r}"
+            f"op {op.index}: a poll must return a map from keys to [[offset, value], ...], got {got!r}"
         ) from e
     for message in found:
         if type(message.offset) is not int:
-            raise MalformedHistoryError(f"op {op.index}: an offset is an integer, not {message.offset!r}")
+            raise MalformedHistoryError(
+                f"op {op.index}: an offset must be an integer, got {message.offset!r}"
+            )
     return found
 
 

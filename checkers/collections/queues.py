@@ -149,7 +149,9 @@ class Queue(Running):
 
     def _dequeued(self, queue: _Queue, invoke: Op, begin: int, op: Op) -> None:
         if invoke.f == "drain" and not isinstance(op.value, list | tuple):
-            raise MalformedHistoryError(f"op {op.index}: a drain returns a list of values, not {op.value!r}")
+            raise MalformedHistoryError(
+                f"op {op.index}: a drain must return a list of values, got {op.value!r}"
+            )
         values = op.value if invoke.f == "drain" else [op.value]
         if invoke.f == "drain" or op.value is None:
             queue.empty = begin, op
@@ -178,16 +180,19 @@ class Queue(Running):
             return
         value.reported = kind
         shown = canonical(value.value).decode()
-        took = f"value {shown} came out to {who(op)} at {moment(op)}"
+        took = f"value {shown} was dequeued by {who(op)} at {moment(op)}"
         if not value.tries:
             if self.found.room("unexpected"):
-                why = "the enqueue of it had failed" if value.put is not None else "nobody had put it in"
+                why = "its enqueue had failed" if value.put is not None else "it was never enqueued"
                 ops = [invoke.index, op.index] + ([value.put.index] if value.put is not None else [])
                 self.found.keep("unexpected", ops, f"{took}, but {why}", value=value.value)
             return
         self._counts["repeated"] += 1
         if self._once and self.found.room("duplicated"):
-            text = f"{took}; that made {plural(value.taken, 'time')}, but it was put in {plural(value.tries, 'time')}"
+            text = (
+                f"{took}; it has now been dequeued {plural(value.taken, 'time')}, but was enqueued only "
+                f"{plural(value.tries, 'time')}"
+            )
             ops = [invoke.index, op.index] + ([value.put.index] if value.put is not None else [])
             self.found.keep("duplicated", ops, text, value=value.value)
 
@@ -255,7 +260,7 @@ class TotalQueue(Queue):
 
     def _explain_unknown(self, waiting: int) -> str:
         if any(queue.waiting and queue.empty is None for queue in self.queues.values()):
-            return f"{plural(waiting, 'value')} did not come out, and the queue was never found empty"
+            return f"{plural(waiting, 'value')} remained undelivered, but the queue was never observed to be empty"
         after = sum(
             1
             for queue in self.queues.values()
@@ -263,11 +268,14 @@ class TotalQueue(Queue):
             if queue.empty is not None and value.put_end >= queue.empty[0]
         )
         if after:
-            return f"{plural(after, 'value')} put in after the queue was last found empty did not come out"
+            return (
+                f"{plural(after, 'value')} enqueued after the queue was last observed to be empty remained "
+                "undelivered"
+            )
         return (
-            f"{plural(waiting, 'value')} did not come out; dequeues of unknown outcome may have taken them. "
-            "If the client returns what it took even where its acknowledgement fails, the checker option "
-            "crashed_take: false calls them lost"
+            f"{plural(waiting, 'value')} remained undelivered, but indeterminate dequeues may have taken them. "
+            "If the client returns the dequeued value even when its acknowledgement fails, set the checker "
+            "option crashed_take: false to report them as lost"
         )
 
     def _report_lost(self, found: Findings, value: _Value, empty: Op | None, crashed: int) -> None:
@@ -275,14 +283,17 @@ class TotalQueue(Queue):
         assert done is not None
         assert put is not None
         end = (
-            "by the end" if empty is None else f"though {who(empty)} found the queue empty at {moment(empty)}"
+            " by the end of the history"
+            if empty is None
+            else f", although {who(empty)} found the queue empty at {moment(empty)}"
         )
-        unknown = (
-            f"; no more than {plural(crashed, 'value')} can have gone to dequeues of unknown outcome"
-            * (bool(crashed) and self._crashed_take)
+        unknown = f"; indeterminate dequeues can account for at most {plural(crashed, 'value')}" * (
+            bool(crashed) and self._crashed_take
         )
         shown = canonical(value.value).decode()
-        text = f"value {shown}, acknowledged to {who(done)} at {moment(done)}, never came out, {end}{unknown}"
+        text = (
+            f"value {shown}, acknowledged to {who(done)} at {moment(done)}, was never dequeued{end}{unknown}"
+        )
         ops = [put.index, done.index] + ([] if empty is None else [empty.index])
         found.keep("lost", ops, text, value=value.value)
 

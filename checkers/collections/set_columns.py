@@ -81,7 +81,9 @@ class Sets:
         strange = reads.end[(kind != LIST) & (kind != NIL)]
         if len(strange):
             op = history[int(strange.min())]
-            raise MalformedHistoryError(f"op {op.index}: a read of a set must have a list, not {op.value!r}")
+            raise MalformedHistoryError(
+                f"op {op.index}: a read of a set must return a list, got {op.value!r}"
+            )
         sizes = np.zeros(len(word), np.int64)  # Go writes an empty list as null
         sizes[kind == LIST] = history.pool.word[word[kind == LIST]]
         self.start = np.concatenate([[0], np.cumsum(sizes)]).astype(np.int64)

@@ -77,7 +77,7 @@ class FinalSet(Running):
         if invoke.f == "read" and op.type == "ok":
             if not isinstance(op.value, list | tuple | None):
                 raise MalformedHistoryError(
-                    f"op {op.index}: a read of a set must have a list, not {op.value!r}"
+                    f"op {op.index}: a read of a set must return a list, got {op.value!r}"
                 )
             self._reads += 1
             found = self._set(invoke)
@@ -124,15 +124,15 @@ class FinalSet(Running):
             elif element.done is not None and element.end < begin and found.room("lost"):
                 text = (
                     f"element {canonical(element.value).decode()} was acknowledged to {who(element.done)} at "
-                    f"{moment(element.done)}, and is missing from {read}"
+                    f"{moment(element.done)}, but is missing from {read}"
                 )
                 ops = (element.invoke.index, element.done.index, invoke.index, done.index)
                 found.keep("lost", ops, text, element=element.value)
         for name, value in there.items():
             known = each.elements.get(name)
             if (known is None or not known.tries) and found.room("unexpected"):
-                why = "nobody added it" if known is None else "its add had failed"
-                text = f"{read}, has element {canonical(value).decode()}, but {why}"
+                why = "it was never added" if known is None else "its add had failed"
+                text = f"{read}, contains element {canonical(value).decode()}, but {why}"
                 witnesses = [invoke.index, done.index] + ([known.invoke.index] if known is not None else [])
                 found.keep("unexpected", witnesses, text, element=value)
         return recovered

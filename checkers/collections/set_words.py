@@ -63,15 +63,15 @@ def lost(found: Findings, element: Element, lacking: list[Operation], having: li
         fate = f"missing from the final reads of {listing([str(read.node) for read in lacking])}"
         if having:
             had["had"] = [str(read.node) for read in having]
-            fate += f"; {listing(had['had'])} had it"
+            fate += f"; it was present on {listing(had['had'])}"
     else:
         assert element.absent is not None
         lacking = [element.absent]
         last = element.present
         fate = describe_missing(element.absent) + (
-            f"; it was last read at {moment(last.invoke)}" if last else "; no read ever had it"
+            f"; it was last read at {moment(last.invoke)}" if last else "; no read ever returned it"
         )
-    text = f"{element.since()}, and is {fate}{type_mismatch_hint(element.value, lacking[0])}"
+    text = f"{element.since()}, but is {fate}{type_mismatch_hint(element.value, lacking[0])}"
     found.keep("lost", element.witnesses(lacking), text, element=element.value, **had)
 
 
@@ -89,7 +89,7 @@ def type_mismatch_hint(value: Any, read: Operation) -> str:
     assert read.completion is not None
     if other is None or other not in map(identity, read.completion.value or ()):
         return ""
-    return f"; {canonical(other).decode()}, which is there, is another value"
+    return f"; the read contains {canonical(other).decode()}, but that is a different value"
 
 
 def stale(found: Findings, element: Element) -> None:
@@ -101,7 +101,7 @@ def stale(found: Findings, element: Element) -> None:
 def describe_stale_read(element: Element, read: Operation) -> str:
     return (
         f"{element.since()}, but a read that {who(read.invoke)} invoked later, at {moment(read.invoke)}, did "
-        "not have it"
+        "not return it"
     )
 
 
@@ -110,18 +110,18 @@ def misread(found: Findings, kind: str, element: Element, read: Operation) -> No
     removals = [m for m in element.removes if m.type == "ok" and m.end is not None and m.end < read.begin]
     done = removals[-1].completion if removals else None
     if kind == "lost":
-        text = f"{element.since()}, and is {describe_missing(read)}; no removal explains it"
+        text = f"{element.since()}, but is {describe_missing(read)}; no removal explains it"
     elif kind == "stale":
         text = f"{describe_stale_read(element, read)}; no removal explains it"
     elif done is not None:
         text = (
-            f"{element.name()} was removed by {who(done)} at {moment(done)} and not added again, but "
-            f"a read that {who(read.invoke)} invoked later, at {moment(read.invoke)}, had it"
+            f"{element.name()} was removed by {who(done)} at {moment(done)} and not added again, but a read "
+            f"that {who(read.invoke)} invoked later, at {moment(read.invoke)}, returned it"
         )
     else:
         text = (
-            f"{element.name()} was gone while it was being removed, and back without an add in the read of "
-            f"{who(read.invoke)} invoked at {moment(read.invoke)}"
+            f"{element.name()} disappeared while it was being removed, and then reappeared without a new add "
+            f"in the read that {who(read.invoke)} invoked at {moment(read.invoke)}"
         )
     ops = element.witnesses([read]) + [i for m in element.removes[-2:] for i in m.indexes()]
     found.keep(kind, ops, text, element=element.value)
@@ -132,11 +132,11 @@ def unexpected(found: Findings, element: Element) -> None:
     assert seen is not None
     assert seen.completion is not None
     reason = (
-        "nobody added it"
+        "it was never added"
         if add is None
         else "its add had failed"
         if add.type == "fail"
-        else f"it was added only at {moment(add.invoke)}"
+        else f"its add was not invoked until {moment(add.invoke)}"
     )
     text = f"{element.name()} was read by {who(seen.completion)} at {moment(seen.completion)}, but {reason}"
     found.keep("unexpected", element.witnesses([seen]), text)
@@ -148,5 +148,8 @@ def duplicated(found: Findings, read: Operation) -> None:
     names = [identity(value) for value in values]
     twice = [value for at, value in enumerate(values) if names[at] in names[:at]]
     shown = listing([canonical(v).decode() for v in twice])
-    text = f"the read of {who(done)} at {moment(done)} has {plural(len(twice), 'element')} twice: {shown}"
+    text = (
+        f"the read by {who(done)} at {moment(done)} returned {plural(len(twice), 'element')} more than once: "
+        f"{shown}"
+    )
     found.keep("duplicated", read.indexes(), text)

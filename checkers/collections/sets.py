@@ -57,7 +57,7 @@ class SetFull:
     def check(self, record: Record) -> Result:
         linearizable = record.options.get("linearizable", False)
         if not isinstance(linearizable, bool):
-            raise ValueError(  # noqa: TRY004 (as of other options)
+            raise ValueError(  # noqa: TRY004 (as for other options)
                 f"{self.name}: option linearizable is {linearizable!r}, expected true or false"
             )
         return _SetAnalysis(Sets(columnar(record.history)), linearizable).result()
@@ -88,11 +88,11 @@ class _SetAnalysis:
         if not sets.names:
             unknown = "nothing was added or read"
         elif unread:
-            unknown = "no read was ok"
+            unknown = "no read succeeded"
         elif not self.counts["stable"] + self.counts["removed"]:
             unknown = "no element was ever read"
         elif not self._linearizable and sets.final is not None and len(final) < len(sets.names):
-            unknown = "no read of the final phase was ok"
+            unknown = "no read succeeded in the final phase"
         totals = {**self.counts, "visible_after_ms": quantiles_ms(self._latencies)}
         return conclude(SetFull.name, SetFull.anomalies, self._found, totals, unknown)
 

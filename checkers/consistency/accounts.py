@@ -132,11 +132,12 @@ class ExpectedBalances:
         expected = {account: self._expected(account) for account in read.balances}
         differing = [account for account in expected if expected[account] != read.balances[account]]
         unsure = (
-            f"no subset of the {plural(len(self._unsure), 'transfer')} of unknown outcome explains that, and "
+            f"no subset of the {plural(len(self._unsure), 'transfer')} with an unknown outcome explains the "
+            "difference, and "
         )
         text = (
             f"after the last transfer, {who(read.op)} read {_shown(read.balances, differing)} at "
-            f"{moment(read.op)}; expected {_shown(expected, differing)} by the acknowledged transfers; "
+            f"{moment(read.op)}; the acknowledged transfers imply {_shown(expected, differing)}; "
             f"{unsure if self._unsure else ''}no later read agrees with them"
         )
         account = self._out_of_range(read.balances) or differing[0]
@@ -158,10 +159,14 @@ class ExpectedBalances:
                     f"{who(r.op)} read {_shown(r.balances, differing)} at {moment(r.op)}"
                     for r in (one, other)
                 )
-                blame = f"; the transfers do not lead to what {who(behind[0].op)} read" if behind else ""
+                blame = (
+                    f"; the transfers do not explain the balances that {who(behind[0].op)} read"
+                    if behind
+                    else ""
+                )
                 text = (
-                    f"in the final reads {', and '.join(shown)}{blame}. If replicas need longer to catch up, "
-                    "raise the option agree_s"
+                    f"in the final reads, {', and '.join(shown)}{blame}. If replicas need longer to catch up, "
+                    "increase the option agree_s"
                 )
                 found.keep("divergence", (op.index for r in (one, other) for op in (r.invoke, r.op)), text)
                 return

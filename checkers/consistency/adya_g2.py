@@ -55,7 +55,7 @@ class AdyaG2(Running):
     def result(self) -> Result:
         coverage = {"attempts": self._attempts, "inserts": self._inserts, "keys": len(self._first)}
         return conclude(
-            self.name, self.anomalies, self.found, coverage, "" if self._inserts else "no insert was ok"
+            self.name, self.anomalies, self.found, coverage, "" if self._inserts else "no insert succeeded"
         )
 
 

@@ -97,7 +97,7 @@ class Bank(Running):
             self._expected.read(invoke, begin, op, end, balances)
         if wrong is not None and self.found.room(wrong[0]):
             kind, text, data = wrong
-            at = f"{who(op)} read at {moment(op)}"
+            at = f"at {moment(op)}, {who(op)} read"
             self.found.keep(kind, (invoke.index, op.index), f"{at} {text}", **data)
 
     def _wrong(self, balances: dict[str, Any]) -> tuple[str, str, dict[str, Any]] | None:
@@ -106,7 +106,7 @@ class Bank(Running):
             return "unknown-account", f"accounts that do not exist: {listing(strange)}", {"accounts": strange}
         for account, balance in balances.items():
             if not isinstance(balance, int | float) or isinstance(balance, bool):
-                text = f"account {account} with no balance: {canonical(balance).decode()}"
+                text = f"a non-numeric balance for account {account}: {canonical(balance).decode()}"
                 return "nil-balance", text, {"account": account}
         total = sum(balances.values())
         self._lowest = total if self._lowest is None else min(self._lowest, total)
@@ -115,22 +115,26 @@ class Bank(Running):
             self._total = total
         if not _same(total, self._total):
             shown = listing([f"{a}: {b}" for a, b in balances.items()], 12)
-            source = "" if self._given else " that the first read showed"
+            source = "" if self._given else " as in the first read"
             gone = len(self._accounts - balances.keys()) if self._accounts is not None else 0
             lacking = f"; {gone} accounts are missing" if gone else ""
-            text = f"balances of {total} in all, not the {self._total}{source} ({shown}{lacking})"
+            text = f"a total balance of {total} instead of {self._total}{source} ({shown}{lacking})"
             return "wrong-total", text, {"total": total}
         if not self._negative:
             for account, balance in balances.items():
                 if balance < 0 and not _same(balance, 0):
-                    return "negative-balance", f"account {account} overdrawn: {balance}", {"account": account}
+                    return (
+                        "negative-balance",
+                        f"a negative balance for account {account}: {balance}",
+                        {"account": account},
+                    )
         return None
 
     def result(self) -> Result:
         coverage = {"reads": self._reads, "transfers": self._transfers, "total": self._total}
         if self._reads:
             coverage |= {"lowest_total": self._lowest, "highest_total": self._highest}
-        unknown = "" if self._reads else "no read of the accounts was ok"
+        unknown = "" if self._reads else "no read of the accounts succeeded"
         found = self.found.copy()  # a copy, because the anomalies added below are provisional
         if self._expected is not None:
             coverage |= self._expected.judge(found)
@@ -165,6 +169,6 @@ def _balances(op: Op, order: list[str]) -> dict[str, Any] | None:
             pairs[str(row[0])] = row[1]
         else:
             raise MalformedHistoryError(
-                f"op {op.index}: a read of a bank must have a map of account to balance, not {value!r}"
+                f"op {op.index}: a bank read must return a map from accounts to balances, got {value!r}"
             )
     return pairs

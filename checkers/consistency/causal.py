@@ -58,7 +58,10 @@ class Causal:
         _forget_unseen(micro)
         appended = (micro.f == APPEND).any()
         if appended and (micro.f == W).any():
-            why = "some keys are written and others appended to: causal judges histories of one kind"
+            why = (
+                "some keys are written and others appended to, but the causal checker supports only one kind "
+                "per history"
+            )
             return Result("unknown", self.name, why=why)
         if not appended and not (micro.value.kind == LIST).all():
             options = {**MODEL, "initial": record.options.get("initial")}
@@ -96,5 +99,5 @@ def _check_lists(micro: Micro) -> None:
         m = int(odd[0])
         at = micro.operation(int(micro.txn[m])).indexes()[-1]
         raise MalformedHistoryError(
-            f"op {at}: a read of key {micro.key_of(m)!r} must have a list, not {micro.value_of(m)!r}"
+            f"op {at}: a read of key {micro.key_of(m)!r} must return a list, got {micro.value_of(m)!r}"
         )

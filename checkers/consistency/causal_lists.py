@@ -49,7 +49,7 @@ def judge(checker: str, micro: Micro, *, converging: bool) -> Result:
     if not collector.counts and not cycles.counts:
         past = Past.of(reads_from, graph.slot)
         if past is None:
-            why = "too many operations of too many processes to tell what each had seen"
+            why = "there are too many operations and processes to compute what each operation had seen"
         else:
             _judge_reads(micro, past, collector)
             if converging and not collector.counts:
@@ -130,12 +130,8 @@ def _judge_reads(micro: Micro, past: Past, collector: AnomalyCollector) -> None:
         reader, known = int(micro.txn[m]), " < ".join(f"T{at + 1}" for at in range(len(path)))
         name = f"T{len(path)}" if then == reader else f"T{len(path) + 1}"
         said = f"{name} read {named(micro.key_of(m))} as {shown(micro.value_of(m) or [])}"
-        lacks = (
-            "without what T1 appended"
-            if then == reader
-            else f"with what T1 appended after what T{len(path)} did"
-        )
-        sentence = f"{said}, {lacks}; but {known}, by what each had read or its process had done."
+        lacks = "missing T1's append" if then == reader else f"with T1's append after T{len(path)}'s"
+        sentence = f"{said}, {lacks}, although reads and process order imply {known}."
         collector.report(
             "causality-violation", [*path, *[reader] * (then != reader)], sentence, micro.key_of(m)
         )
@@ -189,7 +185,7 @@ class _Reasons:
         m = int(reads_from.reads[np.searchsorted(reads_from.high, at[0], "right")])
         reader = micro.operation(int(micro.txn[m]))
         seen = f"{who(reader.invoke)} (op {reader.indexes()[-1]}) read {named(micro.key_of(m))}"
-        order = f"with what {first} appended before what {second} did"
+        order = f"with {first}'s append before {second}'s"
         return f"{seen} as {self._shown(m, edge)}, {order}", micro.key_of(m)
 
     def _shown(self, m: int, edge: Edge) -> str:

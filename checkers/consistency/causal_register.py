@@ -67,7 +67,7 @@ class CausalRegister(Running):
         if invoke.f == "write":
             register.counter += 1
             if value != register.counter:
-                text = f"wrote {canonical(value).decode()} where {register.counter} was due"
+                text = f"wrote {canonical(value).decode()}, but the next write should have been {register.counter}"
                 self._report("unexpected-write", register, invoke, op, text)
             register.value = value
         elif value is not None and value != register.value:
@@ -84,5 +84,5 @@ class CausalRegister(Running):
 
     def result(self) -> Result:
         coverage = {"keys": len(self._registers), "operations": self._checked}
-        unknown = "" if self._seen else "no read was ok"
+        unknown = "" if self._seen else "no read succeeded"
         return conclude(self.name, self.anomalies, self.found, coverage, unknown)

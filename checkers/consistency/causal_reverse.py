@@ -76,7 +76,9 @@ class CausalReverse(Running):
 
     def _read(self, invoke: Op, op: Op) -> None:
         if not isinstance(op.value, list | tuple):
-            raise MalformedHistoryError(f"op {op.index}: a read must have a list of values, not {op.value!r}")
+            raise MalformedHistoryError(
+                f"op {op.index}: a read must return a list of values, got {op.value!r}"
+            )
         key = self._key(invoke)
         self._reads += 1
         seen = {identity(v) for v in op.value}
@@ -94,8 +96,9 @@ class CausalReverse(Running):
         write = key.writes[last][1]
         shown = listing([canonical(done.value).decode() for _, done in missing], SHOWN)
         text = (
-            f"{who(op)} read at {moment(op)} the value {canonical(write.value).decode()}, whose write began "
-            f"at {moment(write)}, but not {plural(len(missing), 'value')} acknowledged before that: {shown}"
+            f"{who(op)} read the value {canonical(write.value).decode()} at {moment(op)}, but missed "
+            f"{plural(len(missing), 'value')} acknowledged before the write of "
+            f"{canonical(write.value).decode()} began at {moment(write)}: {shown}"
         )
         ops = [invoke.index, op.index, write.index, *(done.index for _, done in missing[:SHOWN])]
         self.found.keep("causal-reverse", ops, text)

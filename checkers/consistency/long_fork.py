@@ -65,7 +65,8 @@ class LongFork(Running):
                 name = identity(key)
                 if value is not None and identity(value) == self._initial:
                     raise MalformedHistoryError(
-                        f"op {op.index}: long-fork expects writes of another value than the initial one, {value!r}"
+                        f"op {op.index}: long-fork requires written values to differ from the initial value, "
+                        f"{value!r}"
                     )
                 if name in self._writes and not self._writes[name][2]:
                     self._twice.setdefault(name, key)
@@ -121,9 +122,9 @@ class LongFork(Running):
                 self._unsettled[identity(key)].append((invoke, op, key, value))
             return
         if self.found.room("unwritten-value"):
-            why = "whose write failed" if written is not None and written[2] else "which nobody had written"
+            why = "whose write failed" if written is not None and written[2] else "which was never written"
             text = (
-                f"{who(op)} read at {moment(op)} of key {canonical(key).decode()} the value "
+                f"at {moment(op)}, {who(op)} read key {canonical(key).decode()} as "
                 f"{canonical(value).decode()}, {why}"
             )
             ops = [invoke.index, op.index] + ([written[1].index] if written is not None else [])
@@ -138,8 +139,8 @@ class LongFork(Running):
 
         def saw(read: _Read, other: _Read) -> str:
             return (
-                f"{who(read.done)} at {moment(read.done)} saw the write of {keys(read.seen - other.seen)} but "
-                f"not of {keys(other.seen - read.seen)}"
+                f"{who(read.done)} at {moment(read.done)} saw the write to key {keys(read.seen - other.seen)} "
+                f"but not the write to key {keys(other.seen - read.seen)}"
             )
 
         only = (one.seen | two.seen) - (one.seen & two.seen)
@@ -161,7 +162,10 @@ class LongFork(Running):
             first = canonical(next(iter(self._twice.values()))).decode()
             unknown = f"key {first} was written more than once, so reads of it cannot be ordered"
         elif not self._reads:
-            unknown = "no read of more than one key was ok"
+            unknown = "no multi-key read succeeded"
         elif self._early + self._late == self._reads:
-            unknown = "every read came too early or too late: it found no key of its group, or all of them"
+            unknown = (
+                "every read came too early or too late: it saw either none or all of the writes to its group "
+                "of keys"
+            )
         return conclude(self.name, self.anomalies, self.found, coverage, unknown)

@@ -114,7 +114,9 @@ class Monotonic(Running):
                 self._before(at, then, key)
                 for (at, key), (then, _) in zip(cycle, [*cycle[1:], cycle[0]], strict=True)
             )
-            found.keep("nonmonotonic-keys", ops, f"{steps}: no order of these explains what they saw")
+            found.keep(
+                "nonmonotonic-keys", ops, f"{steps}: no order of these operations explains what they saw"
+            )
         coverage = {"seen": self._seen, "compared": self._compared, "keys": len(self._greatest)}
         compared = self._compared or len(self._several) > 1
         unknown = "" if compared else "no two operations of one process saw the same key"
@@ -123,8 +125,8 @@ class Monotonic(Running):
     def _before(self, at: int, then: int, key: Hashable) -> str:
         one, two = self._several[at], self._several[then]
         return (
-            f"{who(one.done)} ({moment(one.done)}) saw {one.values[key]}{_of(key)}, and so was before "
-            f"{who(two.done)} ({moment(two.done)}), who saw {two.values[key]}"
+            f"{who(one.done)} ({moment(one.done)}) saw {one.values[key]}{_of(key)}, so it must precede "
+            f"{who(two.done)} ({moment(two.done)}), which saw {two.values[key]}"
         )
 
 
@@ -132,7 +134,7 @@ def _of(key: Hashable) -> str:
     return (
         ""
         if key is None
-        else f" of key {key.decode() if isinstance(key, bytes) else canonical(key).decode()}"
+        else f" for key {key.decode() if isinstance(key, bytes) else canonical(key).decode()}"
     )
 
 
@@ -141,7 +143,7 @@ def _values(invoke: Op, op: Op) -> dict[Hashable, Any]:
     seen = op.value if isinstance(op.value, dict) else {invoke.key: op.value}
     for value in seen.values():
         if value is not None and (not isinstance(value, int | float) or isinstance(value, bool)):
-            raise MalformedHistoryError(f"op {op.index}: expected a number that grows, not {value!r}")
+            raise MalformedHistoryError(f"op {op.index}: expected a number, got {value!r}")
     return {identity(key): value for key, value in seen.items() if value is not None}
 
 

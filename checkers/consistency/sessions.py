@@ -186,7 +186,7 @@ class Sessions(Running):
         order = self.options.get("version_order", "unknown")
         if strange:
             raise ValueError(
-                f"sessions: no guarantee is called {strange[0]!r}; there are {', '.join(GUARANTEES)}"
+                f"sessions: unknown guarantee {strange[0]!r}; expected one of {', '.join(GUARANTEES)}"
             )
         if order not in ("unknown", "value"):
             raise ValueError(f"sessions: version_order is {order!r}, expected unknown or value")
@@ -222,7 +222,7 @@ class Sessions(Running):
                 continue
             key = self._key(raw)
             if value is None or identity(value) == self._initial:
-                self._leave_out(key, f"{canonical(value).decode()} was written, its initial value")
+                self._leave_out(key, f"its initial value, {canonical(value).decode()}, was also written")
             version = self._versions.number(key.number, identity(value))
             if version == len(self._writers):
                 self._writers.append(op.index)
@@ -287,7 +287,7 @@ class Sessions(Running):
         for name in names[shared:]:
             version = self._versions.find(key.number, name)
             if version == NONE or version in key.places:
-                key.left_out = "the list has an element twice, or one that nobody appended"
+                key.left_out = "the list contains a duplicate element, or one that was never appended"
                 return NONE
             key.places[version] = len(key.log)
             key.log.append(name)
@@ -379,7 +379,7 @@ class Sessions(Running):
     def _report(self, key: _Key, cycle: list[Constraint]) -> None:
         rank = max(demand.rank for demand in cycle)
         if rank == SHOWN:
-            key.left_out = "what its lists and compare-and-sets show has no order"
+            key.left_out = "its list reads and compare-and-sets imply contradictory version orders"
             return
         kind = GUARANTEES[rank - 1]
         if not self.found.room(kind):
@@ -388,8 +388,11 @@ class Sessions(Running):
         name = "" if key.key is None else f"key {canonical(key.key).decode()}: "
         said = [self._describe(key, demand) for demand in cycle[:4]]
         if len(cycle) > 1:
-            rest = f", and {len(cycle) - 4} more such" if len(cycle) > 4 else ""
-            text = f"{said[0]}, but {'; '.join(said[1:])}{rest}. No order of the versions allows all of this"
+            rest = f", and {len(cycle) - 4} more constraints" if len(cycle) > 4 else ""
+            text = (
+                f"{said[0]}, but {'; '.join(said[1:])}{rest}. No version order satisfies all of these "
+                "constraints"
+            )
         else:
             older = "the initial value" if cycle[0].then[0] == key.initial else "an older version"
             text = f"{said[0]}, which is {older}"
@@ -417,7 +420,7 @@ class Sessions(Running):
         unknown = ""
         if left_out:
             first = left_out[0]
-            unknown = f"key {canonical(first.key).decode()} was left out: {first.left_out}"
+            unknown = f"key {canonical(first.key).decode()} was not checked: {first.left_out}"
         elif not self._counts["demands"]:
             unknown = "no session read or wrote a key twice"
         return conclude(self.name, self.anomalies, self.found, coverage, unknown)

@@ -57,7 +57,7 @@ class _Lease(msgspec.Struct, gc=False):
     end: int
     over: int
     pending: int = 0
-    why: str = "it had run out"
+    why: str = "its TTL ran out"
     end_before_release: int | None = None
     rivals: set[Hashable] = set()
     """leases already reported as held at the same time"""
@@ -183,7 +183,8 @@ class Leases(Running):
         """Return the lease that an invocation names; None if no known grant returned it."""
         if not isinstance(op.value, dict) or "lease" not in op.value:
             raise MalformedHistoryError(
-                f"op {op.index}: the {op.f} names no lease: expected a map with lease, got {op.value!r}"
+                f"op {op.index}: the {op.f} does not name a lease; expected a map with the field lease, got "
+                f"{op.value!r}"
             )
         name = identity(op.value["lease"])
         return self._leases_by_key.get((identity(op.key), name)) or self._leases.get(name)
@@ -205,8 +206,8 @@ class Leases(Running):
             or ttl_ms < 0
         ):
             raise MalformedHistoryError(
-                f"op {op.index}: expected a grant to answer with lease, and a ttl_ms of at least 0 in it or in the "
-                f"invocation, got {invoke.value!r} and {op.value!r}"
+                f"op {op.index}: a grant must return the field lease, and its invocation or response must have "
+                f"a ttl_ms of at least 0; got the invocation {invoke.value!r} and the response {op.value!r}"
             )
         ttl = int(ttl_ms * MS)
         lease = _Lease(
@@ -261,12 +262,11 @@ class Leases(Running):
                         second.holder.index,
                         now.index,
                     ],
-                    f"{_describe_key(lease.key)}: at {seconds(at)} {who(first.granted)} held lease "
-                    f"{_describe_lease(first)}, granted at "
-                    f"{seconds(first.holder.time)} for {seconds(first.ttl)}, for certain until "
-                    f"{seconds(first.end)}, and "
-                    f"{who(second.granted)} held lease {_describe_lease(second)}, granted at "
-                    f"{seconds(second.holder.time)}",
+                    f"{_describe_key(lease.key)}: two clients held a lease at {seconds(at)}: "
+                    f"{who(first.granted)} held lease {_describe_lease(first)} (granted at "
+                    f"{seconds(first.holder.time)} for {seconds(first.ttl)}, valid until at least "
+                    f"{seconds(first.end)}), and {who(second.granted)} held lease {_describe_lease(second)} "
+                    f"(granted at {seconds(second.holder.time)})",
                     key=lease.key,
                 )
 
@@ -282,8 +282,8 @@ class Leases(Running):
         self._judged += 1
         until, over = invoke.time + self._shortest(lease.ttl), op.time + self._longest(lease.ttl)
         if invoke.time > self._latest_expiry(lease) + self._grace:
-            self._report_use_after_expiry("renewed-after-expiry", lease, invoke, op, "was renewed by")
-            lease.begin, lease.end, lease.over, lease.why = op.time, until, over, "it had run out"
+            self._report_use_after_expiry("renewed-after-expiry", lease, invoke, op, "it was renewed by")
+            lease.begin, lease.end, lease.over, lease.why = op.time, until, over, "its TTL ran out"
         elif lease.end_before_release is None:
             lease.end, lease.over = max(lease.end, until), max(lease.over, over)
         self._report_overlaps(self._key(lease.key), lease, op)
@@ -318,7 +318,7 @@ class Leases(Running):
         self._judged += 1
         if invoke.time > self._latest_expiry(lease) + self._grace:
             self._report_use_after_expiry(
-                "use-after-expiry", lease, invoke, op, f"was used for a {invoke.f} by"
+                "use-after-expiry", lease, invoke, op, f"it was used for a {invoke.f} by"
             )
         if binding is not None:
             binding.done, binding.end = op, end
@@ -337,10 +337,9 @@ class Leases(Running):
                 self.found.keep(
                     "expired-early",
                     [lease.holder.index, current.done.index, invoke.index, op.index],
-                    f"{_describe_key(invoke.key)}: {who(invoke)} read nothing at {seconds(op.time)}, though lease "
-                    f"{_describe_lease(lease)} was held for certain until {seconds(lease.end)} and the value had "
-                    "been bound to it "
-                    f"at {seconds(current.done.time)}",
+                    f"{_describe_key(invoke.key)}: {who(invoke)} read nothing at {seconds(op.time)}, although "
+                    f"lease {_describe_lease(lease)} was valid until at least {seconds(lease.end)} and the "
+                    f"value had been attached to it at {seconds(current.done.time)}",
                     key=invoke.key,
                 )
             return
@@ -353,7 +352,7 @@ class Leases(Running):
         if invoke.time > self._latest_expiry(last.lease) + self._grace:
             shown = canonical(op.value).decode()
             self._report_use_after_expiry(
-                "outlived-lease", last.lease, invoke, op, f"still showed its value {shown} to"
+                "outlived-lease", last.lease, invoke, op, f"its value {shown} was still returned to"
             )
 
     def _report_use_after_expiry(self, kind: str, lease: _Lease, invoke: Op, op: Op, action: str) -> None:
@@ -361,12 +360,11 @@ class Leases(Running):
             self.found.keep(
                 kind,
                 [lease.granted.index, lease.holder.index, invoke.index, op.index],
-                f"{_describe_key(lease.key)}: lease {_describe_lease(lease)} of "
-                f"{who(lease.granted)} was over for certain at "
-                f"{seconds(lease.over)} ({lease.why}), and {action} {who(invoke)}, who asked "
-                f"at {seconds(invoke.time)}"
-                f": {(invoke.time - self._latest_expiry(lease)) / MS:.0f} ms late, and "
-                f"grace_ms allows {self._grace / MS:g}",
+                f"{_describe_key(lease.key)}: lease {_describe_lease(lease)} of {who(lease.granted)} had "
+                f"definitely ended by {seconds(lease.over)} ({lease.why}), but {action} {who(invoke)} in a "
+                f"request sent at {seconds(invoke.time)}, "
+                f"{(invoke.time - self._latest_expiry(lease)) / MS:.0f} ms too late (grace_ms is "
+                f"{self._grace / MS:g})",
                 key=lease.key,
             )
 
@@ -379,7 +377,7 @@ class Leases(Running):
         }
         why = "" if self._granted else "no lease was granted"
         if self._granted == 1 and not self._non_grants:
-            why = "one lease was granted, and nothing was done or read while it lasted or after"
+            why = "only one lease was granted, and no other operation ran during or after it"
         return conclude(self.name, self.anomalies, self.found, coverage, why)
 
 

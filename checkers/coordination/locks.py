@@ -121,7 +121,7 @@ class Lock(Running):
     def _report_overlap(self, hold: Hold, other: Hold) -> None:
         if not self._leases:
             text = (
-                f"obtained the lock though {who(other.done)} had held it since {moment(other.done)} and had "
+                f"acquired the lock although {who(other.done)} had held it since {moment(other.done)} and had "
                 "not released it"
             )
             self._report("two-holders", hold.invoke, hold.done, other, text)
@@ -147,8 +147,8 @@ class Lock(Running):
             self._report("duplicate-token", hold.invoke, hold.done, earlier, text)
         elif before is not None and before.token is not None and token < before.token:
             text = (
-                f"obtained token {token} in an acquire begun at {moment(hold.invoke)}, after "
-                f"{who(before.done)} had been given {before.token} at {moment(before.done)}"
+                f"obtained token {token} from an acquire invoked at {moment(hold.invoke)}, after "
+                f"{who(before.done)} had been given token {before.token} at {moment(before.done)}"
             )
             self._report("token-not-monotonic", hold.invoke, hold.done, before, text)
         if lock.greatest is None or lock.greatest.token is None or token > lock.greatest.token:
@@ -160,8 +160,9 @@ class Lock(Running):
             return
         if before is not None and before.token is not None and token < before.token:
             text = (
-                f"was allowed to {hold.invoke.f} with token {token}, begun at {moment(hold.invoke)}, after "
-                f"{who(before.done)} had been with token {before.token} at {moment(before.done)}"
+                f"was allowed to {hold.invoke.f} with token {token} (invoked at {moment(hold.invoke)}), after "
+                f"an operation of {who(before.done)} with token {before.token} had been accepted at "
+                f"{moment(before.done)}"
             )
             self._report("stale-token-accepted", hold.invoke, hold.done, before, text)
         if lock.accepted is None or lock.accepted.token is None or token > lock.accepted.token:
@@ -183,7 +184,7 @@ class Lock(Running):
             "tokens": sum(len(lock.given) for lock in self._locks.values()),
             "protected": self._protected,
         }
-        unknown = "" if self._acquired or self._protected else "no acquire was ok"
+        unknown = "" if self._acquired or self._protected else "no acquire succeeded"
         return conclude(self.name, self.anomalies, self.found, coverage, unknown)
 
 
@@ -191,4 +192,4 @@ def _token(op: Op) -> int | None:
     value = token_in(op.value) if isinstance(op.value, dict) else op.value
     if value is None or type(value) is int:
         return value
-    raise MalformedHistoryError(f"op {op.index}: a fencing token is an integer, not {value!r}")
+    raise MalformedHistoryError(f"op {op.index}: a fencing token must be an integer, got {value!r}")

@@ -163,11 +163,13 @@ class Watch(Running):
         asked = op.value
         if not isinstance(asked, dict) or "watch" not in asked:
             raise MalformedHistoryError(
-                f"op {op.index}: expected a watch to be a map with watch, got {asked!r}"
+                f"op {op.index}: the value of a watch must be a map with the field watch, got {asked!r}"
             )
         name, start, prefix = identity(asked["watch"]), asked.get("from"), asked.get("prefix")
         if not (start is None or type(start) is int) or not (prefix is None or isinstance(prefix, str)):
-            raise MalformedHistoryError(f"op {op.index}: expected from as an integer and prefix as a string")
+            raise MalformedHistoryError(
+                f"op {op.index}: in a watch, the field from must be an integer and the field prefix a string"
+            )
         known = self._current.get(name)
         if known is not None and start is None:
             return known
@@ -184,7 +186,7 @@ class Watch(Running):
         revision = op.value.get("revision") if isinstance(op.value, dict) else None
         if type(revision) is not int:
             raise MalformedHistoryError(
-                f"op {op.index}: expected a {op.f} to answer with a map with an integer revision, got {op.value!r}"
+                f"op {op.index}: a {op.f} must return a map with an integer revision, got {op.value!r}"
             )
         at = self._written.get(revision)
         if at is None:
@@ -223,9 +225,8 @@ class Watch(Running):
             self.found.keep(
                 "phantom-event",
                 [index],
-                f"an event of revision {revision} says {_describe_change(change, name)}, and no write of that was "
-                "acknowledged at "
-                "this revision or was under way",
+                f"an event at revision {revision} reports {_describe_change(change, name)}, but no such write "
+                "was acknowledged at that revision or was in flight",
                 revision=revision,
                 key=name,
             )
@@ -235,9 +236,9 @@ class Watch(Running):
             self.found.keep(
                 "wrong-event",
                 [written.op.index, index],
-                f"an event of revision {revision} says "
-                f"{_describe_change(change, written.name)}; the write acknowledged at this "
-                f"revision (op {written.op.index}) said {_describe_change(written.change, written.name)}",
+                f"an event at revision {revision} reports {_describe_change(change, written.name)}, but the "
+                f"operation acknowledged at that revision (op {written.op.index}) was "
+                f"{_describe_change(written.change, written.name)}",
                 revision=revision,
                 key=written.name,
             )
@@ -249,8 +250,8 @@ class Watch(Running):
         events, bookmark = value.get("events", ()), value.get("bookmark")
         if not isinstance(events, list | tuple) or not (bookmark is None or type(bookmark) is int):
             raise MalformedHistoryError(
-                f"op {op.index}: expected a watch to answer with a map of events, a list, and perhaps an "
-                "integer bookmark"
+                f"op {op.index}: a watch must return a map with a list of events and, optionally, an integer "
+                "bookmark"
             )
         self._answers += 1
         before = stream.last
@@ -280,7 +281,7 @@ class Watch(Running):
                 "duplicate-event",
                 stream,
                 op,
-                f"revision {revision} of {_key(name)} came again",
+                f"revision {revision} of {_key(name)} was delivered twice",
                 stream.delivered[at],
             )
             return
@@ -294,18 +295,29 @@ class Watch(Running):
                 "before-start",
                 stream,
                 op,
-                f"revision {revision} came, and {stream.low} was the first to come",
+                f"revision {revision} was delivered, although the watch started at revision {stream.low}",
             )
         elif revision <= stream.bookmark:
-            text = f"revision {revision} of {_key(name)} came after a bookmark of revision {stream.bookmark}"
+            text = (
+                f"revision {revision} of {_key(name)} was delivered after a bookmark at revision "
+                f"{stream.bookmark}"
+            )
             self._report("broken-bookmark", stream, op, text, stream.bookmark_op)
         elif revision < stream.last:
             self._report(
-                "unordered", stream, op, f"revision {revision} came after {stream.last}", stream.last_op
+                "unordered",
+                stream,
+                op,
+                f"revision {revision} was delivered after revision {stream.last}",
+                stream.last_op,
             )
         elif revision == before and stream.last_op != op.index and stream.last_op >= 0:
             self._report(
-                "split-revision", stream, op, f"revision {revision} came in two answers", stream.last_op
+                "split-revision",
+                stream,
+                op,
+                f"revision {revision} was split across two responses",
+                stream.last_op,
             )
         stream.last = max(stream.last, revision)
         self._check_previous_value(stream, event, change, name, op)
@@ -319,8 +331,9 @@ class Watch(Running):
             previous = DELETED if event["previous"] is None else identity(event["previous"])
             if previous != known:
                 text = (
-                    f"revision {event['revision']} of {_key(name)} came with the previous value "
-                    f"{canonical(event['previous']).decode()}, and the event before said {_content(known)}"
+                    f"revision {event['revision']} of {_key(name)} reported the previous value "
+                    f"{canonical(event['previous']).decode()}, but the preceding event reported "
+                    f"{_content(known)}"
                 )
                 self._report("wrong-previous", stream, op, text)
         stream.values[change.key] = change.content
@@ -337,9 +350,8 @@ class Watch(Running):
                 self.found.keep(
                     "conflicting-event",
                     [seen[1], op.index],
-                    f"at revision {revision} one answer says {_describe_change(seen[0], name)} "
-                    f"(op {seen[1]}), another "
-                    f"{_describe_change(change, name)} (op {op.index})",
+                    f"for revision {revision}, one response reports {_describe_change(seen[0], name)} (op "
+                    f"{seen[1]}) and another reports {_describe_change(change, name)} (op {op.index})",
                     revision=revision,
                     key=name,
                 )
@@ -358,11 +370,11 @@ class Watch(Running):
         gap = stream.resumed and (stream.first is None or revision < stream.first)
         text = (
             f"{_describe_change(written.change, written.name)} was acknowledged at revision {revision} "
-            f"({moment(written.op)}), and no event of it came, though all up to revision "
-            f"{stream.upto} should have"
+            f"({moment(written.op)}), but its event was never delivered, although the watch should have "
+            f"delivered all events up to revision {stream.upto}"
         )
         if gap:
-            text += f"; it was resumed from revision {stream.low}"
+            text += f"; the watch was resumed from revision {stream.low}"
         self._report("resume-gap" if gap else "missed-event", stream, written.op, text, index)
 
     def _report(self, kind: str, stream: _Stream, op: Op, text: str, *others: int) -> None:
@@ -383,9 +395,9 @@ class Watch(Running):
         }
         why = ""
         if not self._answers:
-            why = "no watch was answered"
+            why = "no watch received a response"
         elif not self._events and not self._compared:
-            why = "no watch delivered an event, or covered an acknowledged write"
+            why = "no watch delivered an event or covered an acknowledged write"
         return conclude(self.name, self.anomalies, self.found, coverage, why)
 
 
@@ -423,7 +435,7 @@ def _event_of(event: Any, op: Op) -> tuple[int, Any, _Change]:
 
 def _content(content: Hashable) -> str:
     if content == DELETED:
-        return "that it went"
+        return "a deletion"
     return content.decode() if isinstance(content, bytes) else canonical(content).decode()
 
 

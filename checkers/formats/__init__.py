@@ -141,7 +141,9 @@ def _read(file: Path, name: str, meant: Meant) -> History:
         from checkers.formats import _records  # noqa: PLC0415
 
         if not hasattr(module(name), "records"):
-            raise ValueError(f"fields, types: the format {name} has fixed fields")
+            raise ValueError(
+                f"the options fields and types do not apply to the format {name}, whose fields are fixed"
+            )
         fields = Fields(meant.fields, meant.types, meant.names)
         found = _records.read(file, module(name).records(file, fields), fields)
     found.form = name + found.form

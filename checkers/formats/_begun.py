@@ -41,7 +41,7 @@ def apart(history: History) -> History:
     result = copy(history)
     result.process = process
     result.has_processes = False
-    result.order += "; no process is named, so each operation has its own"
+    result.order += "; the ops have no process ids, so each operation is treated as a separate process"
     return result
 
 
@@ -74,7 +74,7 @@ def begun(history: History, *, has_processes: bool) -> History:
     result.time[added] = np.where(previous < 0, history.time.min(), history.time[previous])[source[added]]
     result.is_timed = False
     known = "only the order within each process is checked" if has_processes else "no order is checked"
-    result.order = f"no invocations are recorded, so {known}, and not real time"
+    result.order = f"no invocations are recorded, so real time is ignored and {known}"
     return result
 
 

@@ -74,7 +74,7 @@ class _Reader:
         while self._at < len(self._text):
             found = _LEXEME.match(self._text, self._at)
             if found is None:
-                raise EdnError(self._at, f"not EDN: {self._text[self._at : self._at + 20]!r}")
+                raise EdnError(self._at, f"invalid EDN: {self._text[self._at : self._at + 20]!r}")
             self.start, self._at = found.span()
             if found["lexeme"] is not None:
                 return found["lexeme"]
@@ -86,22 +86,22 @@ class _Reader:
         start = self.start
         if lexeme in _CLOSING:
             if depth >= DEPTH_MAX:
-                raise EdnError(start, f"a value is nested deeper than {DEPTH_MAX}")
+                raise EdnError(start, f"a value is nested more than {DEPTH_MAX} levels deep")
             items = self._until(_CLOSING[lexeme], depth + 1)
             if lexeme == "{":
                 if len(items) % 2:
-                    raise EdnError(start, "a map with a key but no value")
+                    raise EdnError(start, "a map has a key without a value")
                 return {_name(key): item for key, item in zip(items[::2], items[1::2], strict=True)}
             return sorted(items, key=_order) if lexeme == "#{" else items
         if lexeme in (")", "]", "}"):
-            raise EdnError(start, f"{lexeme!r} closes nothing")
+            raise EdnError(start, f"unmatched {lexeme!r}")
         if lexeme == "##":
             word = self.lexeme()
             if word not in _SYMBOLIC:
                 raise EdnError(start, "expected ##Inf, ##-Inf or ##NaN")
             return _SYMBOLIC[word]
         if lexeme[0] in ("^", "#") and depth >= DEPTH_MAX:
-            raise EdnError(start, f"a value is nested deeper than {DEPTH_MAX}")
+            raise EdnError(start, f"a value is nested more than {DEPTH_MAX} levels deep")
         if lexeme == "^":
             self.next(depth + 1)
             return self.next(depth + 1)
@@ -123,12 +123,12 @@ class _Reader:
             self._discard(depth)
             lexeme = self.lexeme()
         if lexeme is None:
-            raise EdnError(self.start, "the text ends inside a value")
+            raise EdnError(self.start, "unexpected end of input inside a value")
         return self.form(lexeme, depth)
 
     def _discard(self, depth: int) -> None:
         if depth >= DEPTH_MAX:
-            raise EdnError(self.start, f"a value is nested deeper than {DEPTH_MAX}")
+            raise EdnError(self.start, f"a value is nested more than {DEPTH_MAX} levels deep")
         self.next(depth + 1)
 
     def _integers(self) -> list[Any]:
@@ -147,7 +147,7 @@ class _Reader:
             if lexeme == "#_":
                 self._discard(depth)
             elif lexeme is None:
-                raise EdnError(self.start, f"the text ends before its {closing!r}")
+                raise EdnError(self.start, f"unexpected end of input; expected {closing!r}")
             else:
                 items.append(self.form(lexeme, depth))
         return items
@@ -165,14 +165,14 @@ class _Reader:
             return _NAMED[lexeme]
         if lexeme[0] == '"':
             if len(lexeme) == 1:
-                raise EdnError(start, "a text without its closing quote")
+                raise EdnError(start, "unterminated string")
             return _ESCAPED.sub(_unescaped, lexeme[1:-1]) if "\\" in lexeme else lexeme[1:-1]
         if lexeme[0] == "\\":
             return _character(lexeme[1:])
         if _NUMERIC.match(lexeme) is not None:
             return _number(lexeme, start)
         if lexeme[0] == ":" and len(lexeme) == 1:
-            raise EdnError(start, "a keyword without a name")
+            raise EdnError(start, "a keyword has no name")
         return lexeme.removeprefix(":")
 
 

@@ -13,7 +13,7 @@ class CannotWriteError(ValueError):
 def check_finite(value: Any, index: int) -> None:
     """Raise CannotWriteError if the op's value has an infinity or NaN, which JSON cannot express."""
     if isinstance(value, float) and not math.isfinite(value):
-        raise CannotWriteError(f"op {index} has a number that JSON cannot say: {value}")
+        raise CannotWriteError(f"op {index} has a number that JSON cannot represent: {value}")
     if isinstance(value, dict):
         value = value.values()
     elif not isinstance(value, (list, tuple)):

@@ -57,11 +57,11 @@ class Fields:
             name in (*ROLES, None) for name in self.named.values()
         ):
             raise ValueError(
-                f"{OPTION}: expected a map of the file's fields to {', '.join(ROLES)} or null, got {named!r}"
+                f"{OPTION}: expected a map from the file's field names to {', '.join(ROLES)} or null, got {named!r}"
             )
         if not isinstance(types or {}, Mapping) or not all(kind in TYPES for kind in (types or {}).values()):
             raise ValueError(
-                f"types: expected a map of the file's outcomes to {', '.join(TYPES)}, got {types!r}"
+                f"types: expected a map from the file's outcomes to {', '.join(TYPES)}, got {types!r}"
             )
         self.types = {word.lower(): kind for word, kind in (types or {}).items()}
         self.functions = functions if isinstance(functions, Mapping) else {}
@@ -182,7 +182,7 @@ class Fields:
                 found[standard] = item
             elif item is not None:
                 raise NotAnOpError(
-                    f"two fields are its {standard}; the option {OPTION} can say of one that it is null"
+                    f"two fields both map to {standard}; use the option {OPTION} to map one of them to null"
                 )
         self.met.update(found)
         for name in others:
@@ -225,8 +225,8 @@ class Fields:
                 proposed[rest[0]] = open_roles[0]
             option = flags({OPTION: self.named}, {OPTION: proposed or dict.fromkeys(unread)})
             raise MalformedHistoryError(
-                f"{path}:1:1: no op has a {', '.join(lacking)}; fields not read: {', '.join(unread)}; {option} says "
-                "what they are, null that they do not matter"
+                f"{path}:1:1: no op has a field for {', '.join(lacking)}; fields not read: "
+                f"{', '.join(unread)}; map them with {option} (null ignores a field)"
             )
 
     def _proposed(self) -> dict[str, str | None]:

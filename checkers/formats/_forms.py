@@ -58,7 +58,7 @@ def read_forms(
                     end = int(parser.extent(begin)) if extent is None else extent(source, begin)
                     if end < 0:
                         if source.ended:
-                            source.fail(begin, "the file ends inside of this op")
+                            source.fail(begin, "the file ends in the middle of this op")
                         break
                     fallback(source, begin, end, rows)
                     parser.at = end
@@ -66,7 +66,8 @@ def read_forms(
             at = parser.at
         if parser.close:
             source.fail(
-                max(source.size - 1, 0), f"the file ends before the {chr(parser.close)!r} of its list of ops"
+                max(source.size - 1, 0),
+                f"the file ends before the {chr(parser.close)!r} that closes the list of ops",
             )
     return rows.history()
 
@@ -111,7 +112,7 @@ def op_of(form: Any, number: int, fields: Fields) -> Op:
     into a key and a value.
     """
     if not isinstance(form, dict):
-        raise NotAnOpError(f"expected an op, a map with its type, got {form!r:.40}")
+        raise NotAnOpError(f"expected an op (a map with a type field), got {form!r:.40}")
     form = fields.known(form)
     given = form.get("type")
     form = eased(form)
@@ -120,16 +121,16 @@ def op_of(form: Any, number: int, fields: Fields) -> Op:
         raise NotAnOpError(f"expected the type invoke, ok, fail or info, got {given!r:.40}")
     process, f = form.get("process", 0), form.get("f", "txn")
     if isinstance(process, bool) or not isinstance(process, (int, str)):
-        raise NotAnOpError(f"expected a number or a name as process, got {process!r:.40}")
+        raise NotAnOpError(f"expected process to be an integer or a name, got {process!r:.40}")
     if not isinstance(f, str):
-        raise NotAnOpError(f"expected a name as f, got {f!r:.40}")
+        raise NotAnOpError(f"expected f to be a name, got {f!r:.40}")
     index, time = form.get("index"), form.get("time")
     index, time = number if index is None else index, 0 if time is None else time
     for name, value in (("index", index), ("time", time)):
         if isinstance(value, bool) or not isinstance(value, int):
             unit = " in nanoseconds" if name == "time" else ""
 
-            raise NotAnOpError(f"expected an integer as {name}{unit}, got {value!r:.40}")
+            raise NotAnOpError(f"expected {name} to be an integer{unit}, got {value!r:.40}")
     key, value, node = form.get("key"), form.get("value"), form.get("node")
     if isinstance(value, Tuple) and key is None:
         key, value = value

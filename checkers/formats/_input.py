@@ -52,7 +52,7 @@ class Input:
             self._column += at
         kept = self.size - at
         if kept > OP_BYTES_MAX:
-            self.fail(at, f"an op of more than {OP_BYTES_MAX >> 20} MB")
+            self.fail(at, f"an op is larger than {OP_BYTES_MAX >> 20} MB")
         grown = len(self.data) if kept < PIECE_BYTES // 2 else 2 * kept + PIECE_BYTES
         if grown > len(self.data):
             data = bytearray(grown)

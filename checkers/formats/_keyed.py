@@ -70,7 +70,8 @@ def keyed(history: History, keys: bool | None = None, *, register: bool = False)
     if keys and not (bare | listed)[invoke].all():
         op = history[int(np.argmax(invoke & ~bare & ~listed))]
         raise MalformedHistoryError(
-            f"op {op.index}: the option keys=true expects a key or [key value], and this {op.f} has {op.value!r:.40}"
+            f"op {op.index}: the option keys=true expects a key or [key value], but this {op.f} has "
+            f"{op.value!r:.40}"
         )
     opened = _invocation_positions(history.process, invoke)
     if not keys and not _has_keys(history, parts, invoke, bare, listed, opened, register=register):

@@ -27,7 +27,7 @@ def ordered(history: History, path: Path) -> History:
         by_index = np.argsort(index, kind="stable")
         if (np.diff(index[by_index]) > 0).all():
             history = history.rows(by_index)
-            history.order = "real time, by the indexes of the ops and not by their lines"
+            history.order = "real time, from the ops' indexes rather than their order in the file"
             return history
     if (time[1:] >= time[:-1]).all() or not _has_usable_times(history):
         return history
@@ -37,7 +37,7 @@ def ordered(history: History, path: Path) -> History:
         return history
     merged = history.rows(_order_by_time(clock, history))
     merged.index = np.arange(len(merged))
-    merged.order = "real time, by the times of the ops and not by their lines"
+    merged.order = "real time, from the ops' timestamps rather than their order in the file"
     return merged
 
 
@@ -79,8 +79,8 @@ def _check_processes(history: History, path: Path) -> None:
         at = int(np.flatnonzero(back)[0])
         op = history[int(order[at + 1])]
         raise MalformedHistoryError(
-            f"{path}: op {op.index}: process {op.process} goes back in time, from {time[at]} to {time[at + 1]} ns; "
-            "expected a process of its own for each client"
+            f"{path}: op {op.index}: process {op.process} goes back in time, from {time[at]} to {time[at + 1]} "
+            "ns; expected each client to have its own process id"
         )
 
 

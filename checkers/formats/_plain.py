@@ -71,7 +71,9 @@ def _plain(path: Path, scratch: Path) -> Path:
                 with opener(file) as inner:
                     found = _copy(inner, scratch, path)
             except DAMAGED as e:
-                raise MalformedHistoryError(f"{path}: compressed, and damaged or cut off: {e}") from e
+                raise MalformedHistoryError(
+                    f"{path}: the compressed file is corrupt or truncated: {e}"
+                ) from e
     return _recoded(found, path, scratch)
 
 
@@ -112,7 +114,7 @@ def _opener(file: BinaryIO, path: Path) -> Callable[[BinaryIO], Any] | None:
     file.seek(0)
     refused = next((name for magic, name in UNSUPPORTED_ARCHIVES.items() if head.startswith(magic)), None)
     if refused or head[TAR_AT:].startswith(TAR):
-        raise MalformedHistoryError(f"{path}: an archive ({refused or 'tar'}): unpack it first")
+        raise MalformedHistoryError(f"{path}: this is an archive ({refused or 'tar'}); unpack it first")
     if not head.startswith(ZIP):
         return next((opener for magic, opener in DECOMPRESSORS.items() if head.startswith(magic)), None)
     try:
@@ -124,7 +126,7 @@ def _opener(file: BinaryIO, path: Path) -> Callable[[BinaryIO], Any] | None:
     if COLUMNS in members:
         return None
     if len(members) != 1:
-        raise MalformedHistoryError(f"{path}: an archive of {len(members)} files: unpack it first")
+        raise MalformedHistoryError(f"{path}: this is an archive of {len(members)} files; unpack it first")
     return lambda archive: zipfile.ZipFile(archive).open(members[0])
 
 
@@ -145,7 +147,9 @@ def _recoded(found: Path, path: Path, scratch: Path) -> Path:
     try:
         text = COLOUR.sub(b"", as_utf8(text))
     except UnicodeDecodeError as e:
-        raise MalformedHistoryError(f"{path}:1:1: begins as UTF-16 and goes on otherwise: {e.reason}") from e
+        raise MalformedHistoryError(
+            f"{path}:1:1: the file starts as UTF-16, but is not valid UTF-16: {e.reason}"
+        ) from e
     if has_cr_endings:
         text = text.replace(b"\r", b"\n")
     return _copy(io.BytesIO(STAMP.sub(b"", text) if STAMP.match(text) else text), scratch, path)

@@ -25,9 +25,7 @@ from checkers.history import NEMESIS, MalformedHistoryError
 from checkers.synonyms import spelled, usual
 from checkers.unused import VALID, Then, Unused, flags
 
-EXPECTED = (
-    "expected ops with a type (invoke, ok, fail or info), or operations with the times of call and return"
-)
+EXPECTED = "expected ops with a type (invoke, ok, fail or info), or operations with call and return times"
 ANSWERS_FALSE = ("acquire", "add", "cas", "contains", "delete", "release")
 """functions for which a flag that is false is the result, and not an error"""
 STATUS_CODES = {"404": ABSENT, "409": "fail", "412": "fail"}
@@ -47,7 +45,7 @@ def read(path: Path, lines: Iterable[tuple[int, Any]], fields: Fields) -> Histor
     numbered = list(_unwrapped(lines, fields))
     for line, record in numbered:
         if not isinstance(record, dict):
-            _fail(path, line, f"expected an op, a map, got {record!r:.40}")
+            _fail(path, line, f"expected an op (a map), got {record!r:.40}")
     records = _layout.flattened([record for _, record in numbered], fields.named)
     reader = _Reader(path, fields, _layout.guessed(records, fields.named))
     return reader.history([(line, record) for (line, _), record in zip(numbered, records, strict=True)])
@@ -106,7 +104,8 @@ class _Reader:
         history.has_processes = "process" in self._names
         if is_whole:
             history.order = (
-                "real time, by the times of call and return; operations that meet at one time overlap"
+                "real time, from the call and return times; a call and a return at the same time count as "
+                "overlapping"
             )
             history.form = ", one record per operation"
         return history
@@ -116,12 +115,12 @@ class _Reader:
             rest = list(
                 dict.fromkeys(name for _, record in lines for name in record if name not in self._roles)
             )
-            option = (
-                f"; the option fields={{{json.dumps(rest[0])}: ROLE}} says what a field is" if rest else ""
-            )
+            option = f"; map a field with the option fields={{{json.dumps(rest[0])}: ROLE}}" if rest else ""
             unread = f"; fields not read: {', '.join(rest[:12])}" if rest else ""
             _fail(
-                self._path, lines[0][0] if lines else 1, f"no op has a {roles[0]}: {EXPECTED}{unread}{option}"
+                self._path,
+                lines[0][0] if lines else 1,
+                f"no op has a {roles[0]} field: {EXPECTED}{unread}{option}",
             )
 
     def _get(self, record: Record, role: str) -> Any:
@@ -200,7 +199,8 @@ class _Reader:
                 _fail(
                     self._path,
                     line,
-                    f"unknown outcome {word!r:.40}; {option} says it may have happened; or give ok or fail",
+                    f"unknown outcome {word!r:.40}; use {option} if the operation may have taken effect, or "
+                    "map it to ok or fail",
                 )
             kinds[ABSENT if (word, kind, f) == ("false", "ok", "read") else kind] = word
         error = self._get(record, "error")
@@ -215,7 +215,10 @@ class _Reader:
             kinds[ABSENT] = ""
         kind = next((kind for kind in ("info", "fail", UNCLEAR, ABSENT, "false") if kind in kinds), "ok")
         if kind == "false" and f == "read":
-            what = "reads whose flag is false are taken as failed, but may have found no value"
+            what = (
+                "reads whose success flag is false are treated as failed, but false may mean that no value was "
+                "found"
+            )
             self._unused[what] = Unused(
                 what, VALID, Then.ASK, [{"types": {"false": "ok"}}], {"types": {"false": "fail"}}
             )
@@ -294,7 +297,7 @@ class _Reader:
                     _fail(
                         self._path,
                         line,
-                        f"expected a number or an ISO 8601 date as {name}, got {record[name]!r:.40}",
+                        f"expected {name} to be a number or an ISO 8601 date, got {record[name]!r:.40}",
                     )
                 times.append(time)
                 texts.append((line, record[name]))
@@ -308,7 +311,8 @@ class _Reader:
             _fail(
                 self._path,
                 line,
-                f"{text}: expected {text.replace('.', '')}, or {text}0 if this is a decimal point",
+                f"the number {text} is ambiguous; write {text.replace('.', '')}, or {text}0 if the dot is a "
+                "decimal point",
             )
         try:
             found = iter(_times.nanoseconds(times))
@@ -361,14 +365,14 @@ class _Reader:
                 _fail(
                     self._path,
                     line,
-                    f"this operation has no {self._names['call'][0]}; expected the time of its call",
+                    f"this operation has no {self._names['call'][0]}; expected its call time",
                 )
             if returned is None or returned < call:
                 if returned is not None and self._get(record, "return") not in (0, -1):
                     _fail(
                         self._path,
                         line,
-                        "this operation returns before its call; expected times from one clock",
+                        "this operation returns before it is called; expected times from a single clock",
                     )
                 done["type"] = "fail" if done["type"] == "fail" else "info"
             if f == "read" and (request in (0, "") or not self._has(record, "output")):
@@ -411,7 +415,8 @@ class _Reader:
                 owner = f"#{event.operation}" if "process" in self._names else event.operation
             elif number:
                 what = (
-                    f"operations of one process overlap, first in line {event.line}; their order is not used"
+                    f"operations of the same process overlap (first at line {event.line}), so their order "
+                    "within the process is ignored"
                 )
                 self._unused.setdefault("lanes", Unused(what))
                 owner = f"{owner}+{number}"

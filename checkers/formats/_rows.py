@@ -135,7 +135,7 @@ class Rows:
         try:
             raw = value.encode()
         except UnicodeEncodeError as e:
-            raise MalformedHistoryError(f"a text with half a character: {value!r:.40}") from e
+            raise MalformedHistoryError(f"a string contains an unpaired surrogate: {value!r:.40}") from e
         parser = self.parser
         while parser.count >= len(self._hashes) or parser.arena_used + len(raw) > len(self._arena):
             self.widen(len(raw))
@@ -153,7 +153,7 @@ class Rows:
             process = self._names.setdefault(process, -1 - len(self._names))
         for name, number in (("index", op.index), ("time", op.time), ("process", process)):
             if not INT_MIN <= number <= INT_MAX:
-                raise MalformedHistoryError(f"{name} {number} is beyond 64 bits")
+                raise MalformedHistoryError(f"{name} {number} does not fit in 64 bits")
         f = self.string(op.f)
         node = -1 if op.node is None else self.string(op.node)
         found = [self.put(item) for item in (op.key, op.value, op.error)]
@@ -223,7 +223,7 @@ class Rows:
             return BOOL, int(value)
         if kind is float:
             return FLOAT, int(np.float64(value).view(np.int64))
-        raise MalformedHistoryError(f"{value!r:.40} is no value of a history: expected what JSON can say")
+        raise MalformedHistoryError(f"{value!r:.40} cannot be stored in a history; expected a JSON value")
 
     def _put(self, value: Any, kinds: list[int], words: list[int], base: int, depth: int) -> tuple[int, int]:
         """Encode a value like ``put``, but buffer its nested items in ``kinds`` (type tags) and ``words`` (payloads).
@@ -233,7 +233,7 @@ class Rows:
         if not isinstance(value, (list, dict)):
             return self._scalar(value)
         if depth >= DEPTH_MAX:
-            raise MalformedHistoryError(f"a value is nested deeper than {DEPTH_MAX}")
+            raise MalformedHistoryError(f"a value is nested more than {DEPTH_MAX} levels deep")
         items: list[Any] = value if isinstance(value, list) else _by_key(value)
         entries = [
             (INT, item)  # long lists mostly have integers: this saves a call for each

@@ -54,7 +54,7 @@ def _form(line: str) -> dict[str, Any]:
     if len(words) < 3 or (isinstance(value, str) and len(value.split()) > 1):
         raise NotAnOpError(
             f"expected a process, call or return, a function and at most one value, got {line.strip()!r:.60}; "
-            "give a file with other columns a header, as CSV"
+            "for other columns, use CSV with a header"
         )
     return form
 
@@ -62,4 +62,4 @@ def _form(line: str) -> dict[str, Any]:
 def write(history: History, out: BinaryIO) -> None:
     """Raise CannotWriteError: the format has no keys and no times."""
     del history, out
-    raise CannotWriteError("call-log is only read; write jsonl")
+    raise CannotWriteError("the format call-log is read-only; use jsonl instead")

@@ -103,7 +103,7 @@ def _header(head: Sequence[str], fields: Fields) -> tuple[int, str]:
         roles = {fields.named.get(name) or (time_of(name) or (role_of(name),))[0] for name in names} - {None}
         if {"type", "process"} <= roles or (len(roles) > 2 and roles & {"type", "f", "call"}):
             return number, separator
-    raise NotAnOpError(f"no header with the names of the fields; expected {EXPECTED}")
+    raise NotAnOpError(f"no header row with field names; expected {EXPECTED}")
 
 
 def _name(cell: str) -> str:
@@ -115,7 +115,8 @@ def _name(cell: str) -> str:
 def _form(names: Sequence[str], row: Sequence[str], times: Collection[str]) -> dict[str, Any]:
     if any(cell.strip() for cell in row[len(names) :]):
         raise NotAnOpError(
-            f"{len(row)} cells, and the header has {len(names)}; expected quotes around a value that has a separator"
+            f"this row has {len(row)} cells, but the header has {len(names)}; quote values that contain the "
+            "separator"
         )
     return {
         name: value
@@ -140,7 +141,10 @@ def cell_value(cell: str) -> Any:
             raise NotAnOpError(f"{text}: a spreadsheet has rounded this number; expected all of its digits")
         text = f"{number[1]}{digits[:exponent]}.{digits[exponent:]}0"
     elif _GROUPED.fullmatch(text):
-        raise NotAnOpError(f"{text}: expected {text.replace('.', '')}, or {text}0 if this is a decimal point")
+        raise NotAnOpError(
+            f"the number {text} is ambiguous; write {text.replace('.', '')}, or {text}0 if the dot is a "
+            "decimal point"
+        )
     if whole := _WHOLE.fullmatch(text):
         return int(whole[1])
     return float(text) if _FLOAT.fullmatch(text) else text
@@ -165,4 +169,4 @@ def _fail(path: Path, line: int, what: str) -> NoReturn:
 def write(history: History, out: BinaryIO) -> None:
     """Raise CannotWriteError: CSV is read-only, since it cannot distinguish the number 1 from the string "1"."""
     del history, out
-    raise CannotWriteError("csv is only read; write jsonl")
+    raise CannotWriteError("the format csv is read-only; use jsonl instead")

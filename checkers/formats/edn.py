@@ -72,7 +72,7 @@ def uniform_keys(history: History) -> bool:
     kinds = history.key.kind[history.process >= 0]
     without = int((kinds == NIL).sum())
     if 0 < without < len(kinds):
-        raise CannotWriteError("some ops have a key and some have none: the format cannot tell them apart")
+        raise CannotWriteError("only some ops have a key, which this format cannot represent")
     return len(kinds) > 0 and without == 0
 
 
@@ -94,7 +94,7 @@ def _line(op: Op, *, has_keys: bool) -> str:
 
 def _named(name: str, what: str) -> str:
     if not _NAME.fullmatch(name):
-        raise CannotWriteError(f"{what} {name!r:.60} cannot be a keyword")
+        raise CannotWriteError(f"{what} {name!r:.60} is not a valid EDN keyword")
     return f":{name}"
 
 

@@ -49,13 +49,15 @@ def records(path: Path, fields: Fields) -> Iterator[tuple[int, Any]]:
             yield line, form
             line += text.count("\n", begin, at)
     except JSONDecodeError as e:
-        raise MalformedHistoryError(f"{path}:{e.lineno}:{e.colno}: not JSON: {e.msg}") from e
+        raise MalformedHistoryError(f"{path}:{e.lineno}:{e.colno}: invalid JSON: {e.msg}") from e
     except (ValueError, RecursionError) as e:
         raise MalformedHistoryError(
-            f"{path}:{line}:1: not UTF-8, nested too deeply, or a number too long"
+            f"{path}:{line}:1: the input is not UTF-8, is nested too deeply, or has a number that is too long"
         ) from e
     if text.lstrip()[:1] == "[" and text.rstrip()[-1:] != "]":
-        raise MalformedHistoryError(f"{path}:{line}:1: the file ends before the ']' of its list of ops")
+        raise MalformedHistoryError(
+            f"{path}:{line}:1: the file ends before the ']' that closes the list of ops"
+        )
 
 
 def _take(source: Input, begin: int, end: int, rows: Rows) -> None:

@@ -34,7 +34,7 @@ from checkers.history import MalformedHistoryError, Op, OpType
 
 FILES = "client-*/*.json"
 """the files of a report, in its folder"""
-EXPECTED = "the folder of a report with client-1/operations.json, or such a file"
+EXPECTED = "a report directory that contains client-1/operations.json, or that file itself"
 PUT, DELETE, RANGE = "put-operation", "delete-operation", "range-operation"
 REVOKE = "leaseRevoke"
 REQUEST_TYPES = ("range", "txn", "leaseGrant", REVOKE, "compact", "defragment")
@@ -79,8 +79,10 @@ def read(path: Path, fields: Fields | None = None) -> History:
             try:
                 translate(form)
             except (KeyError, TypeError, AttributeError, ValueError) as e:
-                what = f"it has no {e}" if isinstance(e, KeyError) else str(e)
-                raise MalformedHistoryError(f"{one}:1:1: not an operation of etcd's tests: {what}") from e
+                what = f"the field {e} is missing" if isinstance(e, KeyError) else str(e)
+                raise MalformedHistoryError(
+                    f"{one}:1:1: not an operation from etcd's robustness tests: {what}"
+                ) from e
     if not path.is_dir():
         report.check_complete(path)
     rows = Rows(fields=fields)
@@ -89,7 +91,7 @@ def read(path: Path, fields: Fields | None = None) -> History:
         for op in report.ops():
             rows.add(op)
     except (TypeError, ValueError) as e:
-        raise MalformedHistoryError(f"{path}:1:1: not operations of etcd's tests: {e}") from e
+        raise MalformedHistoryError(f"{path}:1:1: invalid operations in this etcd report: {e}") from e
     return rows.history()
 
 
@@ -107,11 +109,13 @@ def _forms(path: Path) -> Iterator[Form]:
             raise MalformedHistoryError(f"{path}:{e.lineno}:{e.colno}: {e.msg}") from e
         except (ValueError, RecursionError) as e:
             line = text.count("\n", 0, at) + 1
-            raise MalformedHistoryError(f"{path}:{line}:1: a number too long, or nested too deeply") from e
+            raise MalformedHistoryError(
+                f"{path}:{line}:1: a number is too long or a value is nested too deeply"
+            ) from e
         if not isinstance(form, dict) or not ({"Input", "Output"} <= form.keys() or "Request" in form):
             line = text.count("\n", 0, at) + 1
             raise MalformedHistoryError(
-                f"{path}:{line}:1: not an operation of etcd's tests; expected {EXPECTED}"
+                f"{path}:{line}:1: not an operation from etcd's robustness tests; expected {EXPECTED}"
             )
         yield form
 
@@ -181,8 +185,8 @@ class _Report:
         missing = next((pair for pair in self._read if pair not in self._written), None)
         if missing is not None and self._written:
             raise MalformedHistoryError(
-                f"{path}:1:1: {missing[0]} was read as {missing[1]!r}, which no client in this file wrote; expected "
-                "all clients, as in the folder of the report"
+                f"{path}:1:1: {missing[0]} was read as {missing[1]!r}, which no client in this file wrote; "
+                "expected the operations of all clients, as in the report directory"
             )
 
     def translate(self, form: Form) -> None:
@@ -192,7 +196,7 @@ class _Report:
             return
         request, output = form["Input"], form["Output"]
         if request["Type"] not in REQUEST_TYPES:  # skipping it could hide a write
-            raise ValueError(f"a request of type {request['Type']!r}; expected {', '.join(REQUEST_TYPES)}")
+            raise ValueError(f"unknown request type {request['Type']!r}; expected {', '.join(REQUEST_TYPES)}")
         unknown = any(output.get(name) for name in ("Error", "Persisted", "PartialResponse"))
         if output.get("ClientError") or (unknown and request["Type"] == "range"):
             return  # the request had no effect, or it was a read without an answer
@@ -319,4 +323,4 @@ def _list_field(form: Form, name: str) -> list[Any]:
 def write(history: History, out: BinaryIO) -> None:
     """Refuse to write: reports are only read."""
     del history, out
-    raise CannotWriteError("an etcd report is only read; write jsonl")
+    raise CannotWriteError("etcd reports are read-only; use jsonl instead")

@@ -43,7 +43,7 @@ _OP_TAIL = re.compile(rb"(?:^\s*|\s(?:\d+|:nemesis)\s+):(?:invoke|ok|fail|info)\
 """an op that lacks its process, or that stands in the middle of a line, because lines were broken"""
 _TRUNCATED_LITERALS = frozenset({"n", "ni", "t", "tr", "tru", "f", "fa", "fal", "fals"})
 """Prefixes of ``nil``, ``true`` and ``false``, which indicate a wrapped line."""
-WRAPPED = "its lines were broken, as by a narrow terminal"
+WRAPPED = "the log's lines seem to be wrapped, perhaps by a narrow terminal"
 EXPECTED = "INFO  jepsen.util - 0 :invoke :read nil"
 BARE_EXPECTED = "0 :invoke :read nil"
 MEMO_MAX = 1 << 16
@@ -64,7 +64,7 @@ def read(path: Path, fields: Fields | None = None) -> History:
             raw = unmarked(part) if number == 0 else part
             number += 1
             if len(raw) == OP_BYTES_MAX:
-                _fail(path, number, 1, f"a line of more than {OP_BYTES_MAX >> 20} MB")
+                _fail(path, number, 1, f"a line is longer than {OP_BYTES_MAX >> 20} MB")
             if not raw.strip() if bare else LOGGERS.search(raw) is None:
                 if not bare and (_OP_TAIL.search(raw) or (len(rows) and _VALUE_TAIL.fullmatch(raw))):
                     _fail(path, number, 1, f"{WRAPPED}; expected {EXPECTED} on one line")
@@ -76,7 +76,7 @@ def read(path: Path, fields: Fields | None = None) -> History:
             found = (_BARE if bare else _LINE).fullmatch(line)
             if found is None:
                 if bare and error is None:
-                    _fail(path, number, 1, f"expected an op, {BARE_EXPECTED}, got {line!r:.40}")
+                    _fail(path, number, 1, f"expected an op such as {BARE_EXPECTED}, got {line!r:.40}")
                 _reject_partial_op(path, number, raw, bare=bare)
                 continue
             name, kind, f, text = found.groups()
@@ -103,7 +103,9 @@ def read(path: Path, fields: Fields | None = None) -> History:
             except MalformedHistoryError as e:
                 _fail(path, number, found.start(4) + 1, str(e))
     if not len(rows):
-        raise MalformedHistoryError(f"{path}:1:1: no line of a Jepsen log in all of it; expected {EXPECTED}")
+        raise MalformedHistoryError(
+            f"{path}:1:1: the file has no Jepsen log lines; expected lines such as {EXPECTED}"
+        )
     return rows.history()
 
 
@@ -116,7 +118,7 @@ def _reject_partial_op(path: Path, line: int, raw: bytes, *, bare: bool) -> None
     """Raise MalformedHistoryError if a line that did not parse contains a fragment of an op."""
     logger = LOGGERS.search(raw)
     if not bare and (op := _OP_WITHIN.search(raw.decode())) is not None:
-        _fail(path, line, op.start() + 1, f"an op that cannot be read; expected {EXPECTED}")
+        _fail(path, line, op.start() + 1, f"cannot parse this op; expected {EXPECTED}")
     head = raw if bare or logger is None else raw[logger.end() :]
     is_beginning = _has_line_ending(raw) and head.strip() and _OP_HEAD.fullmatch(head)
     if is_beginning or (bare and _OP_TAIL.search(raw)):
@@ -128,7 +130,7 @@ def _cached_values(text: str, parsed: dict[str, list[Any]]) -> list[Any]:
     values = parsed.get(text)
     if values is None:
         if not text.strip() or text.strip() in _TRUNCATED_LITERALS:
-            raise EdnError(0, f"an op without its value, which is at least nil; {WRAPPED}")
+            raise EdnError(0, f"the op has no value, not even nil; {WRAPPED}")
         values = _values(text)
         if len(text) <= MEMO_TEXT_MAX:
             if len(parsed) > MEMO_MAX:
@@ -164,4 +166,4 @@ def _fail(path: Path, line: int, column: int, what: str) -> NoReturn:
 def write(history: History, out: BinaryIO) -> None:
     """Refuse to write: every program that reads these logs also reads EDN."""
     del history, out
-    raise CannotWriteError("a jepsen-log is only read; write edn")
+    raise CannotWriteError("the format jepsen-log is read-only; use edn instead")

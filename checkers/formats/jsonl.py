@@ -54,7 +54,7 @@ def read(path: Path, fields: Fields | None = None) -> History:
             at = _parse_chunk(source, rows, parser, timeless)
     history = rows.history()
     if timeless and history.time.any():
-        raise MalformedHistoryError(f"{path}: op {timeless[0]} has no time, though others have one")
+        raise MalformedHistoryError(f"{path}: op {timeless[0]} has no time, although other ops do")
     return history
 
 
@@ -135,13 +135,13 @@ _PATH = re.compile(r" - at `\$\.(\w+)")
 def _describe_error(line: bytes, error: Exception) -> tuple[str, int]:
     """Convert a decoder's exception into (error message, byte offset within the line)."""
     if isinstance(error, RecursionError):
-        return "not an op of a history: nested too deeply", 0
+        return "not a valid history op: nested too deeply", 0
     # msgspec raises a UnicodeDecodeError for invalid UTF-8, and a DecodeError from version 0.23 on
     if isinstance(error, UnicodeDecodeError) or "UTF-8" in str(error):
         found = _not_utf8(line)
-        return "not an op of a history: not UTF-8 text", found
+        return "not a valid history op: not UTF-8 text", found
     if line.lstrip()[:1].isalnum():
-        return f"expected an op, {EXPECTED}, got {line.decode('utf-8', 'replace')!r:.40}", 0
+        return f"expected an op such as {EXPECTED}, got {line.decode('utf-8', 'replace')!r:.40}", 0
     text_ = str(error)
     place = _BYTE.search(text_)
     field = _PATH.search(text_)
@@ -158,7 +158,7 @@ def _describe_error(line: bytes, error: Exception) -> tuple[str, int]:
         text_ += f"; expected {EXPECTED}"
     elif field is not None and field[1] == "time":
         text_ += ", in nanoseconds"
-    return f"not an op of a history: {text_}", min(offset, len(line))
+    return f"not a valid history op: {text_}", min(offset, len(line))
 
 
 def _not_utf8(line: bytes) -> int:

@@ -33,13 +33,13 @@ def read(path: Path, fields: Fields | None = None) -> History:
     if odd:
         op = int((history.f == history.fs.index(odd[0])).argmax())
         raise MalformedHistoryError(
-            f"{path}:{op + 1}:1: expected get, put or append as :f, got {odd[0]!r:.40}"
+            f"{path}:{op + 1}:1: expected :f to be get, put or append, got {odd[0]!r:.40}"
         )
     for name, column in (("key", history.key), ("value", history.value)):
         wrong = column.kind != STR if name == "key" else ~((column.kind == STR) | (column.kind == 0))
         if bool(wrong.any()):
             op = int(wrong.argmax())
-            raise MalformedHistoryError(f"{path}:{op + 1}:1: expected a text as :{name} (op {op})")
+            raise MalformedHistoryError(f"{path}:{op + 1}:1: expected :{name} to be a string (op {op})")
     return history
 
 
@@ -76,13 +76,13 @@ def write(history: History, out: BinaryIO) -> None:
     for f in {history.fs[code] for code in history.f[history.process >= 0].tolist()}:
         if f not in _SAME:
             raise CannotWriteError(
-                f"function {f!r:.40}: Porcupine's key-value test has get, put and append only"
+                f"function {f!r:.40}: Porcupine's key-value test supports only get, put and append"
             )
     client = history.process >= 0
     for name, column in (("key", history.key), ("value", history.value)):
         kinds = set(column.kind[client].tolist()) - {0}
         if not kinds <= {INT, STR} or len(kinds) > 1:
-            raise CannotWriteError(f"a {name} that is neither all texts nor all integers")
+            raise CannotWriteError(f"the {name}s must be either all strings or all integers")
     outcome: dict[int, str] = {}
     opened: dict[int | str, int] = {}
     for place, op in enumerate(history):
@@ -117,8 +117,10 @@ def _line(op: Op, f: str, value: str | None) -> bytes:
 
 def _text(value: Any, op: Op) -> str:
     if value is None:
-        raise CannotWriteError(f"op {op.index} writes nothing at all: expected a text or a number")
+        raise CannotWriteError(f"op {op.index} writes nil; expected a string or a number")
     text = str(value)
     if '"' in text or "\n" in text or "\r" in text or "\\" in text:
-        raise CannotWriteError(f"op {op.index}: {text!r:.40} cannot stand in Porcupine's text")
+        raise CannotWriteError(
+            f"op {op.index}: {text!r:.40} contains characters that Porcupine's format cannot represent"
+        )
     return text

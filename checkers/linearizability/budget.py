@@ -76,7 +76,7 @@ class Budget:
         if held > self.most:
             self._ends(f"the memory budget of {self.megabytes:g} MB ran out")
         if self.configurations_max is not None and self.configurations > self.configurations_max:
-            self._ends(f"{self.configurations_max} configurations were explored")
+            self._ends(f"the limit of {self.configurations_max} configurations was reached")
         if self.configurations >= self._next_look:
             self._next_look = self.configurations + 1000
             if perf_counter() > self._deadline:

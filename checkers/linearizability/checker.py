@@ -37,7 +37,7 @@ def model_named(name: str) -> Model:
     if found is None:
         near = get_close_matches(name, sorted(MODELS), 1)
         hint = f"; did you mean {near[0]!r}?" if near else ""
-        raise ModelError(f"no model is called {name!r}, only {', '.join(sorted(MODELS))}{hint}")
+        raise ModelError(f"unknown model {name!r} (available: {', '.join(sorted(MODELS))}){hint}")
     return found
 
 
@@ -50,7 +50,7 @@ def model_of(options: Mapping[str, Any], given: Model | None = None) -> Model:
     if not isinstance(model, Model):
         model = model_named(str(model))
     if options.get("prefilled") and "initial" in options:
-        raise ModelError("the options initial and prefilled contradict each other; expected one of them")
+        raise ModelError("the options initial and prefilled are mutually exclusive; set only one of them")
     model = beginning(model, options["initial"]) if "initial" in options else model
     model = returning(model, options.get("returns", {}))
     return prefilled(model) if options.get("prefilled") else model

@@ -62,7 +62,9 @@ def effects_of(
     )
     low, high, met, count, unpaired, unlike = found.tolist()
     if unpaired >= 0:
-        raise ModelError(f"the value of a cas is [from, to], not {history[int(begin[unpaired])].value!r}")
+        raise ModelError(
+            f"the value of a cas must be [from, to], got {history[int(begin[unpaired])].value!r}"
+        )
     coded = _by_arithmetic(history, initial, low, high, met, count)
     codes = _NO_CODES
     if coded is None:

@@ -61,15 +61,18 @@ def judge(history: Sequence[Op], model: Model, engines: Iterable[str], budget: B
         # A history in which every operation failed is trivially linearizable, as in Knossos. Such a test run still
         # does not pass, because the "stats" checker reports it as unknown.
         if total and tally.failed == total:
-            why = "nothing to contradict: no operation happened, all failed"
+            why = "trivially linearizable: every operation failed"
             return Result("valid", NAME, why=why, coverage=coverage)
-        why = "no operation succeeded" if total else "no operation"
+        why = "no operation succeeded" if total else "the history has no operations"
         return Result("unknown", NAME, why=f"nothing was checked: {why}", coverage=coverage)
     decided = decide(objects, model, map(engine_named, engines), budget)
     result = _result(objects, model, decided, coverage, budget)
     if result.verdict == "valid" and not shows_anything(objects, model):
         result.verdict = "unknown"
-        result.why = "nothing was checked: no read succeeded, and what did could not have been wrong"
+        result.why = (
+            "nothing was checked: no read succeeded, and the operations that did succeed cannot reveal a "
+            "violation"
+        )
     return result
 
 
@@ -136,13 +139,13 @@ def _result(
         unknown = np.flatnonzero((status == UNKNOWN) | (status == DECLINED))
         key = int(unknown[np.argmin(decided.position[unknown])])
         more = f" (and {open_keys - 1} more)" if open_keys > 1 else ""
-        why = decided.why.get(key, "no engine can decide it")
+        why = decided.why.get(key, "no engine could reach a verdict")
         if status[key] == DECLINED:
             why = f"engine {decided.engines[decided.by[key]].name} does not apply: {why}"
         return Result(
             "unknown",
             NAME,
-            why=f"{why} on key {value(objects.key(key))}{more}",
+            why=f"key {value(objects.key(key))}{more}: {why}",
             coverage=coverage,
             proved_prefix=max(int(decided.position[key]), 0),
         )

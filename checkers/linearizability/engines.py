@@ -138,7 +138,7 @@ def engine_named(name: str) -> Engine:
     if place is None:
         near = get_close_matches(name, sorted(ENGINES), 1)
         hint = f"; did you mean {near[0]!r}?" if near else ""
-        raise ModelError(f"no engine is called {name!r}, only {', '.join(ENGINES)}{hint}")
+        raise ModelError(f"unknown engine {name!r} (available: {', '.join(ENGINES)}){hint}")
     module, attribute = place.split(":")
     engine: Engine = getattr(import_module(module), attribute)
     return engine

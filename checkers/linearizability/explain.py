@@ -52,19 +52,19 @@ def explain(objects: Objects, model: Model, engine: Engine, position: int, budge
         reason = register_reason(objects, found, wrong, describer)
     else:
         reason = _contents_reason(it, around, found, describer)
-    which = "the operations up to here" if found.extent == Extent.NEARBY else "these operations"
+    which = "the operations up to this point" if found.extent == Extent.NEARBY else "these operations"
     sentences = [
         *(describer.sentence(operation) for operation in around if operation is not it),
         describer.sentence(it),
         *_possible(found, describer),
         *reason.why,
-        f"No order of {which} that respects real time fits a {model.name}.",
+        f"No order of {which} is consistent with both real time and the {model.name} model.",
         *reason.hints,
     ]
     if budget.spent:
         sentences.append(
-            f"This may be neither the smallest explanation nor the first impossible completion: {budget.spent} "
-            "before that was known."
+            f"This may not be the smallest counterexample or the earliest violation: {budget.spent} before the "
+            "search finished."
         )
     indexes = sorted({index for operation in [*around, *reason.operations] for index in operation.indexes})
     index = objects.history.index
@@ -93,7 +93,7 @@ def unexplained(objects: Objects, model: Model, position: int) -> Anomaly:
     return Anomaly(
         "nonlinearizable",
         operation.indexes,
-        explanation=f"The operations on key {value(objects.key(0))} have no order either.",
+        explanation=f"The operations on key {value(objects.key(0))} are not linearizable either.",
         data={"key": objects.key(0), "model": model.name, "kind": "no possible order"},
     )
 
@@ -117,13 +117,20 @@ def _possible(found: Smallest, describer: Describer) -> list[str]:
     if not states:
         return []
     if found.extent == Extent.SOME:
-        return [f"By then {describer.object} may have been {' or '.join(states)}, but not what was read."]
-    by_then = "by then, of these elements," if found.extent == Extent.ELEMENTS else "by then"
+        possible = " or ".join(states)
+        return [
+            f"At that point {describer.object} could have been {possible}, but not the value that was read."
+        ]
+    by_then = (
+        "at that point, considering only these elements,"
+        if found.extent == Extent.ELEMENTS
+        else "at that point"
+    )
     only = ", ".join(states) + " ..." * (len(found.states) > STATES_MAX)
     one_of = "one of " if len(states) > 1 else ""
     sentence = (
-        f"{by_then} {describer.object} can only have been {one_of}{only}, "
-        "and nothing under way explains the answer."
+        f"{by_then} {describer.object} could only have been {one_of}{only}, and no concurrent operation "
+        "explains the result."
     )
     return [sentence]
 
@@ -135,7 +142,7 @@ def _contents_reason(
     lacks, why = _missed(it, around) if found.extent == Extent.SOME else _difference(it, found.states)
     if found.extent == Extent.SOME:
         if len(around) == 1:
-            why.append("However all that had been done to it by then is ordered, it cannot have become that.")
+            why.append("No order of the operations invoked until then produces that value.")
         later = (other for other in around if other.invoke.index > it.ended().index)
         why += [f"{describer.noun(other).capitalize()} began only after that." for other in later]
     return Reason("incomplete read" if lacks else "no possible order", [*lacks, *why])
@@ -149,7 +156,11 @@ def _missed(it: Operation, around: Sequence[Operation]) -> tuple[list[str], list
     before = [o for o in around if o.completed and o.ended().index < it.invoke.index]
     put = max((o.ended().index for o in before if o.invoke.f == "put"), default=-1)
     missed = [_lacks(it.ended().value, other) for other in before if other.invoke.index > put]
-    return [f"It lacks {brief(some)}, which was there before it began." for some in missed if some], []
+    return [
+        f"The result is missing {brief(some)}, which was present before the read began."
+        for some in missed
+        if some
+    ], []
 
 
 def _lacks(got: Any, other: Operation) -> Any:
@@ -181,6 +192,6 @@ def _difference(it: Operation, states: Sequence[Any]) -> tuple[list[str], list[s
     lacks = [one for one in states[0] if identity(one) in missed]
     beyond = [one for one in got if identity(one) not in possible]
     return (
-        [f"It lacks {brief(lacks)}, which was there for certain."] if lacks else [],
-        [f"It has {brief(beyond)}, which cannot have been there."] if beyond else [],
+        [f"The result is missing {brief(lacks)}, which must have been present."] if lacks else [],
+        [f"The result contains {brief(beyond)}, which cannot have been present."] if beyond else [],
     )

@@ -43,21 +43,20 @@ def register_reason(objects: Objects, found: Smallest, wrong: int, describer: De
     why = []
     if last != NONE:
         other = describer.noun(decode_operation(objects, last))
-        did = "replaced it" if put[last] != NONE else "found it gone"
+        did = "overwritten it" if put[last] != NONE else "already observed a different value"
         if writers + is_initial > 1:
             why = [f"{shown} was written {plural(writers, 'time')}, but never after {other}."]
         else:
-            why = [
-                f"{shown} was {'there only at first' if is_initial else 'written only once'}, and {other} had {did}."
-            ]
+            origin = "only the initial value" if is_initial else "written only once"
+            why = [f"{shown} was {origin}, and {other} had {did}."]
     elif any(NONE not in (need[n], put[n]) for n in found.numbers):
-        why = ["A compare-and-set leaves room for no other value between its two."]
+        why = ["A compare-and-set is atomic: no other value can come between its old and new values."]
     if put[wrong] in (NONE, code):
         return _stale(objects, wrong, last, why, shown)
     rivals = [n for n in found.numbers if need[n] == code != put[n] != NONE and end[n] != CRASHED]
     if len(rivals) > 1 and writers + is_initial == 1:
         doubt = "" if is_initial else f", or the write of {shown} took effect twice"
-        hint = f"That both succeeded means that a compare-and-set did not compare{doubt}."
+        hint = f"Since both succeeded, one compare-and-set must have skipped its comparison{doubt}."
         return Reason("two compare-and-sets of one value", why, [hint])
     return Reason("compare-and-set that cannot have succeeded", why)
 
@@ -113,13 +112,16 @@ def _stale(objects: Objects, wrong: int, last: int, why: list[str], old: str) ->
     replaced = value(thaw(objects.effects.value(int(new))))
     if (seen == new).any():
         if strong:
-            hint = f"Others found {old} again, too: its write took effect a second time, or {replaced} was undone."
+            hint = (
+                f"Other operations also saw {old} again: either its write took effect a second time, or "
+                f"{replaced} was undone."
+            )
             return Reason("resurrected value (a write took effect twice)", why, [hint])
     elif strong or (agreed and not ((changed != NONE) & (changed != new) & (changed != code)).any()):
         return Reason(
-            "lost write", why, [f"No operation ever found {replaced}: what was acknowledged was lost."]
+            "lost write", why, [f"No operation ever observed {replaced}: the acknowledged write was lost."]
         )
-    return Reason("stale read", why, [f"So {old} was out of date when it was returned."])
+    return Reason("stale read", why, [f"So {old} was stale when it was returned."])
 
 
 def _never_written(objects: Objects, wrong: int, shown: str, describer: Describer) -> Reason:
@@ -131,9 +133,9 @@ def _never_written(objects: Objects, wrong: int, shown: str, describer: Describe
     for other in failures(objects, wrong):
         describer = Describer(objects.key(0), [it, other])
         why = (
-            f"The only operation by then that could have made it {shown}, {describer.noun(other)} begun at "
-            f"{describer.began(other)} (op {other.invoke.index}), was answered with a definite failure, so it must "
-            "never take effect."
+            f"The only operation so far that could have written {shown} is {describer.noun(other)}, invoked at "
+            f"{describer.began(other)} (op {other.invoke.index}), but it definitely failed, so it must not "
+            "take effect."
         )
         return Reason("failed write took effect", [why], operations=[other])
     hints = [hint for hint in (_of_another_type(objects, raw) or initial,) if hint]
@@ -142,13 +144,11 @@ def _never_written(objects: Objects, wrong: int, shown: str, describer: Describe
         later = decode_operation(objects, number)
         describer = Describer(objects.key(0), [it, later])
         why = (
-            f"{shown} was first asked for by {describer.noun(later)} (op {later.invoke.index}), which began at "
-            f"{describer.began(later)}, after {describer.noun(it)} had ended at {describer.ended(it)}."
+            f"The first attempt to write {shown} was {describer.noun(later)} (op {later.invoke.index}), which "
+            f"began at {describer.began(later)}, after {describer.noun(it)} had ended at {describer.ended(it)}."
         )
         return Reason("value read before it was written", [why], [initial] if initial else [], [later])
-    why = (
-        f"No operation had tried to write {shown} to {describer.object} by then, and it is no initial value."
-    )
+    why = f"No operation had tried to write {shown} to {describer.object} by then, and it is not the initial value."
     return Reason("value never written", [why], hints)
 
 
@@ -156,13 +156,13 @@ def _of_another_type(objects: Objects, raw: object) -> str:
     """Return a hint if ``raw`` was written with a different type, such as "1" instead of 1; otherwise ""."""
     history, effects = objects.history, objects.effects
     if type(raw) is int and str(raw) in history.strings:
-        kind, word, other = STR, history.strings.index(str(raw)), f'text "{raw}"'
+        kind, word, other = STR, history.strings.index(str(raw)), f'string "{raw}"'
     elif type(raw) is str and re.fullmatch(r"0|-?[1-9]\d{0,17}", raw):
         kind, word, other = INT, int(raw), f"number {raw}"
     elif type(raw) is float and raw.is_integer() and abs(raw) < 1 << 53:
-        kind, word, other = INT, int(raw), f"whole number {int(raw)}"
+        kind, word, other = INT, int(raw), f"integer {int(raw)}"
     else:
         return ""
     writes = objects.begin[effects.put != NONE]
     same = (history.value.kind[writes] == kind) & (history.value.word[writes] == word)
-    return f"The {other} is another value." if bool(same.any()) else ""
+    return f"The {other} was written, but that is a different value." if bool(same.any()) else ""

@@ -23,7 +23,7 @@ EFFORT = 3_000_000
 """how many configurations to explore for one key; a limit of time would not give the same result everywhere"""
 IMPOSSIBLE_MAX = 8
 """how many completions of a key are reported as impossible, at most"""
-UNSUPPORTED = "some of its operations are no reads, writes or compare-and-sets of one register"
+UNSUPPORTED = "some operations are not reads, writes or compare-and-sets of a single register"
 
 
 class Violations(NamedTuple):

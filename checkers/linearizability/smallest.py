@@ -104,7 +104,7 @@ def _least(objects: Objects, model: Model, engine: Engine, position: int, budget
             return True
         tries += 1
         if tries > TRIED_MAX:
-            raise BudgetExceededError(f"{TRIED_MAX} parts were tried")
+            raise BudgetExceededError(f"the limit of {TRIED_MAX} subsets was reached")
         part = groups.part(some)
         budget.charge(len(part.numbers), 0)
         found = bool(engine.decide(part.objects, model, budget).status[0] == INVALID)

@@ -165,19 +165,20 @@ class Describer:
         if not operation.completed:
             done = operation.completion
             if done is not None and done.type == "ok":
-                return f"{who} asked{where} to {self.deed(operation)} at {start}, and was still waiting then."
+                return (
+                    f"{who} sent a request{where} to {self.deed(operation)} at {start}, which was still "
+                    "pending at that point."
+                )
             return (
-                f"{who} asked{where} to {self.deed(operation)} at {start} and never learned whether that "
-                "happened, so it may have taken effect at any time after, or never."
+                f"{who} sent a request{where} to {self.deed(operation)} at {start} and never learned the "
+                "outcome, so it may have taken effect at any later time, or not at all."
             )
         end = self.clock.at(operation.ended())
         span = f"from {start} to {end}"
         if op.f == "read":
             return f"{who} read {self.object}{where}, {span}, and got {brief(operation.ended().value)}."
         if op.f == "write":
-            return (
-                f"{who} wrote {value(op.value)} to {self.object}{where}, {span}, and this was acknowledged."
-            )
+            return f"{who} wrote {value(op.value)} to {self.object}{where}, {span}, and the write was acknowledged."
         if op.f == "cas":
             old, new = op.value
             return (
@@ -185,7 +186,7 @@ class Describer:
                 f"{span}, and was told that it succeeded."
             )
         got = "" if operation.ended().value == op.value else f", and got {brief(operation.ended().value)}"
-        return f"{who} did {self.act(op)} on {self.object}{where}, {span}{got}."
+        return f"{who} executed {self.act(op)} on {self.object}{where}, {span}{got}."
 
     def deed(self, operation: Operation) -> str:
         """Describe an operation as a verb phrase, such as "write 3 to key 1"."""
@@ -198,7 +199,7 @@ class Describer:
             return (
                 f"change {self.object} from {value(op.value[0])} to {value(op.value[1])} by compare-and-set"
             )
-        return f"do {self.act(op)} on {self.object}"
+        return f"execute {self.act(op)} on {self.object}"
 
     def act(self, op: Op) -> str:
         """Format an op's function and its argument, if any, such as "enqueue 3"."""

@@ -27,8 +27,8 @@ from checkers.linearizability.objects import Objects
 from checkers.models import Model, Role
 
 REUSED = "a value that was observed may have been written more than once"
-OTHER = "some of its operations are no reads, writes or compare-and-sets of one register"
-MISMATCH = "failed compare-and-sets constrain it"
+OTHER = "some operations are not reads, writes or compare-and-sets of a single register"
+MISMATCH = "it does not support constraints from failed compare-and-sets"
 
 BOUNDED_MAX = 1000
 """for how many invalid keys the first impossible completion is estimated; for others the last completion is taken"""

@@ -68,7 +68,7 @@ class Availability:
             return Result(
                 "unknown",
                 self.name,
-                why="nothing was invoked",
+                why="no operations were invoked",
                 coverage={"operations": 0},
                 reason="no-operations",
             )
@@ -84,7 +84,7 @@ class Availability:
             "longest_gap_ms": (gap[1] - gap[0]) / 1_000_000,
             "longest_gap_ns": list(gap),
         }
-        why = "" if applied else "no fault was applied"
+        why = "" if applied else "no faults were injected"
         return Result("valid", self.name, why=why, coverage=coverage)
 
 

@@ -121,9 +121,9 @@ class Elections(Stepwise):
         }
         why = ""
         if not self._events:
-            why = "the trace tells of no roles"
+            why = "the trace has no role events"
         elif not calm:
-            why = f"no time without faults was longer than {seconds(self._settle)}"
+            why = f"no fault-free period lasted longer than {seconds(self._settle)}"
             permanent = any(fault.permanent for fault in self._nemesis.faults())
             if permanent or (self._leading and self.options.get("simulated")):
                 # "progress" checks that a quorum serves; a short simulated run ends as soon as it does.
@@ -169,8 +169,8 @@ class Elections(Stepwise):
     def _unsettled(self, changes: list[_Term], first: int, last: int) -> Anomaly:
         summary = listing([f"{t.node} (term {t.number}, {seconds(t.time)})" for t in changes], 6)
         text = (
-            f"with no fault in force from {seconds(first)} to {seconds(last)} the leader changed "
-            f"{len(changes)} times: {summary}; at most {self._changes_max:g} are allowed"
+            f"the leader changed {len(changes)} times in the fault-free period from {seconds(first)} to "
+            f"{seconds(last)}: {summary}; at most {self._changes_max:g} changes are allowed"
         )
         return Anomaly(
             "unsettled", [], [t.event for t in changes[:SHOWN_MAX]], text, {"changes": len(changes)}
@@ -178,8 +178,9 @@ class Elections(Stepwise):
 
     def _leaderless(self, row: list[_Term], first: int) -> Anomaly:
         text = (
-            f"with no fault in force since {seconds(first)}, terms {row[0].number} to {row[-1].number} began between "
-            f"{seconds(row[0].time)} and {seconds(row[-1].time)}, and none had a leader"
+            f"terms {row[0].number} to {row[-1].number} began between {seconds(row[0].time)} and "
+            f"{seconds(row[-1].time)} and none of them elected a leader, although no fault had been active "
+            f"since {seconds(first)}"
         )
         return Anomaly("leaderless-terms", [], [t.event for t in row[:SHOWN_MAX]], text, {"terms": len(row)})
 
@@ -192,12 +193,12 @@ class Elections(Stepwise):
         lost = (
             f"the last leader was lost at {seconds(self._lost_at)}"
             if self._lost_event >= 0
-            else "there never was one"
+            else "no leader was ever elected"
         )
         events = [e for e in (self._lost_event, self._terms[-1].event if self._terms else -1) if e >= 0]
         text = (
-            f"at the end, {seconds(self._end)}, nobody led, and no fault had been in force for "
-            f"{seconds(self._end - calm[-1][0] + self._settle)}; {lost}, and the terms reached {self._high} "
-            f"({plural(len({t.number for t in self._terms}), 'term')} seen)"
+            f"there was no leader at the end of the run ({seconds(self._end)}), although no fault had been "
+            f"active for {seconds(self._end - calm[-1][0] + self._settle)}; {lost}, and the highest term was "
+            f"{self._high} ({plural(len({t.number for t in self._terms}), 'term')} seen)"
         )
         return [Anomaly("no-leader", [], sorted(set(events)), text, {"term": self._high})]

@@ -227,7 +227,7 @@ class Leadership(Stepwise):
             "leaders": len(self._reigns),
             "replaced_unawares": len(replaced),
         }
-        empty = "" if self._ops or self._events else "there is neither a history nor a trace"
+        empty = "" if self._ops or self._events else "the history and the trace are both empty"
         return self._verdict(coverage, empty, found)
 
     def _replaced(self) -> Iterator[tuple[_Reign, _Reign]]:
@@ -257,9 +257,9 @@ class Leadership(Stepwise):
         if answer is None:
             return None
         text = (
-            f"{reign.node}, which led term {reign.term}, answered at {seconds(answer.answered)} what was asked at "
-            f"{seconds(answer.asked)}, though {by.node} had committed in term {by.term} at {seconds(since)}: such an "
-            "answer lacks whatever was written since"
+            f"{reign.node}, the leader of term {reign.term}, served a request (sent at "
+            f"{seconds(answer.asked)}, completed at {seconds(answer.answered)}) after {by.node} had committed "
+            f"an entry in term {by.term} at {seconds(since)}, so the response may miss newer writes"
         )
         data = {"node": reign.node, "term": reign.term, "later": by.term}
         return Anomaly("stale-leader", list(answer.ops), [reign.event, by.event], text, data)
@@ -270,9 +270,9 @@ class Leadership(Stepwise):
         if answer is None or reign.node in self._liars:
             return None
         text = (
-            f"{reign.node} became leader of term {reign.term} at {seconds(reign.since)}, and answered at "
-            f"{seconds(answer.answered)} what was asked at {seconds(answer.asked)}, before it had committed an entry "
-            "of that term: it could not know what others had committed"
+            f"{reign.node} became leader of term {reign.term} at {seconds(reign.since)} and served a request "
+            f"(sent at {seconds(answer.asked)}, completed at {seconds(answer.answered)}) before committing an "
+            "entry in that term, so it could not know which entries earlier leaders had committed"
         )
         data = {"node": reign.node, "term": reign.term}
         return Anomaly("hasty-leader", list(answer.ops), [reign.event], text, data)
@@ -296,9 +296,10 @@ class Leadership(Stepwise):
             if answer is None or not self._needs(severed, reign.node, answer.asked, answer.answered):
                 continue
             text = (
-                f"{reign.node}, which led term {reign.term}, answered at {seconds(answer.answered)} what was asked "
-                f"at {seconds(answer.asked)}, though it had been cut off from every majority since "
-                f"{seconds(first)}: it could not know whether it still led"
+                f"{reign.node}, the leader of term {reign.term}, served a request (sent at "
+                f"{seconds(answer.asked)}, completed at {seconds(answer.answered)}) although it had been cut "
+                f"off from every majority since {seconds(first)}, so it could not know whether it was still "
+                "the leader"
             )
             data = {"node": reign.node, "term": reign.term, "fault": fault.number}
             return Anomaly("isolated-leader", list(answer.ops), [reign.event], text, data)
@@ -318,7 +319,7 @@ class Leadership(Stepwise):
                         "dead-successor",
                         [fault.stop.index],
                         explanation=f"{strike.get('node')} acknowledged a leadership transfer to {successor} at "
-                        f"{seconds(time)}, which had been down since {seconds(since)}",
+                        f"{seconds(time)}, but {successor} had been down since {seconds(since)}",
                         data={"node": strike.get("node"), "successor": successor},
                     )
 
@@ -341,9 +342,9 @@ class Leadership(Stepwise):
                 ):
                     continue
                 text = (
-                    f"{node} stood for election at {seconds(alone[0][0])} and again at {seconds(alone[1][0])}, "
-                    f"though it had been cut off from every majority since {seconds(first)}: nobody can have agreed "
-                    "to vote for it, and its higher term will depose a leader"
+                    f"{node} started elections at {seconds(alone[0][0])} and {seconds(alone[1][0])}, although "
+                    f"it had been cut off from every majority since {seconds(first)}: it cannot have won a "
+                    "pre-vote, and its higher term will force the leader to step down"
                 )
                 data = {"node": node, "term": alone[1][2], "fault": fault.number}
                 yield Anomaly("isolated-candidate", [], [event for _, event, _ in alone], text, data)
@@ -375,8 +376,9 @@ class Leadership(Stepwise):
         ):
             return None
         text = (
-            f"{reign.node} led term {reign.term} until {seconds(until)}, though {by.node} had committed in term "
-            f"{by.term} at {seconds(since)}, so no majority followed {reign.node} any more"
+            f"{reign.node} remained leader of term {reign.term} until {seconds(until)}, although {by.node} had "
+            f"committed an entry in term {by.term} at {seconds(since)}, so {reign.node} had already lost its "
+            "majority"
         )
         data = {"node": reign.node, "term": reign.term, "later": by.term}
         return Anomaly("clinging-leader", [], [reign.event, by.event], text, data)
@@ -393,8 +395,9 @@ class Leadership(Stepwise):
             ):
                 continue
             text = (
-                f"{row.node} stood for election {len(stood)} times from {seconds(first)} to {seconds(last)}, up to "
-                f"term {term}, though {row.reign.node} led term {row.reign.term} all the time and went on committing"
+                f"{row.node} started {len(stood)} elections between {seconds(first)} and {seconds(last)}, "
+                f"reaching term {term}, although {row.reign.node} was the leader of term {row.reign.term} "
+                "throughout and kept committing entries"
             )
             data = {"node": row.node, "leader": row.reign.node, "term": term}
             return Anomaly(

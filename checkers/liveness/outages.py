@@ -204,9 +204,9 @@ class Outages:
         error_text = ": ".join(map(str, error)) if isinstance(error, list | tuple) else str(error or "")
         text = (
             f"{streak.node or 'the cluster'} served no {streak.kind} from {seconds(since)} to {seconds(until)} "
-            f"({plural(len(failed), 'request')} failed), though {listing(nodes)} had been up, connected and free of "
-            f"faults at least since {seconds(first)}; allowed: {seconds(due - first)}"
-            f"{f'; last error: {error_text}' if error_text else ''}"
+            f"({plural(len(failed), 'request')} failed), although {listing(nodes)} had been up, connected and "
+            f"fault-free since at least {seconds(first)}; the limit is "
+            f"{seconds(due - first)}{f'; last error: {error_text}' if error_text else ''}"
         )
         data = {
             **({} if streak.node is None else {"node": streak.node}),

@@ -132,8 +132,8 @@ class Pace:
         ):
             return None
         return late.shown, (
-            f"none of the {plural(late.unserved, 'operation')} invoked after {seconds(late.since)} was served up to "
-            f"{seconds(late.last)}"
+            f"none of the {plural(late.unserved, 'operation')} invoked after {seconds(late.since)} had "
+            f"succeeded by {seconds(late.last)}"
         )
 
     def slow(self, waiting: Iterable[Op]) -> tuple[list[int], str] | None:
@@ -152,8 +152,8 @@ class Pace:
         if end - after.since < self._bound or demand < DEMAND_MIN or after.served * SHARE >= demand:
             return None
         return after.shown, (
-            f"{plural(after.served, 'operation')} served from {seconds(after.since)} to {seconds(end)}, and about "
-            f"{demand} would have been at the pace before the first fault"
+            f"only {plural(after.served, 'operation')} succeeded between {seconds(after.since)} and "
+            f"{seconds(end)}; at the throughput before the first fault, about {demand} would have succeeded"
         )
 
 

@@ -1,4 +1,4 @@
-"""How far each node has got over time, by the positions that it reports in the trace (docs/formats.md)."""
+"""Each node's progress over time, according to the positions that it reports in the trace (docs/formats.md)."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from typing import Any, NamedTuple
 from checkers.record import TraceEvent
 
 SCALES = {
-    "commit": (("index",), "committed"),
-    "apply": (("index",), "applied"),
-    "decide": (("height", "index"), "decided"),
-    "status": (("updates",), "has the updates up to"),
+    "commit": (("index",), "had committed up to"),
+    "apply": (("index",), "had applied up to"),
+    "decide": (("height", "index"), "had decided up to"),
+    "status": (("updates",), "had received updates up to"),
 }
-"""kind of event -> the fields that may hold a node's position, and the words for it"""
+"""kind of event -> the fields that may hold a node's position, and how a message describes it"""
 RECEIVING = "receiving"
 """the event of a node that has accepted another piece of a snapshot; ``pieces`` is how many it has now"""
 RESTARTS_MAX = 2

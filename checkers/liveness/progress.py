@@ -260,7 +260,7 @@ class Progress(Running):
             "keys": len(self._keys),
         }
         if not self._operations:
-            return Result("unknown", self.name, why="nothing was invoked", coverage=coverage)
+            return Result("unknown", self.name, why="no operations were invoked", coverage=coverage)
         found = self._slow() if self._gated else []
         permanent = any(fault.permanent for fault in applied)
         if not permanent:
@@ -278,11 +278,9 @@ class Progress(Running):
             and self._last_ok < max(f.stop.time if f.stop else f.since for f in applied)
         ):
             if self._outages.health(self._trace).quorums(applied, self._end - 1, self._end):
-                why = (
-                    "nothing succeeded after the last fault, but the history ends too soon to show an outage"
-                )
+                why = "no operation succeeded after the last fault, but the history ends too soon to prove an outage"
             else:
-                note = "nothing was demanded in the end: the permanent faults left no healthy quorum"
+                note = "no progress was required at the end: the permanent faults left no healthy quorum"
                 return Result("valid", self.name, why=note, coverage=coverage)
         return Result("unknown" if why else "valid", self.name, why=why, coverage=coverage)
 
@@ -290,14 +288,20 @@ class Progress(Running):
         """Return why the verdict is unknown although there is no anomaly, or an empty string."""
         if self._answered_since:
             return self._hardly_serving()
-        since = "after the last heal" if self._heal is not None else "in the run"
+        since = "after the last fault was healed" if self._heal is not None else "during the run"
         if not self._asked_count:
-            return f"nothing was invoked {since}"
+            return f"no operations were invoked {since}"
         if self._contended >= self._asked_count:
-            return f"nothing succeeded {since}, but others may have held all that clients asked for"
+            return (
+                f"no operation succeeded {since}, but everything that clients requested may have been held by "
+                "other clients"
+            )
         if self._heal is not None and self._end >= self._heal.time + self._bound:
-            return f"nothing succeeded {since}, but no client waited for {seconds(SILENT_NS)}"
-        return f"nothing succeeded {since}, and the history ends before the bound of {seconds(self._bound)}"
+            return f"no operation succeeded {since}, but no client waited as long as {seconds(SILENT_NS)}"
+        return (
+            f"no operation succeeded {since}, but the history ends before the recovery limit of "
+            f"{seconds(self._bound)} has passed"
+        )
 
     def _hardly_serving(self) -> str:
         """Return an explanation if most final requests, including the last, failed at every node; otherwise ""."""
@@ -306,8 +310,9 @@ class Progress(Running):
         if total < FINAL_MIN or any(last or served * FINAL_SHARE >= asked for asked, served, last in nodes):
             return ""
         return (
-            f"only {sum(served for _, served, _ in nodes)} of the {total} final requests succeeded, and the last one "
-            "failed at every node: see the members' logs, or raise quiet if the system needs longer to recover"
+            f"only {sum(served for _, served, _ in nodes)} of the {total} final requests succeeded, and the "
+            "last one failed at every node: check the node logs, or increase the setting quiet if the system "
+            "needs longer to recover"
         )
 
     def _stopped(self) -> list[Anomaly]:
@@ -322,8 +327,8 @@ class Progress(Running):
             ):
                 return []
             text = (
-                f"{healed}of {plural(self._asked_count, 'operation')} invoked "
-                f"after it, up to {seconds(self._end)}, none succeeded"
+                f"{healed}none of the {plural(self._asked_count, 'operation')} invoked between then and "
+                f"{seconds(self._end)} succeeded"
             )
             return [Anomaly("no-progress-after-heal", [heal.index, *self._asked], explanation=text)]
         for kind, seen in (
@@ -360,12 +365,12 @@ class Progress(Running):
         since = (
             f"the last fault was healed at {seconds(heal.time)}"
             if heal is not None
-            else "no fault was applied"
+            else "no faults were injected"
         )
         text = (
-            f"{since}; of {plural(silent.asked, 'operation')} on {what} {silent.name} invoked more than "
-            f"{seconds(self._bound)} later none succeeded up to {seconds(self._end)}, though others did"
-            f"{f'; the last: {silent.error}' if silent.error else ''}"
+            f"{since}; none of the {plural(silent.asked, 'operation')} invoked on {what} {silent.name} after a "
+            f"grace period of {seconds(self._bound)} had succeeded by {seconds(self._end)}, although "
+            f"operations on other {what}s had{f'; last error: {silent.error}' if silent.error else ''}"
         )
         indexes = [*([heal.index] if heal is not None else []), *silent.shown]
         return Anomaly(kind, indexes, explanation=text, data={what: silent.name})
@@ -389,13 +394,15 @@ class Progress(Running):
         if first is None and self._end <= deadline:
             return None
         when = (
-            f"the first ok came {seconds(first - heal)} later" if first is not None else "no ok came any more"
+            f"the first operation succeeded {seconds(first - heal)} later"
+            if first is not None
+            else "no operation succeeded after that"
         )
         return Anomaly(
             "slow-recovery",
             [fault.stop.index],
-            explanation=f"{fault.describe()} was healed at {seconds(heal)}, and {when}; "
-            f"allowed: {seconds(self._bound)}",
+            explanation=f"{fault.describe()} was healed at {seconds(heal)}, and {when}; the limit is "
+            f"{seconds(self._bound)}",
             data={"fault": fault.number, "stop_ns": span(fault, heal)[1]},
         )
 

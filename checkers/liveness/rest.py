@@ -110,7 +110,7 @@ class Rest(Stepwise):
 
     def result(self) -> Result:
         if not self._ops and not self._events:
-            return Result("unknown", self.name, why="there is neither a history nor a trace")
+            return Result("unknown", self.name, why="the history and the trace are both empty")
         self._found, self._counts = [], {}
         judged = 0
         for begin, end in self._calm():
@@ -128,7 +128,7 @@ class Rest(Stepwise):
                     self._judge(node, inside[0], inside[-1])
         if judged:
             return self._verdict({"rests": judged}, "")
-        why = "nobody was judged: no member told twice what it holds while nothing was asked"
+        why = "not checked: too few usage samples while the cluster was idle"
         return Result("valid", self.name, why=why, reason=NOT_CHECKED)
 
     def _calm(self) -> Iterator[tuple[int, int]]:
@@ -145,7 +145,9 @@ class Rest(Stepwise):
     def _judge(self, node: str, first: _Usage, last: _Usage) -> None:
         others = max(1, len(set(names(self.options, "nodes")) | self._usage.keys()) - 1)
         sent, time = last.sent - first.sent, last.time - first.time
-        between = f"from {seconds(first.time)} to {seconds(last.time)}, though nothing was asked"
+        between = (
+            f"between {seconds(first.time)} and {seconds(last.time)}, although there were no client requests"
+        )
         events = [first.event, last.event]
         if sent * self._recovery > SENT_MAX * others * max(time, self._recovery):
             self._report(

@@ -66,9 +66,11 @@ def _exception(events: list[TraceEvent]) -> Anomaly:
     first = events[0]
     why, frames = first.data.get("why", "no reason given"), first.data.get("traceback") or []
     lines = [f"{f['file']}:{f['line']} in {f['function']}: {f['code']}".rstrip(": ") for f in frames]
-    where = f"in {frames[-1]['file']}:{frames[-1]['line']}" if frames else "while its effects were performed"
-    again = f" It was raised {len(events)} times in all." if len(events) > 1 else ""
-    text = f"{first.node} crashed at {seconds(first.time)} on an exception {where}: {why}.{again}"
+    where = (
+        f"in {frames[-1]['file']}:{frames[-1]['line']}" if frames else "while its effects were being executed"
+    )
+    again = f" It was raised {len(events)} times in total." if len(events) > 1 else ""
+    text = f"{first.node} crashed at {seconds(first.time)} with an exception {where}: {why}.{again}"
     data = {"node": first.node, "exception": why, "count": len(events), "traceback": lines}
     return Anomaly("exception", [], [event.index for event in events[:SHOWN_MAX]], text, data)
 
@@ -154,8 +156,8 @@ class Startup(Stepwise):
             row = self._unexcused(node, panics)
             if len(row) >= self._panics_max:
                 text = (
-                    f"{node} gave up {len(row)} times in a row, at last at {seconds(row[-1][1])}, and did nothing "
-                    f"between: {why}"
+                    f"{node} panicked {len(row)} times in a row without making progress, most recently at "
+                    f"{seconds(row[-1][1])}: {why}"
                 )
                 found.append(Anomaly("panic-loop", [], [event for event, _ in row], text, {"node": node}))
         return found
@@ -192,7 +194,7 @@ class Startup(Stepwise):
         if self._exceptions_only:
             return self._verdict({"panics": self._panics, "exceptions_only": True}, "", raised)
         if not self._starts and not self._panics:
-            return Result("unknown", self.name, why="the trace tells of no node's start", coverage=coverage)
+            return Result("unknown", self.name, why="the trace has no node start events", coverage=coverage)
         since, calm = self._since()
         found = [
             a
@@ -217,19 +219,16 @@ class Startup(Stepwise):
         if any(e.node == node for events in self._exceptions.values() for e in events):
             return None  # reported already
         if life.state == PANICKED and calm and len(self._unexcused(node, life.panics)) < self._panics_max:
-            text = f"{node} gave up at {seconds(life.time)} and was not seen again: {life.why}"
+            text = f"{node} panicked at {seconds(life.time)} and never came back: {life.why}"
             return Anomaly("panic", [], [life.event], text, {"node": node})
         waited = self._end - max(life.time, since)
         if life.state != UP or self._works(node, life) or not calm or waited < self._patience:
             return None
         if self._voters.is_outside(node) or any(fault.permanent for fault in self._nemesis.faults()):
-            return (
-                None  # a permanent fault may leave it nobody to work with; "progress" knows whether it does
-            )
+            return None  # a permanent fault may leave it without peers; "progress" checks that
         text = (
-            f"{node} started at {seconds(life.time)} and did nothing up to {seconds(self._end)}: no event "
-            "of its own and "
-            f"no answer, {seconds(waited)} without a fault"
+            f"{node} started at {seconds(life.time)} but was still inactive at {seconds(self._end)}: it "
+            f"emitted no events and served no requests during {seconds(waited)} without faults"
         )
         return Anomaly("stuck-startup", [], [life.event], text, {"node": node})
 
@@ -240,7 +239,9 @@ class Startup(Stepwise):
         others = plural(len(self._lives), "other node")
         shown = sorted(life.event for life in self._lives.values())[:SHOWN_MAX]
         return [
-            Anomaly("never-started", [], shown, f"{node} never started, and {others} did", {"node": node})
+            Anomaly(
+                "never-started", [], shown, f"{node} never started, although {others} did", {"node": node}
+            )
             for node in names(self.options, "nodes")
             if node not in seen
         ]

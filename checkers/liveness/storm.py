@@ -36,8 +36,8 @@ class Storm(Stepwise):
             self.name,
             [],
             [event.index],
-            f"{event.node} handled more than {limit:,} events in one virtual second, and the run ended there, at "
-            f"{seconds(event.time)}. In the last {last_ms:.1f} ms {listing(often)}",
+            f"{event.node} handled more than {limit:,} events in one virtual second, so the run was stopped at "
+            f"{seconds(event.time)}. In the last {last_ms:.1f} ms: {listing(often)}",
             node=event.node,
         )
 

@@ -151,13 +151,13 @@ class Takeover(Stepwise):
         }
         if not self._ops and not self._events:
             return Result(
-                "unknown", self.name, why="there is neither a history nor a trace", coverage=coverage
+                "unknown", self.name, why="the history and the trace are both empty", coverage=coverage
             )
         self._end_silence(self._silence.end)
         for fault in hit:
             self._judge(fault, effective)
         if self._found:
-            return Result("invalid", self.name, list(self._found), "service stood still", coverage)
+            return Result("invalid", self.name, list(self._found), "the service stalled", coverage)
         why = self._untested(hit, taken)
         if not why:
             return Result("valid", self.name, coverage=coverage)
@@ -175,23 +175,23 @@ class Takeover(Stepwise):
             first = hit[0].start
             assert first is not None
             return (
-                f"no other member was seen to lead after the leader was cut off, stopped or killed "
-                f"{plural(len(hit), 'time')}, first at {seconds(first.time)}: none said that it leads, and none "
-                "began to serve clients after it had refused them. So no change of leaders was tested. "
-                "If a failover takes longer than these faults, state its length as recovery_s (--recovery-s), in "
-                "place of interval"
+                "failover was not tested: the leader was cut off, stopped or killed "
+                f"{plural(len(hit), 'time')} (first at {seconds(first.time)}), but no other node took over: "
+                "none reported being the leader, and none started serving clients that it had rejected before. "
+                "If a failover takes longer than these faults last, set recovery_s (--recovery-s) to the "
+                "failover time instead of setting interval"
             )
         if not self._held.leases or any(self._held.over(since, time) for since, time in taken):
             return ""
         lasted = max(lease.lasts for lease in self._held.leases) // MS
         soonest = min(time - since for since, time in taken) // MS
         advice = (
-            f"expected a ttl_ms of more than {soonest}, the quickest takeover; the longest lease had {lasted}"
+            f"ttl_ms must exceed the fastest failover ({soonest} ms), but the longest lease lasted {lasted} ms"
             if lasted <= soonest
-            else "leases were longer than the quickest takeover, but none was both held and wanted then; try more "
-            "faults (a longer time_limit), a higher rate, or fewer keys"
+            else "leases outlasted the fastest failover, but none was contended at the time; try more faults (a "
+            "longer time_limit), a higher rate, or fewer keys"
         )
-        return f"no client asked for a lease that another one held over a change of leaders: {advice}"
+        return f"no client requested a lease that another client held across a leader change: {advice}"
 
     def _judge(self, fault: Fault, effective: list[Fault]) -> None:
         """Report a ``standstill`` if clients got no response for too long while only this fault was active.
@@ -217,8 +217,9 @@ class Takeover(Stepwise):
                     "standstill",
                     [fault.start.index],
                     [],
-                    f"from {seconds(first)} to {seconds(last)} no client was answered, though a majority of members "
-                    f"was up and together; {fault.describe()} had hit the leader, {old}; allowed: {seconds(allowed)}",
+                    f"no client got a response from {seconds(first)} to {seconds(last)}, after "
+                    f"{fault.describe()} hit the leader, {old}, although a majority of nodes was up and "
+                    f"connected; the limit is {seconds(allowed)}",
                     fault=fault.number,
                     since_ns=first,
                     until_ns=last,

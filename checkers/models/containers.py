@@ -26,7 +26,7 @@ def _container(
     def add(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
         del completed, known
         if invoked is None:
-            raise ModelError(f"nil is no element to {put}")
+            raise ModelError(f"cannot {put} nil")
         return insert(state, invoked)
 
     def remove(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
@@ -53,7 +53,7 @@ def _sorted(state: State, element: Any) -> State:
         insort(order, element)
     except TypeError:
         raise ModelError(
-            f"elements of a priority queue are numbers, strings, or lists of them: {shown(element)} cannot be "
+            f"priority queue elements must be comparable numbers, strings or lists: {shown(element)} cannot be "
             f"compared with {shown(state[0])}"
         ) from None
     return tuple(order)
@@ -81,7 +81,7 @@ PRIORITY_QUEUE = _container("priority-queue", "priority-queue", "enqueue", "dequ
 def _put_anywhere(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
     del completed, known
     if invoked is None:
-        raise ModelError("nil is no element to enqueue")
+        raise ModelError("cannot enqueue nil")
     last = list(state[-1])
     last.insert(bisect_right([repr(e) for e in last], repr(invoked)), invoked)
     return (*state[:-1], tuple(last))

@@ -46,7 +46,7 @@ def _wanted(invoked: Any) -> int:
     if invoked is None:
         return 1
     if not isinstance(invoked, int) or invoked < 1:
-        raise ModelError(f"permits are a number from 1 on, not {shown(invoked)}")
+        raise ModelError(f"the number of permits must be a positive integer, got {shown(invoked)}")
     return invoked
 
 
@@ -107,7 +107,7 @@ def _fence(invoked: Any, completed: Any) -> int:
     if answer is None:
         return 0
     if type(answer) is not int:
-        raise ModelError(f"the token of an acquired lock is a number, not {shown(completed)}")
+        raise ModelError(f"a fencing token must be an integer, got {shown(completed)}")
     return answer
 
 

@@ -90,7 +90,8 @@ class Model:
 def unknown_operation(model: str, f: str, known: Iterable[str]) -> ModelError:
     """Build the error for an operation that a model does not know."""
     return ModelError(
-        f"the model {model} has no operation {f!r}, only {', '.join(known)}; the option names can say which it is"
+        f"the model {model} has no operation {f!r} (supported: {', '.join(known)}); use the option names to "
+        "rename it"
     )
 
 
@@ -161,7 +162,7 @@ def effect(model: Model, f: str, invoked: Any, completed: Any) -> tuple[Any, Any
     if role == Role.OTHER:
         raise unknown_operation(model.name, f, model.known())
     if not isinstance(invoked, tuple) or len(invoked) != 2:
-        raise ModelError(f"the value of a cas is [from, to], not {thaw(invoked)!r}")
+        raise ModelError(f"the value of a cas must be [from, to], got {thaw(invoked)!r}")
     return invoked if role == Role.CAS else (ANY, KEEP)
 
 

@@ -25,6 +25,6 @@ def from_file(name: str) -> Model:
     found = held.get(attribute)
     if not isinstance(found, Model):
         has = [key for key, value in held.items() if isinstance(value, Model)]
-        what = f"only {', '.join(has)}" if has else "none at all"
-        raise ModelError(f"{path}: no model is called {attribute}, {what}")
+        what = f"the file defines only {', '.join(has)}" if has else "the file defines no models"
+        raise ModelError(f"{path}: no model named {attribute}; {what}")
     return found

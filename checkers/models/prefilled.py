@@ -19,7 +19,10 @@ def prefilled(model: Model) -> Model:
     """
     roles = model.roles
     if model.name not in NAMES or roles is None:
-        raise ModelError(f"the option prefilled is for {', '.join(NAMES)}, without the option returns")
+        raise ModelError(
+            f"the option prefilled applies only to {', '.join(NAMES)}, and cannot be combined with the option "
+            "returns"
+        )
 
     def step(state: Any, f: str, invoked: Any, completed: Any, known: bool) -> Any:
         if state == UNKNOWN:
@@ -28,7 +31,7 @@ def prefilled(model: Model) -> Model:
             elif roles[f] == Role.CAS and isinstance(invoked, tuple) and invoked:
                 state = invoked[0]
             elif f in ("append", "contains"):
-                raise ModelError(f"the option prefilled: {f} cannot be checked on an unknown value")
+                raise ModelError(f"option prefilled: {f} cannot be checked against an unknown initial value")
         return model.step(state, f, invoked, completed, known)
 
     # The search assumes that ``reads`` keep the state, but here the first one fixes it.

@@ -25,7 +25,7 @@ def _put(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
 def _cas(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
     del completed, known
     if not isinstance(invoked, tuple) or len(invoked) != 2:
-        raise ModelError(f"the value of a cas is [from, to], not {shown(invoked)}")
+        raise ModelError(f"the value of a cas must be [from, to], got {shown(invoked)}")
     return invoked[1] if invoked[0] == state else INCONSISTENT
 
 
@@ -33,12 +33,13 @@ def _append(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
     del completed, known
     if isinstance(state, str) or (state is None and isinstance(invoked, str)):
         if not isinstance(invoked, str):
-            raise ModelError(f"what is appended to a string is a string, not {shown(invoked)}")
+            raise ModelError(f"only a string can be appended to a string, got {shown(invoked)}")
         return (state or "") + invoked
     if state is None or isinstance(state, tuple):
         return (*(state or ()), invoked)
     raise ModelError(
-        f"append {shown(invoked)}: expected a string, a list or nothing to append to, not {shown(state)}"
+        f"cannot append {shown(invoked)}: expected the current value to be a string, a list or nil, got "
+        f"{shown(state)}"
     )
 
 
@@ -91,7 +92,7 @@ class Versioned(NamedTuple):
 
 def _versioned(value: Any) -> tuple[Any, Any]:
     if not isinstance(value, tuple) or len(value) != 2:
-        raise ModelError(f"the value of a versioned register is [version, value], not {shown(value)}")
+        raise ModelError(f"the value of a versioned register must be [version, value], got {shown(value)}")
     return value
 
 
@@ -155,7 +156,8 @@ def multi_register(
             a[:2] != b[:2] for a, b in zip(requested, answered, strict=False)
         ):
             raise ModelError(
-                f"{shown(completed)} is no answer to {shown(invoked)}: other operations or registers"
+                f"the response {shown(completed)} does not match the request {shown(invoked)}: the operations "
+                "or registers differ"
             )
         for f, register, value in answered:
             if f == "write":
@@ -177,12 +179,14 @@ _MICRO = {"read": "read", "write": "write", "r": "read", "w": "write"}
 
 def _micro_ops(value: Any) -> list[tuple[str, Any, Any]]:
     if not isinstance(value, tuple):
-        raise ModelError(f"the value of a transaction is a list of [f, register, value], not {shown(value)}")
+        raise ModelError(
+            f"the value of a transaction must be a list of [f, register, value], got {shown(value)}"
+        )
     found = []
     for part in value:
         if not isinstance(part, tuple) or len(part) != 3 or part[0] not in _MICRO:
             raise ModelError(
-                f"a part of a transaction is [read or write, register, value], not {shown(part)}"
+                f"each part of a transaction must be [read or write, register, value], got {shown(part)}"
             )
         found.append((_MICRO[part[0]], part[1], part[2]))
     return found
@@ -197,7 +201,7 @@ def beginning(model: Model, initial: Any) -> Model:
     Raises ModelError for any other model, or if the value is not an integer or a string.
     """
     if type(initial) not in (int, str):
-        raise ModelError(f"expected a number or a text as the option initial, got {initial!r:.40}")
+        raise ModelError(f"option initial: expected an integer or a string, got {initial!r:.40}")
     if model is MULTI_REGISTER:
         return multi_register({}, default=initial)
     if model is VERSIONED_REGISTER:
@@ -208,7 +212,9 @@ def beginning(model: Model, initial: Any) -> Model:
         return replace(KV, initial=initial, roles=roles, engines=("zones", "search", "table"))
     if REGISTERS.get(model.name) is not model or model.roles is None:
         names = ", ".join((*REGISTERS, VERSIONED_REGISTER.name, MULTI_REGISTER.name, KV.name))
-        raise ModelError(f"the option initial is for {names}; {model.name} begins as it does")
+        raise ModelError(
+            f"the option initial applies only to {names}; the initial state of {model.name} is fixed"
+        )
     return register_model(
         model.name, model.roles, initial=initial, engines=model.engines, refusals=model.refusals
     )
@@ -227,7 +233,7 @@ def _read_list(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
     if not known:
         return state
     if completed is not None and not isinstance(completed, tuple):
-        raise ModelError(f"a read of a list answers a list, not {shown(completed)}")
+        raise ModelError(f"a read of a list must return a list, got {shown(completed)}")
     return state if (completed or ()) == state else INCONSISTENT
 
 
@@ -249,7 +255,7 @@ def _amount(invoked: Any, sign: int) -> int | float:
     if invoked is None:
         return sign
     if not isinstance(invoked, (int, float)):
-        raise ModelError(f"what is added to a counter is a number, not {shown(invoked)}")
+        raise ModelError(f"the amount added to a counter must be a number, got {shown(invoked)}")
     return sign * invoked
 
 
@@ -300,9 +306,9 @@ def _contains(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
     if not known:
         return state
     if isinstance(completed, tuple) and len(completed) == 2 and completed[0] == invoked and invoked != "bool":
-        completed = completed[1]  # the answer may repeat the element: [element, true]
+        completed = completed[1]  # the response may repeat the element: [element, true]
     if completed not in (("bool", True), ("bool", False)):
-        raise ModelError(f"contains {shown(invoked)} answers true or false, not {shown(completed)}")
+        raise ModelError(f"contains {shown(invoked)} must return true or false, got {shown(completed)}")
     return state if completed[1] == (invoked in state) else INCONSISTENT
 
 
@@ -311,7 +317,7 @@ def _read_set(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
     if not known:
         return state
     if completed is not None and not isinstance(completed, tuple):
-        raise ModelError(f"a read of a set answers a list, not {shown(completed)}")
+        raise ModelError(f"a read of a set must return a list, got {shown(completed)}")
     return state if frozenset(completed or ()) == state else INCONSISTENT
 
 

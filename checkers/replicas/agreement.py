@@ -183,9 +183,8 @@ class Agreement(Stepwise):
                 "gap",
                 [],
                 [event.index],
-                f"{node} decided index {index} at {seconds(event.time)}, and index {last + 1} never "
-                "before it: its last "
-                f"was {last}",
+                f"{node} decided index {index} at {seconds(event.time)} without deciding index {last + 1} "
+                f"first; the last index it had decided was {last}",
                 node=node,
                 index=last + 1,
             )
@@ -237,9 +236,9 @@ class Agreement(Stepwise):
             "order",
             [],
             sorted({divergence.known.index, divergence.event.index, last}),
-            f"{divergence.known.node} delivered {first} as its {_nth(divergence.index)} and only then, or never, "
-            f"{other}; {node} "
-            f"delivered {other} first (as its {_nth(divergence.index)}, at {seconds(divergence.event.time)})",
+            f"{divergence.known.node} delivered {first} ({_nth(divergence.index)}) without having delivered "
+            f"{other}, but {node} delivered {other} first ({_nth(divergence.index)}, at "
+            f"{seconds(divergence.event.time)})",
             nodes=[divergence.known.node, node],
             index=divergence.index,
         )
@@ -284,8 +283,8 @@ class Agreement(Stepwise):
                 "redecided",
                 [],
                 [known.event.index, event.index],
-                f"{node} decided {_text(value)} at index {index} ({seconds(event.time)}), where it had decided "
-                f"{_text(known.value)}",
+                f"{node} decided {_text(value)} at index {index} ({seconds(event.time)}), but had already "
+                f"decided {_text(known.value)} at that index",
                 node=node,
                 index=index,
                 entries=_entries(value, known.value),
@@ -295,9 +294,8 @@ class Agreement(Stepwise):
                 "disagreement",
                 [],
                 [known.event.index, event.index],
-                f"at index {index} {node} decided {_text(value)} ({_when(event)}), and {known.event.node} "
-                "had decided "
-                f"{_text(known.value)} ({_when(known.event)})",
+                f"{node} decided {_text(value)} at index {index} ({_when(event)}), but {known.event.node} had "
+                f"decided {_text(known.value)} ({_when(known.event)})",
                 nodes=[known.event.node, node],
                 index=index,
                 entries=_entries(value, known.value),
@@ -318,14 +316,16 @@ class Agreement(Stepwise):
         if first != index:
             retried = type(value) is str and parse(value) is not None
             hint = (
-                ' (trace "" as the value of a retried request that is not executed again)' if retried else ""
+                ' (if a retried request is not executed again, record "" as its value in the trace)'
+                if retried
+                else ""
             )
             self._report(
                 "duplicate",
                 [],
                 [told, event.index],
-                f"{event.node} decided {_text(value)} at index {index} ({seconds(event.time)}), and "
-                f"{[*self._bits][node - 1]} had decided it at index {first}{hint}",
+                f"{event.node} decided {_text(value)} at index {index} ({seconds(event.time)}), but "
+                f"{[*self._bits][node - 1]} had already decided it at index {first}{hint}",
                 node=event.node,
                 index=index,
                 entries=_entries(value),
@@ -391,11 +391,10 @@ class Agreement(Stepwise):
                 "prefix",
                 [],
                 [gone.known.index, gone.event.index],
-                f"{gone.known.node} delivered {gone.told()} as its {_nth(gone.index)} "
-                f"({seconds(gone.known.time)}) and {node} {_text(gone.event.data['value'])} "
-                f"({seconds(gone.event.time)}), after the same {plural(gone.index - 1, 'value')}: neither "
-                "sequence is a "
-                "prefix of the other",
+                f"{gone.known.node} delivered {gone.told()} as {_nth(gone.index)} "
+                f"({seconds(gone.known.time)}), but {node} delivered {_text(gone.event.data['value'])} "
+                f"({seconds(gone.event.time)}) after the same {plural(gone.index - 1, 'value')}: neither "
+                "sequence is a prefix of the other",
                 {"nodes": [gone.known.node, node], "index": gone.index},
             )
             for node, gone in self._diverged.items()
@@ -411,8 +410,8 @@ class Agreement(Stepwise):
             if number > invoked:
                 told = plural(invoked, "operation") if invoked else "nothing"
                 text = (
-                    f"{event.node} decided {named(value)} ({_when(event)}), and process {process} "
-                    f"invoked {told} in all"
+                    f"{event.node} decided {named(value)} ({_when(event)}), but process {process} invoked "
+                    f"{told} in the whole run"
                 )
                 found.append(Anomaly("forged", [], [event.index], text, {"node": event.node, "value": value}))
         return found
@@ -425,8 +424,8 @@ class Agreement(Stepwise):
                 "unproposed",
                 [],
                 [event.index],
-                f"{event.node} decided {_text(value)} ({_when(event)}), which nobody proposed "
-                f"({plural(self._proposals, 'proposal')} were seen)",
+                f"{event.node} decided {_text(value)} ({_when(event)}), which was never proposed (the trace "
+                f"has {plural(self._proposals, 'proposal')})",
                 {"node": event.node, "value": value},
             )
             for value, event in self._unproposed.values()
@@ -435,7 +434,9 @@ class Agreement(Stepwise):
 
 def _value(event: TraceEvent) -> Any:
     if "value" not in event.data:
-        raise MalformedHistoryError(f"trace event {event.index}: {event.kind} of {event.node} has no value")
+        raise MalformedHistoryError(
+            f"trace event {event.index}: the {event.kind} event of {event.node} has no value"
+        )
     return event.data["value"]
 
 

@@ -76,7 +76,7 @@ class CatchUp(Stepwise):
     def result(self) -> Result:
         end = self._last_op or self._last_event  # events after the last op come from shutting the run down
         if not end:
-            return Result("unknown", self.name, why="there is neither a history nor a trace")
+            return Result("unknown", self.name, why="the history and the trace are both empty")
         positions = self._health.positions
         coverage = {"positions": positions.reports, "running": len(self._running(end, end))}
         faults = [fault for fault in self._nemesis.faults() if fault.family not in HARMLESS]
@@ -89,12 +89,12 @@ class CatchUp(Stepwise):
                     found[node] = anomaly
         why = ""
         if not positions.reports:
-            why = "the trace tells of no member how far it is"
+            why = "no node reported its progress in the trace"
         elif not found and (end < self._settle or not self._groups(faults, end - self._settle, end)):
             why = f"the history ends less than {seconds(self._settle)} after the last fault"
         if why:
             return Result(
-                "valid", self.name, why=f"nobody was judged: {why}", coverage=coverage, reason=NOT_CHECKED
+                "valid", self.name, why=f"not checked: {why}", coverage=coverage, reason=NOT_CHECKED
             )
         return self._verdict(coverage, "", [found[node] for node in sorted(found)])
 
@@ -145,10 +145,11 @@ class CatchUp(Stepwise):
                 since = first if disturbed else since
                 _, further, event = ahead[other]
                 until = f"the end ({seconds(end)})" if last == end else seconds(last)
-                healthy = f"{listing(sorted(group))} were up, connected and free of faults"
+                healthy = f"{listing(sorted(group))} were up, connected and fault-free"
                 text = (
-                    f"{node} {SCALES[kind][1]} {stall.at} of {further} that {other} has, and took no step from "
-                    f"{seconds(since)} to {until}, though {healthy if disturbed else 'no fault was in force'}"
+                    f"{node} {SCALES[kind][1]} {stall.at} while {other} had reached {further}, and it made no "
+                    f"progress from {seconds(since)} to {until}, although "
+                    f"{healthy if disturbed else 'no fault was active'}"
                 )
                 data = {
                     "member": node,

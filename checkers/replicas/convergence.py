@@ -227,10 +227,10 @@ class Convergence(Running):
             self.found.keep(
                 "too-late",
                 [index, invoke.index, done.index],
-                f"{node} did not show {listing(texts, 4)} to {who(invoke)}, who asked at {seconds(invoke.time)}: "
-                f"{'the first was' if len(late) > 1 else 'it was'} acknowledged at {seconds(time)} "
-                "and no fault was "
-                f"in force since {seconds(self._healed)}; allowed: {seconds(self._bound)}",
+                f"{node} did not return {listing(texts, 4)} in a read by {who(invoke)} invoked at "
+                f"{seconds(invoke.time)}, although {'the first was' if len(late) > 1 else 'it was'} "
+                f"acknowledged at {seconds(time)} and no fault had been active since {seconds(self._healed)}; "
+                f"the limit is {seconds(self._bound)}",
                 node=node,
                 missing=len(late),
             )
@@ -251,7 +251,8 @@ class Convergence(Running):
         late = self.found.anomalies(self.anomalies) + self._late(set(compared))
         if diverged:
             why = (
-                f"{len(diverged)} of {plural(len(compared), 'key')} differ between nodes after the last heal"
+                f"{len(diverged)} of {plural(len(compared), 'key')} differ between nodes after the last fault "
+                "was healed"
             )
             return Result("invalid", self.name, [*diverged, *late], why, coverage)
         if late:
@@ -262,7 +263,8 @@ class Convergence(Running):
             return Result("valid", self.name, why=why, coverage=coverage)
         if not compared:
             why = (
-                f"final reads were answered by {plural(len(nodes), 'node')}; it takes {NODES_MIN} to compare"
+                f"{plural(len(nodes), 'node')} responded to the final reads; a comparison needs at least "
+                f"{NODES_MIN}"
             )
             return Result("unknown", self.name, why=why, coverage=coverage)
         return Result("valid", self.name, coverage=coverage)
@@ -273,8 +275,8 @@ class Convergence(Running):
         """
         others = [other for other in self._refuses if other != node]
         if others and all(self._refuses[other] for other in others):
-            return f"{node} alone answers reads; {listing(sorted(others))} refused them"
-        return "there is one node" if len(self.options.get("nodes") or ()) == 1 else ""
+            return f"only {node} serves reads; {listing(sorted(others))} rejected them"
+        return "the cluster has only one node" if len(self.options.get("nodes") or ()) == 1 else ""
 
     def _diverged(self, key: bytes, last: dict[str, Operation]) -> Anomaly | None:
         """Return a ``divergence`` anomaly if the final reads of ``key`` disagree.
@@ -319,11 +321,10 @@ class Convergence(Running):
                 ):
                     continue
                 text = (
-                    f"{_subject(key)}{node} answered {_brief(done.value)} to {who(read.invoke)}, who asked at "
-                    f"{seconds(read.invoke.time)}, and {_brief(last.value)} in the end "
-                    f"({seconds(last.time)}), with no fault "
-                    f"in force since {seconds(self._healed)} and no update in between; allowed: "
-                    f"{seconds(self._bound)}"
+                    f"{_subject(key)}{node} returned {_brief(done.value)} to {who(read.invoke)} for a read "
+                    f"invoked at {seconds(read.invoke.time)}, but {_brief(last.value)} in the final read "
+                    f"({seconds(last.time)}), with no update in between and no fault active since "
+                    f"{seconds(self._healed)}; the limit is {seconds(self._bound)}"
                 )
                 found.append(
                     Anomaly("too-late", [*read.indexes(), last.index], explanation=text, data={"node": node})
@@ -371,11 +372,11 @@ def _divergence(key: bytes, reads: list[Operation], ordered: bool, updates: list
         nodes = groups[parts]
         at = answers[parts][0].completion
         assert at is not None
-        sentences.append(f"{', '.join(nodes)} answered {_shown(parts, ranked[0])} ({moment(at)})")
+        sentences.append(f"{', '.join(nodes)} returned {_shown(parts, ranked[0])} ({moment(at)})")
     return Anomaly(
         "divergence",
         [i for read in reads for i in read.indexes()],
-        explanation=f"{_subject(key)}in the final phase " + "; ".join(sentences),
+        explanation=f"{_subject(key)}in the final phase, " + "; ".join(sentences),
         data={"groups": [groups[parts] for parts in ranked]},
     )
 
@@ -398,8 +399,8 @@ def _null_or_empty(key: bytes, reads: list[Operation], updates: list[InFlight]) 
     return Anomaly(
         "divergence",
         [i for read in (*null, *empty) for i in read.indexes()],
-        explanation=f"{_subject(key)}in the final phase {', '.join(groups[0])} answered that there is no such key; "
-        f"{', '.join(groups[1])} answered an empty list",
+        explanation=f"{_subject(key)}in the final phase, {', '.join(groups[0])} reported that the key does not "
+        f"exist, but {', '.join(groups[1])} returned an empty list",
         data={"groups": groups},
     )
 
@@ -407,11 +408,11 @@ def _null_or_empty(key: bytes, reads: list[Operation], updates: list[InFlight]) 
 def _shown(parts: tuple[bytes, ...], reference: tuple[bytes, ...]) -> str:
     if len(parts) == 2 and parts[1] == b"":
         return parts[0].decode()
-    shown = f"{len(parts)} elements" if parts else "nothing"
+    shown = plural(len(parts), "element") if parts else "nothing"
     if parts != reference and b"" not in reference:
         known, own = frozenset(reference), frozenset(parts)
         missing = [p.decode() for p in reference if p not in own]
         added = [p.decode() for p in parts if p not in known]
         changes = [f"without {listing(missing)}"] * bool(missing) + [f"with {listing(added)}"] * bool(added)
-        shown += f" ({'; '.join(changes) or 'in another order or number'})"
+        shown += f" ({'; '.join(changes) or 'in a different order or with different duplicates'})"
     return shown

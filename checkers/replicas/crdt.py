@@ -210,16 +210,22 @@ class Crdt(Running):
         if self._final is None:
             why = "the history has no final phase"
         elif not reads:
-            why = "no node answered a read in the final phase"
+            why = "no node responded to a read in the final phase"
         elif kind is None:
-            why = f"the functions do not tell the type; give the option crdt, one of {', '.join(MERGES)}"
+            why = (
+                "cannot infer the CRDT type from the operations; set the option crdt to one of "
+                f"{', '.join(MERGES)}"
+            )
         found = Findings()
         if not why:
             assert kind is not None
             functions = MERGES[kind][1]
             strange = sorted(self._functions - functions)
             if strange:
-                why = f"{', '.join(strange)} is no update of a {kind} ({', '.join(sorted(functions))})"
+                why = (
+                    f"a {kind} does not support {', '.join(strange)} (its updates are "
+                    f"{', '.join(sorted(functions))})"
+                )
             else:
                 self._judge(kind, found)
         self._report_regressions(found)
@@ -256,9 +262,8 @@ class Crdt(Running):
                         found.keep(
                             wrong.kind,
                             [*indexes, read.invoke.index, read.done.index],
-                            f"{subject}in the end {', '.join(nodes)} showed {_brief(read.done.value)} "
-                            f"({who(read.invoke)}, "
-                            f"{moment(read.done)}); {wrong.text}",
+                            f"{subject}the final read on {', '.join(nodes)} returned {_brief(read.done.value)} "
+                            f"({who(read.invoke)}, {moment(read.done)}); {wrong.text}",
                             nodes=nodes,
                             **({} if key.key is None else {"key": key.key}),
                             **wrong.data,

@@ -126,23 +126,23 @@ def _set(case: Case, value: Any, *, removable: bool) -> Iterator[Wrong]:
         if element not in shown:
             kept = [a for a in tried if a.done is not None and all(r.before(a) for r in taken)]
             if kept:
-                after = ", after every remove of it" if taken else ""
+                after = " after every remove of that element" if taken else ""
                 yield Wrong(
                     "missing-update",
-                    f"{_describe(kept[0])} was acknowledged{after}, and is not in it",
+                    f"{_describe(kept[0])} was acknowledged{after}, but the element is missing",
                     kept[:1],
                 )
         elif taken and (seen := _all_seen(element, tried, taken, case.shown)) is not None:
             yield Wrong(
                 "resurrected-element",
-                f"{_text(shown[element])} is in it, though {who(seen.invoke)} had removed it "
-                f"({moment(seen.invoke)}), where every add of it was known",
+                f"{_text(shown[element])} is present, although {who(seen.invoke)} removed it "
+                f"({moment(seen.invoke)}) on a replica that had seen every add of it",
                 [tried[0], seen],
                 {"element": shown[element]},
             )
     for element, original in shown.items():
         if element not in adds:
-            yield Wrong("phantom-element", f"{_text(original)} is in it, and was never added")
+            yield Wrong("phantom-element", f"{_text(original)} is present, but was never added")
 
 
 def _all_seen(
@@ -193,7 +193,9 @@ def counter(case: Case, value: Any) -> Iterator[Wrong]:
         by = delta(update.invoke)
         if by is None:
             op = update.invoke
-            raise MalformedHistoryError(f"op {op.index}: expected {op.f} of an integer, got {op.value!r}")
+            raise MalformedHistoryError(
+                f"op {op.index}: expected an integer argument for {op.f}, got {op.value!r}"
+            )
         if update.done is not None:
             certain += by
         else:
@@ -202,8 +204,8 @@ def counter(case: Case, value: Any) -> Iterator[Wrong]:
         return
     unknown = [u for u in case.updates if u.done is None]
     explanation = (
-        f"the acknowledged updates ({len(case.updates) - len(unknown)}) add up to {certain}, with any of the "
-        f"{plural(len(unknown), 'unknown one')} to {sums.shown(certain)}"
+        f"the acknowledged updates ({len(case.updates) - len(unknown)}) add up to {certain}; allowing for "
+        f"{plural(len(unknown), 'indeterminate update')}, the possible totals are {sums.shown(certain)}"
     )
     under = type(value) is not int or value < certain
     yield Wrong("counter-undershoot" if under else "counter-overshoot", explanation, case.updates[-1:])
@@ -221,7 +223,7 @@ def last_writer_wins(case: Case, value: Any) -> Iterator[Wrong]:
         yield from _lost_to(writes, shown, acknowledged, case.shown)
         return
     if not acknowledged:
-        yield Wrong("lww-wrong-winner", "nobody wrote that value")
+        yield Wrong("lww-wrong-winner", "that value was never written")
         return
     stamps = [(stamp, u) for u in acknowledged if (stamp := _timestamp(u)) is not None]
     if len(stamps) == len(acknowledged):
@@ -232,17 +234,24 @@ def last_writer_wins(case: Case, value: Any) -> Iterator[Wrong]:
         skew = int(case.options.get("skew_ms", 0) * MS)
         latest = max(u.invoke.time for u in acknowledged)
         winners = [u for u in acknowledged if u.done is not None and u.done.time + skew >= latest]
-        why = f"no write began after it had ended (clocks within {skew // MS} ms)"
+        why = (
+            "should have won, because no write began after it completed (assuming clock skew of at most "
+            f"{skew // MS} ms)"
+        )
     if any(identity(u.invoke.value) == shown for u in winners):
         yield from _lost_to(writes, shown, acknowledged, case.shown)
         return
     if value is None:
         yield Wrong(
-            "missing-update", f"{_describe(winners[-1])} was acknowledged, and nothing is in it", winners[-1:]
+            "missing-update",
+            f"{_describe(winners[-1])} was acknowledged, but the register is empty",
+            winners[-1:],
         )
         return
     loser = next((u for u in acknowledged if identity(u.invoke.value) == shown), None)
-    explanation = "nobody wrote that value" if loser is None else f"it is that of {_describe(loser)}"
+    explanation = (
+        "that value was never written" if loser is None else f"that value comes from {_describe(loser)}"
+    )
     also = [loser] if loser is not None else []
     yield Wrong("lww-wrong-winner", f"{explanation}; {_describe(winners[-1])} {why}", [winners[-1], *also])
 
@@ -265,8 +274,8 @@ def _lost_to(
         if own or sights.get(update.replica, {}).get(value, update.begin) < update.begin:
             yield Wrong(
                 "lost-update",
-                f"that is {_describe(winner)}; {update.node} knew it when it took {_describe(update)}, which is "
-                "later therefore, was acknowledged, and is lost",
+                f"that value comes from {_describe(winner)}, but {update.node} had already seen it when it "
+                f"accepted {_describe(update)}, so that later, acknowledged write was lost",
                 [winner, update],
             )
             return
@@ -298,17 +307,21 @@ def multi_value(case: Case, value: Any) -> Iterator[Wrong]:
             if over is not None and not any(identity(u.invoke.value) == ident for u in others):
                 yield Wrong(
                     "superseded-value",
-                    f"{_describe(update)} is in it, though {_describe(over)} had seen it",
+                    f"{_describe(update)} is still present, although {_describe(over)} had seen it and should "
+                    "have replaced it",
                     [update, over],
                 )
         elif all(_follows(u, update) is False for u in others):
             yield Wrong(
-                "missing-update", f"{_describe(update)} was seen by no other, and is not in it", [update]
+                "missing-update",
+                f"{_describe(update)} is missing, although no other write had seen it and could have "
+                "replaced it",
+                [update],
             )
     known = {identity(u.invoke.value) for u in case.updates}
     for ident, original in shown.items():
         if ident not in known:
-            yield Wrong("phantom-element", f"{_text(original)} is in it, and was never written")
+            yield Wrong("phantom-element", f"{_text(original)} is present, but was never written")
 
 
 def _follows(later: Update, earlier: Update) -> bool | None:

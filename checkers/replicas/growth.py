@@ -98,7 +98,7 @@ class Growth(Stepwise):
 
     def result(self) -> Result:
         if self._is_empty and not self._lives:
-            return Result("unknown", self.name, why="there is neither a history nor a trace")
+            return Result("unknown", self.name, why="the history and the trace are both empty")
         found: list[Anomaly] = []
         snapshots = 0
         for node, lives in sorted(self._lives.items()):
@@ -107,7 +107,7 @@ class Growth(Stepwise):
                 found += [anomaly for life in lives for anomaly in rule(node, life)][:1]
         if found or snapshots:
             return self._verdict({"snapshots": snapshots}, "", found[:KEPT_MAX])
-        why = "not checked: the usage samples show no snapshot, and none that was overdue"
+        why = "not checked: the usage samples show that no snapshot was taken and none was overdue"
         return Result("valid", self.name, why=why, reason=NOT_CHECKED)
 
     def _logs(self, node: str, life: list[_Sample]) -> Iterator[Anomaly]:
@@ -124,9 +124,10 @@ class Growth(Stepwise):
                 continue
             entries = last.applied - first.applied
             text = (
-                f"{node} applied {entries:,} entries from {seconds(first.time)} to {seconds(last.time)} and took no "
-                f"snapshot, though one is due every {self._interval:,}. Its log grew from {first.log:,} to "
-                f"{last.log:,} bytes, and its memory from {first.memory:,} to {last.memory:,}"
+                f"{node} applied {entries:,} entries from {seconds(first.time)} to {seconds(last.time)} "
+                f"without taking a snapshot, although one is due every {self._interval:,} entries. Its log "
+                f"grew from {first.log:,} to {last.log:,} bytes, and its memory from {first.memory:,} to "
+                f"{last.memory:,}"
             )
             data = {"node": node, "applied": entries, "bytes": last.log - first.log}
             yield Anomaly("unbounded-log", [], [first.event, last.event], text, data)
@@ -151,8 +152,8 @@ class Growth(Stepwise):
                 return
             text = (
                 f"the memory of {node} grew from {first.memory:,} to {end.memory:,} bytes between "
-                f"{seconds(first.time)} and {seconds(end.time)}, over {end.snapshots - first.snapshots:,} snapshots, "
-                f"while its log with the snapshot had only {end.log:,} bytes"
+                f"{seconds(first.time)} and {seconds(end.time)}, over {end.snapshots - first.snapshots:,} "
+                f"snapshots, while its log and snapshot together took only {end.log:,} bytes"
             )
             data = {"node": node, "bytes": end.memory - first.memory}
             yield Anomaly("unbounded-memory", [], [first.event, end.event], text, data)

@@ -1,4 +1,4 @@
-"""Do members know which of their peers are alive? ("membership")
+"""Do nodes know which of their peers are alive? ("membership")
 
 The checker compares the members' views of one another (``member`` events, docs/formats.md) with the actual process
 starts and stops. The first two anomalies apply at the end of the run, after ``settle_s`` without faults.
@@ -37,7 +37,7 @@ from checkers.words import listing, plural, seconds
 SETTLE_S = 10.0
 ALIVE, SUSPECT, DEAD, LEFT = "alive", "suspect", "dead", "left"
 GONE = frozenset({DEAD, LEFT})
-ENDS = {"killed": "was killed", "power_lost": "lost power", "panic": "gave up"}
+ENDS = {"killed": "was killed", "power_lost": "lost power", "panic": "panicked"}
 """kind of event that ends a process -> its description in reports"""
 RECOVERY = 100 * MS
 """Within this time a restarted member writes to the trace which incarnations of the others it remembers, the oldest
@@ -220,9 +220,9 @@ class Membership(Stepwise):
                 "older-incarnation",
                 [],
                 [before.event, view.event],
-                f"{observer} held {member} {before.state} since {seconds(before.time)} (incarnation "
-                f"{before.incarnation}), and {view.state} from {seconds(view.time)} on, by a claim of incarnation "
-                f"{view.incarnation}",
+                f"{observer} marked {member} as {before.state} at {seconds(before.time)} (incarnation "
+                f"{before.incarnation}), and then as {view.state} at {seconds(view.time)} based on the older "
+                f"incarnation {view.incarnation}",
                 member=member,
                 observer=observer,
             )
@@ -248,8 +248,9 @@ class Membership(Stepwise):
                 continue
             event, time = known.lapse
             text = (
-                f"{known.observer} knew since {seconds(known.time)} that {known.member} had come back (incarnation "
-                f"{known.incarnation}), and after a restart it held it for gone again from {seconds(time)} on"
+                f"{known.observer} learned at {seconds(known.time)} that {known.member} had rejoined "
+                f"(incarnation {known.incarnation}), but after a restart it considered {known.member} gone "
+                f"again from {seconds(time)} onward"
             )
             data = {"member": known.member, "observer": known.observer}
             found.append(Anomaly("older-incarnation", [], [known.event, event], text, data))
@@ -257,16 +258,17 @@ class Membership(Stepwise):
 
     def _returned(self, observer: str, member: str, view: _View, process: _Process) -> None:
         dead_event, dead_at = view.declared_dead
-        details = {observer: "", "": "", member: " by late news of its own"}.get(
-            view.source, f" by word of {view.source}"
+        details = {observer: "", "": "", member: " because of a delayed message from that node"}.get(
+            view.source, f" based on a report from {view.source}"
         )
         self._report(
             "back-from-the-dead",
             [],
             sorted({process.event, dead_event, view.event}),
-            f"{member} {process.how} at {seconds(process.time)}. While it was down {observer}, which held it dead "
-            f"since {seconds(dead_at)} (incarnation {view.dead_incarnation}), took it for alive again at "
-            f"{seconds(view.time)}{details}: a claim of incarnation {view.incarnation}, no newer than the death",
+            f"{member} {process.how} at {seconds(process.time)}, and {observer} marked it dead at "
+            f"{seconds(dead_at)} (incarnation {view.dead_incarnation}). While {member} was still down, "
+            f"{observer} marked it alive again at {seconds(view.time)}{details}, although the claim's "
+            f"incarnation ({view.incarnation}) was no newer than that of the death",
             member=member,
             observer=observer,
         )
@@ -299,13 +301,13 @@ class Membership(Stepwise):
             coverage["wrong_suspicions_ppm"] = len(wrong[SUSPECT]) * 1_000_000 // suspicions
         why, found = "", []
         if not self._events:
-            why = "the trace tells nothing of how members see one another"
+            why = "the trace has no events with the nodes' membership views"
         elif calm < self._settle and any(fault.permanent for fault in self._nemesis.faults()):
             pass  # views may differ for good, or the last death may not have been detected yet
         elif calm < self._settle:
             why = f"the history ends less than {seconds(self._settle)} after the last fault"
         elif not running:
-            why = f"in the end no member had run for {seconds(self._settle)}"
+            why = f"no node had been up for {seconds(self._settle)} at the end of the run"
         else:
             found = self._in_the_end(processes, end)
         found += self._lapses()
@@ -390,16 +392,17 @@ class Membership(Stepwise):
     def _bystanders(self, deaths: list[_Claim]) -> Anomaly:
         details = [f"{d.member} by {d.by} at {seconds(d.time)}" for d in deaths]
         text = (
-            f"{plural(len(deaths), 'time')} a running node was taken for dead by a node that was connected to it "
-            f"all the time, when only a third node had been cut off: {listing(details, 5)}"
+            f"a running node was declared dead {plural(len(deaths), 'time')} by a peer that never lost its "
+            f"connection to it; only a third node had been cut off: {listing(details, 5)}"
         )
         data = {"times": len(deaths), "member": deaths[0].member, "by": deaths[0].by}
         return Anomaly("false-positive", [], [d.event for d in deaths[:8]], text, data)
 
     def _hasty(self, claim: _Claim) -> Anomaly:
         text = (
-            f"{claim.by} declared {claim.member} dead at {seconds(claim.time)}, which ran and had no fault. It was "
-            f"{claim.by} itself that had stood still, for less than {seconds(self._standstill)}"
+            f"{claim.by} declared {claim.member} dead at {seconds(claim.time)}, although that node was running "
+            f"and fault-free. It was {claim.by} itself that had stalled, for less than "
+            f"{seconds(self._standstill)}"
         )
         return Anomaly("false-positive", [], [claim.event], text, {"member": claim.member, "by": claim.by})
 
@@ -419,7 +422,9 @@ class Membership(Stepwise):
             wrong = {o: v for o, v in views.items() if ((v.state if v else initial) in GONE) == process.up}
             if wrong:
                 found.append(
-                    self._mistaken(member, process, wrong, f"{len(wrong)} of the {len(views)} others", end)
+                    self._mistaken(
+                        member, process, wrong, f"{len(wrong)} of the {len(views)} other nodes", end
+                    )
                 )
         return found
 
@@ -429,16 +434,18 @@ class Membership(Stepwise):
         details = []
         for observer, view in wrong.items():
             if view is None:
-                details.append(f"{observer} never heard of that")
+                details.append(f"{observer} never learned of the change")
             else:
-                source = f", by word of {view.source}" if view.source not in ("", observer) else ""
+                source = f", reported by {view.source}" if view.source not in ("", observer) else ""
                 claim = f"incarnation {view.incarnation}{source}"
-                details.append(f"{observer} holds it {view.state} since {seconds(view.time)} ({claim})")
-        fact = "runs" if process.up else f"{process.how}, and has not run"
-        mistake = f"{who} {'hold it dead' if process.up else 'take it for alive'}"
+                details.append(
+                    f"{observer} has considered it {view.state} since {seconds(view.time)} ({claim})"
+                )
+        fact = "has been running" if process.up else f"{process.how} and has been down"
+        mistake = f"{who} {'considered it dead' if process.up else 'still considered it alive'}"
         text = (
-            f"{member} {fact} since {seconds(process.time)}, and in the end ({seconds(end)}) {mistake}: "
-            f"{listing(details, 4)}"
+            f"{member} {fact} since {seconds(process.time)}, but at the end of the run ({seconds(end)}) "
+            f"{mistake}: {listing(details, 4)}"
         )
         events = [v.event for v in wrong.values() if v is not None]
         kind = "live-seen-dead" if process.up else "dead-seen-alive"
@@ -449,7 +456,7 @@ class Membership(Stepwise):
     def _false_positives(self, claims: list[_Claim]) -> Anomaly:
         details = [f"{c.member} by {c.by} at {seconds(c.time)}" for c in claims]
         text = (
-            f"{plural(len(claims), 'time')} a member was declared dead that ran and that no fault had touched: "
-            f"{listing(details, 5)}; allowed: {self._allowed:g}"
+            f"a running node unaffected by any fault was declared dead {plural(len(claims), 'time')}: "
+            f"{listing(details, 5)}; the limit is {self._allowed:g}"
         )
         return Anomaly("false-positive", [], [c.event for c in claims[:8]], text, {"times": len(claims)})

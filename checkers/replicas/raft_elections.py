@@ -52,8 +52,9 @@ class ElectionRules(Stepwise):
         self._electorate.tell(n.name, data["index"], tuple(data["voters"]), n.terms)
         if n.lead_term and n.term_at(data["index"]) == n.lead_term != n.term_at(n.commit):
             why = (
-                f"{n.name}, leader of term {n.lead_term}, changed the members at {seconds(time)} before it had "
-                "committed an entry of that term: an earlier change may come back, and both have a majority"
+                f"{n.name}, leader of term {n.lead_term}, changed the membership at {seconds(time)} before "
+                "committing an entry in that term: an earlier, uncommitted change could resurface, and each "
+                "configuration could form its own majority"
             )
             self._note("CurrentTermChange", [index], why, node=n.name, term=n.lead_term, index=data["index"])
 
@@ -69,7 +70,7 @@ class ElectionRules(Stepwise):
             self._note(
                 "MonotonicTerm",
                 [index],
-                f"{n.name} was in term {n.term} and at {seconds(time)} acts in term {term}",
+                f"{n.name} went back from term {n.term} to term {term} at {seconds(time)}",
                 node=n.name,
                 term=term,
             )
@@ -83,8 +84,8 @@ class ElectionRules(Stepwise):
             self._note(
                 "LeaderCampaigned",
                 [index],
-                f"{n.name}, the leader of term {n.lead_term}, became a candidate at {seconds(time)} without stepping "
-                "down: it campaigns against itself",
+                f"{n.name}, the leader of term {n.lead_term}, became a candidate at {seconds(time)} without "
+                "stepping down, so it is campaigning against itself",
                 term=term,
                 node=n.name,
             )
@@ -105,8 +106,8 @@ class ElectionRules(Stepwise):
             self._note(
                 "ElectionSafety",
                 [known[1], index],
-                f"{n.name} became leader of term {term} at {seconds(time)}, and so had {known[0]} at "
-                f"{seconds(known[2])}: two leaders in one term",
+                f"{n.name} became leader of term {term} at {seconds(time)}, but {known[0]} had already done so "
+                f"at {seconds(known[2])}: two leaders in one term",
                 term=term,
                 nodes=[known[0], n.name],
             )
@@ -128,8 +129,8 @@ class ElectionRules(Stepwise):
             self._note(
                 "LeaderCompleteness",
                 [event, index],
-                f"{n.name} became leader of term {term} at {seconds(time)} without {lost} which {by} had "
-                f"committed in an earlier term: {have}",
+                f"{n.name} became leader of term {term} at {seconds(time)} without {lost} which had been "
+                f"committed in an earlier term by {by}: {have}",
                 node=n.name,
                 term=term,
                 index=first,
@@ -158,8 +159,9 @@ class ElectionRules(Stepwise):
             "ElectionRestriction",
             [index],
             f"{n.name} voted in term {term} at {seconds(time)} for {candidate.name}, whose log ends with entry "
-            f"{theirs[1]} of term {theirs[0]}. Its own ends with entry {own[1]} of term {own[0]}, which is more "
-            "up-to-date, as terms decide first: such a leader may lack what was committed",
+            f"{theirs[1]} of term {theirs[0]}. The voter's own log ends with entry {own[1]} of term {own[0]} "
+            "and is more up-to-date (terms are compared first), so the candidate may be missing committed "
+            "entries",
             node=n.name,
             term=term,
             candidate=candidate.name,

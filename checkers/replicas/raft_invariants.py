@@ -126,16 +126,14 @@ class RaftInvariants(ElectionRules):
             "anomalies": dict(sorted(self._counts.items())),
         }
         if not self._one_clock:
-            coverage["not_judged"] = "majorities at the moment of a commit: the nodes' clocks are not one"
+            coverage["not_judged"] = "majorities at commit time, because the nodes do not share a clock"
         if self._found:
             why = "violated: " + ", ".join(sorted(self._counts))
             return Result("invalid", self.name, list(self._found), why, coverage)
         if self._gap:
             return Result("unknown", self.name, why=self._gap, coverage=coverage)
         if not self._events:
-            return Result(
-                "unknown", self.name, why="the trace has no event of a Raft core", coverage=coverage
-            )
+            return Result("unknown", self.name, why="the trace has no Raft events", coverage=coverage)
         return Result("valid", self.name, coverage=coverage)
 
     def check(self, record: Record) -> Result:
@@ -151,8 +149,8 @@ class RaftInvariants(ElectionRules):
         if at != len(terms) + 1:
             if at > len(terms) + 1:
                 self._gap = self._gap or (
-                    f"trace event {index}: {n.name} appends at {at}, but its log is known to {len(terms)} "
-                    f"only"
+                    f"trace event {index}: {n.name} appends at index {at}, but the trace shows its log only up "
+                    f"to index {len(terms)}"
                 )
                 return
             self._cut(n, at - 1, index, time)
@@ -181,9 +179,9 @@ class RaftInvariants(ElectionRules):
         self._note(
             "LogMatching",
             [index],
-            f"{n.name} appended at {seconds(time)} an entry at index {at} of term {term} ({named(entry_id)}) after "
-            f"an entry of term {prev}; elsewhere the entry of that index and term ({named(known)}) comes after an "
-            f"entry of term {known_prev}",
+            f"{n.name} appended entry {at} of term {term} ({named(entry_id)}) at {seconds(time)}, after an "
+            f"entry of term {prev}; in another log, the entry with the same index and term ({named(known)}) "
+            f"follows an entry of term {known_prev}",
             node=n.name,
             index=at,
             term=term,
@@ -246,8 +244,8 @@ class RaftInvariants(ElectionRules):
         self._note(
             "CommittedIsDurable",
             [event, n.owed_at],
-            f"{n.name} removed {lost} from its log at {seconds(n.owed_time)} and did not put it back, though "
-            f"{by} had committed it",
+            f"{n.name} removed {lost} from its log at {seconds(n.owed_time)} and did not restore it, although "
+            f"it had been committed by {by}",
             node=n.name,
             index=first,
             entries=entries,
@@ -288,8 +286,9 @@ class RaftInvariants(ElectionRules):
             self._note(
                 "StateMachineSafety",
                 [event, index],
-                f"{n.name} committed {self._entries.name(first, terms[first - 1])} at {seconds(time)}, where "
-                f"{by} had committed {self._entries.name(first, committed[first - 1])}",
+                f"{n.name} committed {self._entries.name(first, terms[first - 1])} at {seconds(time)}, but "
+                f"{self._entries.name(first, committed[first - 1])} had already been committed at that index "
+                f"by {by}",
                 node=n.name,
                 index=first,
                 entries=self._entries.identities((first, terms[first - 1]), (first, committed[first - 1])),
@@ -299,9 +298,9 @@ class RaftInvariants(ElectionRules):
             self._note(
                 "CurrentTermCommit",
                 [index],
-                f"{n.name}, leader of term {term}, counted replicas at {seconds(time)} to commit "
-                f"{self._entries.name(at, terms[at - 1])}: that entry is not of its own term, so a later leader may "
-                "still overwrite it (Figure 8)",
+                f"{n.name}, leader of term {term}, committed {self._entries.name(at, terms[at - 1])} at "
+                f"{seconds(time)} by counting replicas: that entry is not from the current term, so a later "
+                "leader may still overwrite it (Figure 8 of the Raft paper)",
                 node=n.name,
                 term=term,
                 index=at,
@@ -340,12 +339,12 @@ class RaftInvariants(ElectionRules):
                 first -= 1
             lost, entries = self._entries.span(first, at)
             event, by = self._entries.committed_by(first)
-            where = f"{'on' if on_disk else 'in'} {len(holders)} of {len(self._holders)} "
+            where = f"{'on' if on_disk else 'in'} only {len(holders)} of {len(self._holders)} "
             where += "disks" if on_disk else "logs"
             self._note(
                 "CommittedIsDurable",
                 [event] if event == index else [event, index],
-                f"{lost} which {by} had committed, was {where} ({listing([n.name for n in holders]) or 'none'}) "
+                f"{lost} committed by {by}, was {where} ({listing([n.name for n in holders]) or 'none'}) "
                 f"{moment}, at {seconds(time)}; a majority is {self._majority}",
                 index=first,
                 term=self._committed[first - 1],
@@ -366,15 +365,16 @@ class RaftInvariants(ElectionRules):
             self._note(
                 "ExecutedOnce",
                 [index],
-                f"{n.name} applied {again} at {seconds(time)}, and its state changed, though an earlier entry has "
-                "the same request",
+                f"{n.name} applied {again} at {seconds(time)}, and its state changed, although an earlier "
+                "entry contains the same request",
                 node=n.name,
                 index=at,
                 entries=entries,
             )
         if at > len(n.terms):
             self._gap = self._gap or (
-                f"trace event {index}: {n.name} applies {at}, but its log is known to {len(n.terms)} only"
+                f"trace event {index}: {n.name} applies index {at}, but the trace shows its log only up to "
+                f"index {len(n.terms)}"
             )
 
     def _lies(self, n: Mirror, index: int, time: int, data: dict[str, Any]) -> None:  # noqa: ARG002  all handlers have the same parameters
@@ -404,7 +404,7 @@ class RaftInvariants(ElectionRules):
         self._recover(n, data["last_index"], data["last_term"], index)
         if len(n.terms) < before:
             self._check_majority(
-                index, time, f"after {n.name} came back with {len(n.terms)} of {before} entries"
+                index, time, f"after {n.name} restarted with {len(n.terms)} of its {before} entries"
             )
 
     def _recover(self, n: Mirror, last: int, last_term: int, index: int) -> None:
@@ -412,6 +412,5 @@ class RaftInvariants(ElectionRules):
         if unknown is not None:
             at, term = unknown
             self._gap = self._gap or (
-                f"trace event {index}: {n.name} started with an entry of index {at} and term {term} that no "
-                "node appended"
+                f"trace event {index}: {n.name} started with entry {at} of term {term}, which no node had appended"
             )

@@ -53,12 +53,12 @@ class Regression(NamedTuple):
 
     def describe(self) -> str:
         first, last = self.steps[0], self.steps[-1]
-        had = f"{first.node} had {canonical(self.value).decode()} ({moment(first.done)})"
+        had = f"{first.node} contained {canonical(self.value).decode()} ({moment(first.done)})"
         if self.kind == VANISHED:
-            return f"{had}, and then lacked it ({moment(last.done)}), although nothing had replaced it"
+            return f"{had}, and later lost it ({moment(last.done)}), although nothing had replaced it"
         return (
-            f"{had}, dropped it ({moment(self.steps[1].done)}) and had it again ({moment(last.done)}), "
-            "although it was written only once"
+            f"{had}, dropped it ({moment(self.steps[1].done)}) and then contained it again "
+            f"({moment(last.done)}), although it was written only once"
         )
 
 

@@ -35,7 +35,8 @@ def entries_of(event: TraceEvent) -> Sequence[Sequence[Any]]:
             and isinstance(entry[1], str)
         ):
             raise MalformedHistoryError(
-                f"trace event {event.index}: append of {event.node}: expected entries [term, id], got {entry!r}"
+                f"trace event {event.index}: append of {event.node}: expected each entry to be [term, id], got "
+                f"{entry!r}"
             )
     return entries
 

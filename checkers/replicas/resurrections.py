@@ -122,12 +122,13 @@ def _returned(story: _Element) -> tuple[str, list[TraceEvent]]:
     taker, source, forgot = back.node, str(back.data.get("from")), remove.forgot[back.node]
     heard = remove.known.get(source)
     ignorant = heard is None or heard.index > back.index
-    why = f"{source} had not heard of that by then, and " if ignorant else ""
+    why = f"{source} had not yet learned of the remove, and " if ignorant else ""
     others = sorted({event.node for event, _ in story.returns[1:]} - {taker})
-    spread = f". {plural(len(others), 'more member')} took it after that: {listing(others)}" if others else ""
+    spread = f". {plural(len(others), 'more node')} then accepted it: {listing(others)}" if others else ""
     text = (
-        f"How it came back: {_undone(remove)}. At {seconds(back.time)} {source} brought it back to {taker}: {why}"
-        f"{taker} had dropped its record of the remove at {seconds(forgot.time)}, and took it for new{spread}"
+        f"How it came back: {_undone(remove)}. At {seconds(back.time)} {source} sent it back to {taker}: "
+        f"{why}{taker} had dropped its tombstone at {seconds(forgot.time)}, so it treated the element as "
+        f"new{spread}"
     )
     return text, [*(add for name, add in story.adds.items() if name == _id(back)), remove.event, forgot, back]
 
@@ -135,14 +136,14 @@ def _returned(story: _Element) -> tuple[str, list[TraceEvent]]:
 def _stayed(remove: _Remove, ignorant: list[str]) -> tuple[str, list[TraceEvent]]:
     """Explain that a removed element survived because the members in ``ignorant`` never received the remove."""
     forgot = sorted(remove.forgot.values(), key=lambda event: event.index)
-    text = f"Why it is still there: {_undone(remove)}, and {listing(ignorant)} never heard of that"
+    text = f"Why it is still there: {_undone(remove)}, and {listing(ignorant)} never learned of the remove"
     if forgot:
         text += (
-            f": {listing([event.node for event in forgot])} knew of it, and dropped the record of it from "
-            f"{seconds(forgot[0].time)} on, when not everybody had been told"
+            f": {listing([event.node for event in forgot])} knew of it, but began dropping the tombstone at "
+            f"{seconds(forgot[0].time)}, before every node had received it"
         )
     return text, [remove.event, *forgot]
 
 
 def _undone(remove: _Remove) -> str:
-    return f"its add was undone at {remove.event.node} ({seconds(remove.event.time)})"
+    return f"it was removed on {remove.event.node} ({seconds(remove.event.time)})"

@@ -1,4 +1,4 @@
-"""How quickly does an update reach every member? ("spreading")
+"""How quickly does an update reach every node? ("spreading")
 
 A member logs an ``update`` event when it accepts a client's update, and each other member logs ``learned`` on
 receiving it (docs/formats.md). The time between the two events is the *lag*. Since faults can delay an update
@@ -122,11 +122,11 @@ class Spreading(Stepwise):
         ``spread`` says whether any update reached a second member.
         """
         if not self._asked and not self._updates:
-            return "nobody asked for anything"
+            return "no operations were invoked"
         if self._changed and not self._updates:
-            return "clients changed something, and the trace tells of no update"
+            return "clients made changes, but the trace has no update events"
         alone = len(self._places) < 2
-        return "" if spread or alone or not self._updates else "no update came to another member"
+        return "" if spread or alone or not self._updates else "no update reached a second node"
 
     def _late(self, number: int, wait: int) -> None:
         taken, learned, update, event, place = self._lags[number]
@@ -136,8 +136,8 @@ class Spreading(Stepwise):
             "too-late",
             [],
             [update, event],
-            f"an update that was taken at {seconds(taken)} came to {node} at {seconds(learned)} only. For "
-            f"{seconds(wait)} of that time no fault was in force; allowed: {seconds(self._bound)}",
+            f"an update accepted at {seconds(taken)} did not reach {node} until {seconds(learned)}. No fault "
+            f"was active for {seconds(wait)} of that time; the limit is {seconds(self._bound)}",
         )
 
     def violated(self) -> bool:

@@ -103,15 +103,16 @@ class StateDivergence(Stepwise):
     def _diverged(self, index: int, known: TraceEvent, event: TraceEvent) -> None:
         node, other = event.node, known.node
         since = self._agreed.get(node, 0)
-        whose = f"that of {other}" if other != node else "its own in an earlier life"
-        agreed = f"they agreed last after index {since}" if since else "no earlier index was compared"
+        whose = f"the state of {other}" if other != node else "its own state before a restart"
+        agreed = f"they last agreed at index {since}" if since else "no earlier index was compared"
         details, identities = self._between(since + 1, index, node, other)
         self._report(
             self.name,
             [],
             [known.index, event.index],
-            f"after index {index} the state of {node} is {event.data['state']} (told at {seconds(event.time)}), and "
-            f"{whose} was {known.data['state']} (told at {seconds(known.time)}); {agreed}{details}",
+            f"after applying index {index}, the state of {node} was {event.data['state']} (reported at "
+            f"{seconds(event.time)}), but {whose} was {known.data['state']} (reported at "
+            f"{seconds(known.time)}); {agreed}{details}",
             index=index,
             nodes=[other, node],
             states=[known.data["state"], event.data["state"]],
@@ -134,7 +135,7 @@ class StateDivergence(Stepwise):
             if mine is UNKNOWN or theirs is UNKNOWN:
                 continue
             if mine != theirs:
-                differ.append(f"at index {index} {node} has {named(mine)} and {other} has {named(theirs)}")
+                differ.append(f"at index {index}, {node} has {named(mine)} and {other} has {named(theirs)}")
                 identities[:0] = [mine, theirs]
             elif mine:
                 same.append(f"{index} ({named(mine)})")
@@ -157,7 +158,7 @@ class StateDivergence(Stepwise):
         }
         why = ""
         if not self._events:
-            why = "no node told its state (the trace has no apply with a state)"
+            why = "no node reported its state (no apply event in the trace has a state field)"
         elif not self._compared and not self._alone:
-            why = "no two replicas told their state after the same index"
+            why = "no two replicas reported their state at the same index"
         return self._verdict(coverage, why)

@@ -1,4 +1,4 @@
-"""Do members eventually garbage-collect their tombstones? ("tombstones")
+"""Do nodes eventually garbage-collect their tombstones? ("tombstones")
 
 A member keeps a tombstone for each remove until no peer can bring the element back. It then drops the tombstone and
 logs a ``forgot`` event (docs/formats.md). All tombstones must be gone once the cluster has spent ``settle_s`` with
@@ -104,17 +104,17 @@ class Tombstones(Stepwise):
         calm = max(self._changed, spans[-1][1] if spans else 0)
         coverage = {"removes": len(self._removes), "members": len(self._members)}
         if not self._last_op and not self._last_event:
-            return Result("unknown", self.name, why="there is neither a history nor a trace")
+            return Result("unknown", self.name, why="the history and the trace are both empty")
         why = self._why_unjudged(calm, end)
         if why:
             return Result(
-                "valid", self.name, why=f"nobody was judged: {why}", coverage=coverage, reason=NOT_CHECKED
+                "valid", self.name, why=f"not checked: {why}", coverage=coverage, reason=NOT_CHECKED
             )
         found = [a for node in sorted(self._members) if (a := self._kept(node, calm, end)) is not None]
         return self._verdict(coverage, "", found)
 
     def _why_unjudged(self, calm: int, end: int) -> str:
-        """Return why tombstone collection cannot be judged in this run, or "" if it can."""
+        """Return why tombstone collection cannot be checked in this run, or "" if it can."""
         if not self._removes:
             return "nothing was removed"
         if end - calm < self._settle:
@@ -127,7 +127,7 @@ class Tombstones(Stepwise):
             if member.since <= end - self._settle and (member.until is None or member.until > end)
         ]
         absent = sorted({*names(self.options, "nodes"), *self._members}.difference(there))
-        return f"{listing(absent, 4)} did not run all the time" if absent else ""
+        return f"{listing(absent, 4)} did not stay up throughout the final settling period" if absent else ""
 
     def _kept(self, node: str, calm: int, end: int) -> Anomaly | None:
         member = self._members[node]
@@ -139,8 +139,9 @@ class Tombstones(Stepwise):
         if not kept or node in self._liars:
             return None
         text = (
-            f"in the end ({seconds(end)}) {node} had not forgotten {plural(len(kept), 'remove')}: "
-            f"{listing([name for _, name in kept], 4)}; no change and no fault came since {seconds(calm)}"
+            f"at the end of the run ({seconds(end)}), {node} still kept tombstones for "
+            f"{plural(len(kept), 'remove')}: {listing([name for _, name in kept], 4)}; there had been no "
+            f"updates or faults since {seconds(calm)}"
         )
         events = sorted(event for event, _ in kept[:SHOWN_MAX])
         return Anomaly("kept-tombstone", [], events, text, {"member": node, "removes": len(kept)})

@@ -22,13 +22,22 @@ from checkers.words import listing, plural, seconds
 BIT, MISSED, HIDDEN = "bit", "did_not_bite", "hidden"
 UNFIRED, UNHEALED = "unfired", "unhealed"
 OUTCOMES = (BIT, MISSED, HIDDEN, UNFIRED, UNHEALED)
+_WORDS = {
+    MISSED: "had no effect",
+    HIDDEN: "masked by other faults",
+    UNFIRED: "never triggered",
+    UNHEALED: "never healed",
+}
 ON_LINKS = ("partition", "link")
-"""families whose faults have an effect only if a message is sent meanwhile"""
-REMEDY = "; faults must outlast the pauses between messages: raise interval (--interval) or recovery_s (--recovery-s)"
+"""fault types that take effect only if a message is sent while they are active"""
+REMEDY = (
+    "; a fault must last longer than the gaps between messages: increase interval (--interval) or recovery_s "
+    "(--recovery-s)"
+)
 
 
 def outcome(fault: Fault) -> str:
-    """Return what became of a fault.
+    """Return the outcome of a fault.
 
     - ``bit``: it had an effect.
     - ``did_not_bite``: it had none.
@@ -84,7 +93,7 @@ class Bite:
             "shapes": {kind: shapes[kind] for kind in sorted(shapes)},
         }
         if not found and not families:
-            return Result("valid", self.name, why="planned without faults", coverage=coverage)
+            return Result("valid", self.name, why="no faults were planned", coverage=coverage)
         reasons = [
             reason
             for family in sorted(counts)
@@ -98,11 +107,11 @@ def _complaints(family: str, row: dict[str, int], planned: list[str], idle: str)
     applied = row[BIT] + row[MISSED]
     remedy = REMEDY if family in ON_LINKS and row[MISSED] else ""
     if family in planned and not row[BIT]:
-        rest = ", ".join(f"{row[k]} {k.replace('_', ' ')}" for k in OUTCOMES[1:] if row[k])
-        rest = rest or "none was applied; to make room for one, raise time_limit or lower interval"
-        return [f"no {family} fault bit ({rest}){idle and f': {idle}'}{remedy}"]
+        rest = ", ".join(f"{row[k]} {_WORDS[k]}" for k in OUTCOMES[1:] if row[k])
+        rest = rest or "none was injected; increase time_limit or decrease interval to fit one in"
+        return [f"no {family} fault took effect ({rest}){idle and f': {idle}'}{remedy}"]
     if row[MISSED] * 2 > applied:
-        return [f"{row[MISSED]} of {plural(applied, f'{family} fault')} did not bite{remedy}"]
+        return [f"{row[MISSED]} of {plural(applied, f'{family} fault')} had no effect{remedy}"]
     return []
 
 
@@ -117,7 +126,7 @@ def _format_evidence(name: str, evidence: Any) -> str:
         for node, state in evidence.items()
         if isinstance(state, dict)
     ]
-    return f"of {name}, {'; '.join(rows)}"
+    return f"{name}: {'; '.join(rows)}"
 
 
 def _explain(fault: Fault) -> Anomaly:
@@ -128,7 +137,7 @@ def _explain(fault: Fault) -> Anomaly:
     return Anomaly(
         "did-not-bite",
         [fault.start.index, ended.index],
-        explanation=f"{fault.describe()} was applied from {seconds(fault.start.time)} to "
-        f"{seconds(ended.time)}, and nothing on the affected side shows it (evidence: {shown})",
+        explanation=f"{fault.describe()} was active from {seconds(fault.start.time)} to {seconds(ended.time)}, "
+        f"but had no observable effect on its targets (evidence: {shown})",
         data={"fault": fault.number, "family": fault.family},
     )

@@ -22,7 +22,7 @@ def _number(value: Any) -> int:
 def _counted(field: str) -> Callable[[State, State], bool]:
     """Return a predicate that is true if any of the per-link message counts in ``evidence[field]`` is positive."""
 
-    def bit(evidence: State, detail: State) -> bool:  # noqa: ARG001  one shape of tests
+    def bit(evidence: State, detail: State) -> bool:  # noqa: ARG001  all predicates share one signature
         counts = evidence.get(field)
         return isinstance(counts, dict) and any(_number(n) > 0 for n in counts.values())
 
@@ -41,13 +41,13 @@ def _node(test: Callable[[State, State], bool]) -> Callable[[State, State], bool
     return bit
 
 
-def _died(state: State, detail: State) -> bool:  # noqa: ARG001  one shape of tests
+def _died(state: State, detail: State) -> bool:  # noqa: ARG001  all predicates share one signature
     down = state.get("up") is False and type(state.get("exit_status")) is int
     before, after = state.get("incarnation_before"), state.get("incarnation_after")
     return state.get("was_up") is True and (down or _number(after) > _number(before))
 
 
-def _stalled(state: State, detail: State) -> bool:  # noqa: ARG001  one shape of tests
+def _stalled(state: State, detail: State) -> bool:  # noqa: ARG001  all predicates share one signature
     return state.get("paused") is True and _number(state.get("stalled")) > 0
 
 
@@ -105,10 +105,10 @@ EVIDENCE: dict[str, Callable[[State, State], bool]] = {
     "resource": _node(_starved),
     "byzantine": _node(lambda state, _: _number(state.get("lies")) > 0),
 }
-"""family -> whether the evidence and the requested parameters show that the fault had an effect"""
+"""fault type -> whether the evidence and the requested parameters show that the fault had an effect"""
 
-IDLE = {"partition": "no node sent another anything over the links that were cut"}
-"""family -> why a fault of this family had no effect, in case it had none"""
+IDLE = {"partition": "no messages were sent over the links that were cut"}
+"""fault type -> the explanation given if such a fault had no effect"""
 
 TAKES = {
     "partition": "messages",
@@ -121,7 +121,7 @@ TAKES = {
     "resource": "perhaps life",
     "byzantine": "honesty",
 }
-"""family -> what a fault of this family takes away from its targets while it is in force (checkers/faults.py)"""
+"""fault type -> what such a fault takes away from its targets while it is active (checkers/faults.py)"""
 
 _SPOKEN_TO = ("life", "motion", "messages")
 NEEDS: dict[str, tuple[str, ...]] = {
@@ -135,7 +135,7 @@ NEEDS: dict[str, tuple[str, ...]] = {
     "resource": _SPOKEN_TO,
     "byzantine": (*_SPOKEN_TO, "perhaps life", "honesty"),
 }
-"""family -> what the targets must have for the effect of such a fault to be seen"""
+"""fault type -> what the targets must have for the effect of such a fault to be seen"""
 
 
 def bit(family: str, evidence: State, detail: State) -> bool:

@@ -97,15 +97,16 @@ class Stats:
         rows: dict[str, dict[str, Any]], done: int, total: int, least_ppm: int, reason: str
     ) -> str:
         if not rows:
-            return "nothing was invoked"
+            return "no operations were invoked"
         silent = [f for f, row in rows.items() if not row["ok"]]
         if silent:
-            return f"no {' and no '.join(silent)} was ok{reason}"
+            return f"no {' and no '.join(silent)} operation succeeded{reason}"
         if done * PPM < least_ppm * total:
             share, least = done * 1000 // total, least_ppm // 1000
             return (
-                f"only {done} of {total} operations were answered ({share / 10} %; at least {least / 10} %). Where "
-                "members refuse requests by design, as a standby does, state a smaller checker option min_ok_fraction"
+                f"only {done} of {total} operations completed normally ({share / 10} %; expected at least "
+                f"{least / 10} %). If some nodes reject requests by design, as standbys do, lower the checker "
+                "option min_ok_fraction"
             )
         return ""
 
@@ -149,7 +150,7 @@ def _served(found: list[Operation]) -> list[Operation]:
     """
     serving = {operation.invoke.node for operation in found if operation.type == "ok"}
     last: dict[str, str | None] = {}
-    for operation in reversed(found):  # before its first success, a kind belongs to the node that had it
+    for operation in reversed(found):  # until an f first succeeds, credit the node of that success
         if operation.type == "ok":
             last[operation.invoke.f] = operation.invoke.node
     kept = []

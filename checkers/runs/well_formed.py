@@ -30,7 +30,7 @@ KEPT_MAX = 20
 
 
 class WellFormed:
-    """A checker that verifies the rules that every history must follow before it can be judged.
+    """A checker that verifies the rules that every history must follow before it can be checked.
 
     Options: ``whole`` (default false): the history is complete, so no operation or fault may still be pending.
     """
@@ -42,8 +42,8 @@ class WellFormed:
         found = list(_violations(record.history, whole=bool(record.options.get("whole", False))))
         coverage = {"ops": len(record.history), "violations": len(found)}
         if found:
-            rest = f" ({plural(len(found), 'violation')} in all)" if len(found) > 1 else ""
-            why = f"not a well-formed history: {found[0].explanation}{rest}"
+            rest = f" ({plural(len(found), 'violation')} in total)" if len(found) > 1 else ""
+            why = f"the history is malformed: {found[0].explanation}{rest}"
             return Result("unknown", self.name, found[:KEPT_MAX], why, coverage)
         if not record.history:
             return Result("unknown", self.name, why="the history is empty", coverage=coverage)
@@ -55,9 +55,9 @@ def _violations(history: Sequence[Op], *, whole: bool) -> Iterator[Anomaly]:
     before = 0
     for position, op in enumerate(history):
         if op.index != position:
-            yield _broken("index", op, f"stands at position {position} and is numbered {op.index}")
+            yield _broken("index", op, f"is at position {position}, but has index {op.index}")
         if op.time < before:
-            yield _broken("time", op, f"is of {op.time} ns, after an op of {before} ns")
+            yield _broken("time", op, f"has time {op.time} ns, earlier than the previous op ({before} ns)")
         before = op.time
         yield from nemesis.see(op) if op.process == NEMESIS else clients.see(op)
     if whole:
@@ -78,7 +78,7 @@ class _Clients:
         process = op.process
         if op.type == "invoke":
             if process in self.open:
-                yield _broken("busy", op, f"is invoked while op {self.open[process].index} is open")
+                yield _broken("busy", op, f"is invoked while op {self.open[process].index} is still pending")
             elif process in self.retired:
                 known = self.retired[process].index
                 yield _broken("retired", op, f"is invoked after op {known}, whose outcome is unknown")
@@ -88,10 +88,12 @@ class _Clients:
         if op.type == "info":
             self.retired[process] = op
         if invoked is None:
-            yield _broken("answer", op, f"({op.type}) completes nothing")
+            yield _broken("answer", op, f"({op.type}) has no matching invocation")
         elif invoked.f != op.f or invoked.key != op.key:
             asked = f"op {invoked.index} ({invoked.f} of key {invoked.key!r})"
-            yield _broken("answer", op, f"({op.type} of key {op.key!r}) is no answer to {asked}")
+            yield _broken(
+                "answer", op, f"({op.type} of key {op.key!r}) does not match its invocation, {asked}"
+            )
 
     def left(self) -> Iterator[Anomaly]:
         for op in self.open.values():
@@ -123,7 +125,9 @@ class _Nemesis:
         elif started is None and phase in ("stop", KEPT):
             yield _broken("fault", op, f"stops fault {number}, which never started")
         elif started is not None and phase == "unfired":
-            yield _broken("fault", op, f"calls fault {number} unfired, which started at op {started.index}")
+            yield _broken(
+                "fault", op, f"marks fault {number} as unfired, but the fault started at op {started.index}"
+            )
         self.over[number] = op
 
     def left(self) -> Iterator[Anomaly]:

@@ -91,7 +91,7 @@ def sources(options: Mapping[str, Any], forbidden: frozenset[str]) -> list[Sourc
     for name, by_model in implied.items():
         said = options.get(name)
         if said is not None and not isinstance(said, bool):
-            raise ValueError(f"{name} is true or false, not {said!r}")
+            raise ValueError(f"option {name}: expected true or false, got {said!r}")
         if said or (by_model and said is None):
             used.append(Source(name, assumed=bool(said)))
     return used

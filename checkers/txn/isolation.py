@@ -185,8 +185,8 @@ def known(model: str) -> str:
     if name in FORBIDDEN:
         return name
     near = get_close_matches(model, [*FORBIDDEN, *ALIASES], 1, 0.4)
-    hint = f"did you mean {near[0]}?" if near else f"there are {', '.join(FORBIDDEN)}"
-    raise ValueError(f"no consistency model is called {model!r}; {hint}")
+    hint = f"did you mean {near[0]}?" if near else f"available models: {', '.join(FORBIDDEN)}"
+    raise ValueError(f"unknown consistency model {model!r}; {hint}")
 
 
 def _above(model: str) -> frozenset[str]:

@@ -87,14 +87,14 @@ def unknown_lists(found: Lists) -> str:
     """
     micro = found.micro
     if not micro.known.any():
-        return "no transaction was ok"
+        return "no transaction committed"
     ambiguous = np.flatnonzero(found.ambiguous >= 0)
     if len(ambiguous):
         m = int(found.ambiguous[ambiguous].min())
         key, element = text(micro.key_of(m)), text(micro.value_of(m))
-        return f"element {element} was appended twice to key {key}: its versions cannot be told apart"
+        return f"element {element} was appended twice to key {key}, so the versions of that key are ambiguous"
     if (found.base == NOTHING).all():
-        return "no transaction that was ok read anything"
+        return "no committed transaction read anything"
     return ""
 
 
@@ -139,7 +139,7 @@ class NonCycleAnomalies:
             key = self._key(m)
             expected = self._expected(int(m))
             sentence = (
-                f"T1 read {named(key)} as {shown(self._list(m))}; by its own reads and appends it is "
+                f"T1 read {named(key)} as {shown(self._list(m))}, but its own earlier reads and appends imply "
                 f"{shown(expected)}."
             )
             self.out.report("internal", [self._txn(m)], sentence, key)
@@ -182,8 +182,8 @@ class NonCycleAnomalies:
         for m, read_ in self.out.add("future-read", sorted(early.items())):
             key, element = self._key(m), self.micro.value_of(m)
             sentence = (
-                f"T1 read {named(key)} as {shown(self._list(read_), element)}; it appended {text(element)} "
-                "only after that."
+                f"T1 read {named(key)} as {shown(self._list(read_), element)}, before it had appended "
+                f"{text(element)} itself."
             )
             self.out.report("future-read", [self._txn(m)], sentence, key)
 
@@ -260,9 +260,8 @@ class NonCycleAnomalies:
 
     def _garbage(self, m: int, element: Any) -> None:
         key = self._key(m)
-        sentence = (
-            f"T1 read {named(key)} as {shown(self._list(m), element)}; nobody appended {text(element)}."
-        )
+        seen = f"T1 read {named(key)} as {shown(self._list(m), element)}"
+        sentence = f"{seen}, but no transaction appended {text(element)}."
         self.out.report("garbage-read", [self._txn(m)], sentence, key)
 
     def _aborted(self, m: int, element: Any, writer: int) -> None:
@@ -275,7 +274,7 @@ class NonCycleAnomalies:
         key, elements = self._key(m), self._list(m)
         at = next(i for i, e in enumerate(elements) if e in elements[:i])
         element = elements[at]
-        twice = f"as {shown(elements, element)}: {text(element)} is there twice."
+        twice = f"as {shown(elements, element)}: {text(element)} appears twice."
         place = int(self.found.places[m]) + 1 + at
         append = self.found.find(int(self.micro.key[m]), int(self.found.elements[place]))
         if append < 0 or self._txn(append) == self._txn(m):
@@ -295,8 +294,8 @@ class NonCycleAnomalies:
             one, two = int(found.writers[position - 1]), int(found.writers[position])
             name = self._key(two)
             sentence = (
-                f"T1 failed, and T2 appended {text(self.micro.value_of(two))} to {named(name)} on top of its "
-                f"{text(self.micro.value_of(one))}."
+                f"T1 failed, but T2 appended {text(self.micro.value_of(two))} to {named(name)} on top of T1's "
+                f"element {text(self.micro.value_of(one))}."
             )
             self.out.report("dirty-update", [self._txn(one), self._txn(two)], sentence, name)
 
@@ -372,9 +371,9 @@ class NonCycleAnomalies:
         longest = self._list(top)
         at = next((i for i, (a, b) in enumerate(zip(elements, longest, strict=False)) if a != b), 0)
         sentence = (
-            f"T1 read {named(key)} as {shown(elements[: at + 1])} "
-            f"and T2 as {shown(longest[: at + 1])}, where a list that only "
-            "grows must have the shorter read as a prefix of the longer one."
+            f"T1 read {named(key)} as {shown(elements[: at + 1])} and T2 read it as "
+            f"{shown(longest[: at + 1])}, but in an append-only list the shorter read must be a prefix of the "
+            "longer one."
         )
         self.out.report("incompatible-order", [self._txn(m), self._txn(top)], sentence, key)
 
@@ -390,8 +389,8 @@ class NonCycleAnomalies:
             own = [o for o in micro.of(writer) if micro.f[o] == APPEND and micro.key[o] == micro.key[append]]
             seen = f"T2 read {named(key)} as {shown(self._list(m)[: int(found.span[m])])}"
             sentence = (
-                f"{seen}, in the middle of T1, which "
-                f"appended {text(micro.value_of(own[-1]))} after {text(micro.value_of(append))}."
+                f"{seen}, an intermediate state of T1, which appended {text(micro.value_of(own[-1]))} after "
+                f"{text(micro.value_of(append))}."
             )
             self.out.report("G1b", [writer, self._txn(m)], sentence, key)
 
@@ -412,8 +411,9 @@ class NonCycleAnomalies:
             first = int(reads[low])
             key = self._key(first)
             sentence = (
-                f"They all read {named(key)} as {shown(self._list(first)[: int(found.base[first])])} "
-                "and then appended to it: each but one missed an append of another."
+                f"These transactions all read {named(key)} as "
+                f"{shown(self._list(first)[: int(found.base[first])])} and then appended to it, so all but one "
+                "of them missed another's append."
             )
             self.out.report(
                 "lost-update", [self._txn(m) for m in reads[low : min(high, low + 4)]], sentence, key
@@ -444,7 +444,8 @@ class NonCycleAnomalies:
         ):
             name, seen = self._key(m), int(found.updates[m])
             sentence = (
-                f"T1 read {named(name)} as {shown(self._list(seen)[: int(found.base[seen])])} and then appended "
-                f"{text(micro.value_of(m))} on top of {text(micro.value_of(over))}, which T2 had appended since."
+                f"T1 read {named(name)} as {shown(self._list(seen)[: int(found.base[seen])])} and then "
+                f"appended {text(micro.value_of(m))} on top of {text(micro.value_of(over))}, which T2 had "
+                "appended in the meantime."
             )
             self.out.report("G-cursor", [self._txn(m), self._txn(over)], sentence, name)

@@ -96,7 +96,7 @@ def extract(history: History, writes: str) -> Micro:
     kind, word = history.value.kind[source], history.value.word[source]
     if (kind != LIST).any():
         at = int(source[np.argmax(kind != LIST)])
-        _malformed(history[at], f"a txn must have a list of micro-ops, not {history[at].value!r}")
+        _malformed(history[at], f"the value of a txn must be a list of micro-ops, got {history[at].value!r}")
     flat, problem = _flat(history, word, outcome == OK, writes)
     if problem[0] != kernel.FINE:
         op = history[int(source[problem[1]])]
@@ -185,8 +185,8 @@ def _check_answers(
         invoked, done = history[int(begin[number])], history[int(end[number])]
         if len(invoked.value) != len(done.value) or not all(map(_matches, done.value, invoked.value)):
             raise MalformedHistoryError(
-                f"op {done.index} answers another transaction than op {invoked.index} asked for: "
-                f"{_shown(done.value)}, not {_shown(invoked.value)}"
+                f"op {done.index}: this transaction does not match its invocation (op {invoked.index}): got "
+                f"{_shown(done.value)}, expected {_shown(invoked.value)}"
             )
 
 
@@ -221,10 +221,10 @@ def _column(size: int) -> Column:
 
 def _misfit(op: Op, problem: int, micro: Any, writes: str) -> NoReturn:
     if problem == kernel.NO_MICRO:
-        _malformed(op, f"{micro!r} is no micro-op [f, key, value]")
+        _malformed(op, f"expected a micro-op [f, key, value], got {micro!r}")
     if problem == kernel.NO_FUNCTION:
-        _malformed(op, f"a micro-op is {writes} or r, not {micro[0]!r}")
-    _malformed(op, f"a read of key {micro[1]!r} must have a list, not {micro[2]!r}")
+        _malformed(op, f"the function of a micro-op must be {writes} or r, got {micro[0]!r}")
+    _malformed(op, f"a read of key {micro[1]!r} must return a list, got {micro[2]!r}")
 
 
 def _malformed(op: Op, what: str) -> NoReturn:

@@ -66,16 +66,17 @@ class RegisterReasons:
                     continue
                 key, seen, new = micro.key_of(m), text(micro.value_of(m)), text(micro.value_of(other))
                 if initial:
-                    return f"{first} read {named(key)} as {seen}, before {second} or anyone wrote it", key
+                    return (
+                        f"{first} read {named(key)} as {seen}, before {second} or anyone else wrote it",
+                        key,
+                    )
                 did = (
                     f"{first} read {named(key)} as {seen}"
                     if reading
                     else f"{first} wrote {seen} to {named(key)}"
                 )
-                return (
-                    f"{did} and {second} wrote {new}, which comes later ({self._evidence(one, two, b, second)})",
-                    key,
-                )
+                evidence = self._evidence(one, two, b, second)
+                return f"{did} and {second} wrote {new}, which is a later version ({evidence})", key
         raise AssertionError("an edge between versions has a reason")
 
     def _step(self, step: Step, a: int, first: str, second: str) -> tuple[str, Any]:
@@ -92,9 +93,15 @@ class RegisterReasons:
                 path += f"; {self._step(self.steps[edge], edge[0], one, two)[0]}, so {one} < {two}"
         said = f"{named(key)} as {value}"
         if a == read.reader:
-            wrote = f"which {self._who(read.writer)} wrote, and {second} wrote the key, but not before that ({path})"
+            wrote = (
+                f"which {self._who(read.writer)} wrote, and {second}'s write to that key cannot have preceded "
+                f"that write ({path})"
+            )
             return f"{first} read {said}, {wrote}", key
-        seen = f"not after {self._who(read.reader)} had read {said} ({path}), which {second} wrote"
+        seen = (
+            f"that write cannot have come after {self._who(read.reader)} read {said} ({path}), a value that "
+            f"{second} wrote"
+        )
         return f"{first} wrote {named(key)}, but {seen}", key
 
     def _ordered(self, one: int, two: int) -> bool:
@@ -109,7 +116,7 @@ class RegisterReasons:
             for m in self._writes(writer):
                 read = int(found.updates[m])
                 if found.version[m] == two and read >= 0 and found.version[read] == one:
-                    return f"{second} had read the other before it wrote"
+                    return f"{second} read the earlier version before writing"
         if self._met is None:
             self._met = touches(found)
         met = self._met
@@ -120,9 +127,15 @@ class RegisterReasons:
                 x, y = int(met.txn[a]), int(met.txn[b])
                 timed = micro.outcome[x] == OK and micro.end[x] < micro.begin[y]
                 if LINEARIZABLE in names and timed:
-                    return f"{self._who(x)} had it and was ok before {self._who(y)} began with the other"
+                    return (
+                        f"{self._who(x)} read or wrote the earlier version and committed before {self._who(y)} "
+                        "began; the latter read or wrote the later version"
+                    )
                 if SEQUENTIAL in names and x < y and micro.process[x] == micro.process[y]:
-                    return f"{self._who(x)} had it before the other (op {self._op(y)})"
+                    return (
+                        f"{self._who(x)} read or wrote the earlier version before the later one (op "
+                        f"{self._op(y)})"
+                    )
         raise AssertionError("a pair of versions has evidence")
 
     def _op(self, txn: int) -> int:

@@ -136,7 +136,7 @@ def _initial(micro: Micro, initial: Any) -> Bools:
         place = micro.history.strings.index(initial)
         nothing = nothing | ((micro.value.kind == STR) & (micro.value.word == place))
     elif initial is not None and type(initial) is not str:
-        raise ValueError(f"the initial value of a register is an integer or a string, not {initial!r}")
+        raise ValueError(f"the initial value of a register must be an integer or a string, got {initial!r}")
     return nothing
 
 

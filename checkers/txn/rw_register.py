@@ -117,16 +117,19 @@ def _weighable(found: Registers) -> tuple[list[Read], dict[int, list[int]]]:
 
 def _unknown(micro: Micro, found: Registers, seen: int, complete: bool) -> str:
     if not micro.known.any():
-        return "no transaction was ok"
+        return "no transaction committed"
     ambiguous = found.ambiguous[found.ambiguous >= 0]
     if len(ambiguous):
         m = int(ambiguous.min())
         key, value = text(micro.key_of(m)), text(micro.value_of(m))
-        return f"{value} was written twice to key {key}, or is its initial state: its versions cannot be told apart"
+        return (
+            f"{value} was written twice to key {key} or equals its initial value, so the versions of that key "
+            "are ambiguous"
+        )
     if not seen:
-        return "no transaction that was ok read anything"
+        return "no committed transaction read anything"
     if not complete:
-        return "versions contradict one another more often than could be weighed"
+        return "there are too many conflicting version orders to check them all"
     return ""
 
 
@@ -167,7 +170,7 @@ class _NonCycleAnomalies:
             own = [o for o in micro.of(self._txn(m)) if o < m and micro.key[o] == micro.key[m]]
             due = next(o for o in reversed(own) if found.role[o] != CONTRADICTS)
             expected = text(micro.value_of(due))
-            sentence = f"{self._read(m, 'T1')}; by its own reads and writes it is {expected}."
+            sentence = f"{self._read(m, 'T1')}, but its own earlier reads and writes imply {expected}."
             self.out.report("internal", [self._txn(m)], sentence, micro.key_of(m))
 
     def _future(self) -> None:
@@ -182,7 +185,7 @@ class _NonCycleAnomalies:
         # A value that is written back is not from the future if the read can have had it from elsewhere.
         late = {m: read for m, read in late.items() if self._is_only_source(m, read)}
         for m, read in self.out.add("future-read", sorted(late.items())):
-            sentence = f"{self._read(read, 'T1')}, which it wrote only after that."
+            sentence = f"{self._read(read, 'T1')}, before it had written that value itself."
             self.out.report("future-read", [self._txn(m)], sentence, self.micro.key_of(m))
 
     @cached_property
@@ -207,14 +210,17 @@ class _NonCycleAnomalies:
 
     def _garbage(self) -> None:
         for m in self.out.add_indexes("garbage-read", self._first(self.garbage)):
-            sentence = f"{self._read(m, 'T1')}; nobody wrote that.{perhaps_initial(self.micro.value_of(m))}"
+            sentence = (
+                f"{self._read(m, 'T1')}, but no transaction wrote that "
+                f"value.{perhaps_initial(self.micro.value_of(m))}"
+            )
             self.out.report("garbage-read", [self._txn(m)], sentence, self.micro.key_of(m))
 
     def _aborted(self) -> None:
         bad = (self.writer >= 0) & self.aborted[self.micro.txn[self.writer]]
         for m in self.out.add_indexes("G1a", self._first(self.reads[bad])):
             writer = self._txn(int(self.found.writer[self.found.version[m]]))
-            sentence = f"{self._read(m, 'T2')}, but T1, which wrote that, had failed."
+            sentence = f"{self._read(m, 'T2')}, but T1, which wrote that value, had failed."
             self.out.report("G1a", [writer, self._txn(m)], sentence, self.micro.key_of(m))
 
     def _intermediate(self) -> None:
@@ -227,7 +233,7 @@ class _NonCycleAnomalies:
             own = [o for o in micro.of(self._txn(write)) if o > write and micro.key[o] == micro.key[m]]
             last = next(o for o in reversed(own) if micro.f[o] != 0)
             after = text(micro.value_of(last))
-            sentence = f"{self._read(m, 'T2')}, in the middle of T1, which wrote {after} after that."
+            sentence = f"{self._read(m, 'T2')}, an intermediate state of T1, which then wrote {after}."
             self.out.report("G1b", [self._txn(write), self._txn(m)], sentence, micro.key_of(m))
 
     def _lost(self) -> None:
@@ -242,8 +248,8 @@ class _NonCycleAnomalies:
             members = some[begins[number] : min(int(ends[number]), int(begins[number]) + 4)].tolist()
             key = micro.key_of(members[0])
             value = text(micro.value_of(members[0]))
-            sentence = f"They all read {named(key)} as {value} and then wrote it: "
-            sentence += "each but one missed a write of another."
+            sentence = f"These transactions all read {named(key)} as {value} and then wrote it, "
+            sentence += "so all but one of them missed another's write."
             self.out.report("lost-update", [self._txn(m) for m in members], sentence, key)
 
     def _cyclic(self) -> None:
@@ -259,7 +265,7 @@ class _NonCycleAnomalies:
             txns = sorted({self._txn(int(m)) for m in where})
             asked = source.replace("_", " ")
             sentence = (
-                f"The versions {values} of {named(key)} each come before the others, if {asked} is to hold, as "
-                "was asked."
+                f"The versions {values} of {named(key)} are ordered in a cycle under the requested assumption "
+                f'"{asked}".'
             )
             self.out.report("cyclic-versions", txns, sentence, key)

@@ -140,7 +140,9 @@ class AnomalyBuilder:
         }
         if keys and all(key == keys[0] for key in keys):
             data["key"] = keys[0]
-        words = "\n".join([*lines, *parts, f"So {circle}: no order of them is possible."])
+        words = "\n".join(
+            [*lines, *parts, f"So {circle}, which is a cycle: these transactions cannot be ordered."]
+        )
         return Anomaly(cycle.name, indexes(self._micro, numbers), explanation=words, data=data)
 
     def other(self, kind: str, txns: Sequence[int], sentence: str, key: Any) -> Anomaly:
@@ -156,13 +158,13 @@ class AnomalyBuilder:
         a, b, cls = edge
         if cls == PROCESS:
             process = self._micro.operation(a).invoke.process
-            return f"process {process} did {first} before {second}", None
+            return f"process {process} executed {first} before {second}", None
         if cls == RT:
             done = self._micro.operation(a).completion
             assert done is not None
             began = self._micro.operation(b).invoke
             return (
-                f"{first} was ok at {moment(done)}, before {second} was invoked at {moment(began)}",
+                f"{first} completed at {moment(done)}, before {second} was invoked at {moment(began)}",
                 None,
             )
         return self._reasons.because(edge, first, second)

@@ -91,5 +91,7 @@ def conclude(
         anomalies.sort(key=lambda a: names.index(a.type))
         return Result("invalid", checker, anomalies, f"not {model}: {', '.join(names)}", coverage)
     if not unknown and not cycles.complete:
-        unknown = "there are cycles; the search for one that the model forbids was cut short"
+        unknown = (
+            "the dependency graph has cycles, but the search for one that the model forbids did not finish"
+        )
     return Result("unknown" if unknown else "valid", checker, why=unknown, coverage=coverage)

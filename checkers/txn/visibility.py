@@ -78,7 +78,9 @@ class Visibility:
         name = "G-single-process" if "G-single-process" in forbidden else CAUSALITY
         if past is None:
             if name == CAUSALITY:
-                self.unknown = "too many transactions of too many processes to tell what each had seen"
+                self.unknown = (
+                    "there are too many transactions and processes to compute what each transaction had seen"
+                )
             return None
         return self._judge(graph, forbidden, name, *self._kept(past, *past.lacking(self._micro)), past)
 
@@ -109,10 +111,13 @@ class Visibility:
         if edge[2] == WR:
             return f"{first} wrote to {named(key)}, and {second} {seen}", key
         if edge[2] == RW:
-            return f"{first} {seen}, without what {second} wrote to it", key
+            return f"{first} {seen}, missing {second}'s write to it", key
         operation = micro.operation(int(micro.txn[m]))
         reader = f"{who(operation.invoke)} (op {operation.indexes()[-1]})"
-        return f"{reader} {seen}, which {second} wrote, and knew of {first}, which wrote the key too", key
+        return (
+            f"{reader} {seen}, which {second} wrote, and had already observed {first}, which also wrote that "
+            "key"
+        ), key
 
     def _judge(
         self,

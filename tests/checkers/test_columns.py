@@ -154,11 +154,11 @@ def test_pairs_are_those_of_the_slow_way(steps: list[tuple[int, str]]) -> None:
 @pytest.mark.parametrize(
     ("rows", "words"),
     [
-        ([(0, "invoke", "read", 1), (0, "invoke", "read", 1)], "invokes read while its read of op 0"),
-        ([(0, "ok", "read", 1)], "completes .ok. read but had not invoked"),
+        ([(0, "invoke", "read", 1), (0, "invoke", "read", 1)], "invokes read while its read .op 0."),
+        ([(0, "ok", "read", 1)], "completes read .ok. without having invoked"),
         ([(0, "invoke", "read", 1), (0, "ok", "write", 1)], "completes write, but had invoked read"),
-        ([(0, "invoke", "read", 1), (0, "ok", "read", 2)], "of key 2, but had invoked it of key 1"),
-        ([(9 << 50, "invoke", "read", 1), (9 << 50, "invoke", "read", 1)], "is still open"),
+        ([(0, "invoke", "read", 1), (0, "ok", "read", 2)], "on key 2, but had invoked it on key 1"),
+        ([(9 << 50, "invoke", "read", 1), (9 << 50, "invoke", "read", 1)], "is still pending"),
     ],
 )
 def test_what_does_not_pair_is_told(rows: list[tuple[int, str, str, int]], words: str) -> None:

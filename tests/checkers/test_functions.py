@@ -83,7 +83,7 @@ def test_every_checker_of_registers_knows_an_initial_value() -> None:
     )
     assert [a.type for a in checkers.check(forks.ops, "long-fork", initial=0).anomalies] == ["long-fork"]
     with pytest.raises(
-        ValueError, match="op 0: long-fork expects writes of another value than the initial one, 1"
+        ValueError, match="op 0: long-fork requires written values to differ from the initial value, 1"
     ):
         verdict(forks, "long-fork", initial=1)
 
@@ -94,26 +94,50 @@ REFUSED = [
     ("list-append", [("txn", [["append", 1, 1]], [["append", 1, 1]]), ("read", 1, [1])], ["op 2", "'read'"]),
     ("linearizability", [("write", 1, 1), ("write", 2, 3), ("read", None, 2)], ["op 3", "3", "op 2", "2"]),
     ("linearizability", [("write", 1, 1), ("cas", [1, 2], [1, 3])], ["op 3", "[1, 3]", "[1, 2]"]),
-    ("linearizability", [("write", 1, 1), ("push", 1, 1)], ["push", "only read, write, cas", "option names"]),
+    (
+        "linearizability",
+        [("write", 1, 1), ("push", 1, 1)],
+        ["push", "supported: read, write, cas", "option names"],
+    ),
     ("list-append", [("txn", [["r", 1, None], ["append", 1, 1]], [["r", 1, []]])], ["op 1", "op 0"]),
-    ("list-append", [("txn", [["r", 1, None]], [["append", 1, 1]])], ["op 1 answers another transaction"]),
-    ("rw-register", [("txn", [["w", 1, 1]], [["w", 2, 1]])], ["op 1 answers another transaction"]),
-    ("rw-register", [("txn", [["w", [1], 1]], [["w", [1], 2]])], ["op 1 answers another transaction"]),
-    ("causal", [("txn", [["w", 1, 1]], [["r", 1, None]])], ["op 1 answers another txn"]),
-    ("kafka", [("send", [["send", 1, 1]], [["send", 2, [0, 1]]])], ["op 1 answers another send"]),
-    ("lock", [("acquire", "a", 1), ("acquire", "b", 2)], ["op 0: acquire has values, a, b", "keys=true"]),
+    (
+        "list-append",
+        [("txn", [["r", 1, None]], [["append", 1, 1]])],
+        ["op 1: this transaction does not match its invocation"],
+    ),
+    (
+        "rw-register",
+        [("txn", [["w", 1, 1]], [["w", 2, 1]])],
+        ["op 1: this transaction does not match its invocation"],
+    ),
+    (
+        "rw-register",
+        [("txn", [["w", [1], 1]], [["w", [1], 2]])],
+        ["op 1: this transaction does not match its invocation"],
+    ),
+    ("causal", [("txn", [["w", 1, 1]], [["r", 1, None]])], ["op 1: this txn does not match its invocation"]),
+    (
+        "kafka",
+        [("send", [["send", 1, 1]], [["send", 2, [0, 1]]])],
+        ["op 1: this send does not match its invocation"],
+    ),
+    ("lock", [("acquire", "a", 1), ("acquire", "b", 2)], ["op 0: acquire has arguments (a, b)", "keys=true"]),
     (
         "linearizability",
         [("write", ["x", 1], None), ("read", "x", 1), ("read", "y", None)],
         ["op 2: read has"],
     ),
-    ("monotonic", [("stamp", None, 1), ("stamp", None, 2)], ["op 0: monotonic does not know 'stamp'"]),
+    (
+        "monotonic",
+        [("stamp", None, 1), ("stamp", None, 2)],
+        ["op 0: monotonic does not support the function 'stamp'"],
+    ),
     ("linearizability", [("write", None, None), ("read", None, None)], ["op 0: no write has a value"]),
     ("lock", [("relock", None, None)], ['{"relock": "NAME"}']),
     (
         "list-append",
         [("txn", [["append", 1, 1]], [["append", 1, 1]]), ("txn", [["r", "1", None]], [["r", "1", []]])],
-        ['op 2: the key "1" is a text, and that of op 0 the number 1'],
+        ['op 2: the key "1" is a string, but op 0 uses the number 1'],
     ),
 ]
 
@@ -132,7 +156,7 @@ def test_a_key_is_a_number_or_a_text() -> None:
     h = History()
     h.done(0, "write", 5, key=7)
     h.done(1, "read", None, None, key="7")
-    with pytest.raises(ValueError, match='op 2: the key "7" is a text, and that of op 0 the number 7'):
+    with pytest.raises(ValueError, match='op 2: the key "7" is a string, but op 0 uses the number 7'):
         verdict(h, "linearizability")
 
 
@@ -147,7 +171,7 @@ def test_an_answer_to_another_function_is_refused_by_every_checker() -> None:
 def test_a_value_that_nobody_ever_named() -> None:
     h = told(("write", None, 3))
     h.invoke(1, "write")
-    with pytest.raises(ValueError, match="op 2: nobody knows the value of this write"):
+    with pytest.raises(ValueError, match="op 2: the value of this write is unknown"):
         verdict(h, "linearizability")
 
 
@@ -162,7 +186,7 @@ def test_transactions_that_only_the_answer_names() -> None:
     h.done(0, "txn", result=[["r", "x", [1, 9]]])
     assert [a.type for a in checkers.check(h.ops, "list-append").anomalies] == ["G1a"]
     h.invoke(1, "txn")
-    with pytest.raises(ValueError, match="op 10: a txn must have a list"):
+    with pytest.raises(ValueError, match="op 10: the value of a txn must be a list"):
         verdict(h, "list-append")
 
 
@@ -173,7 +197,10 @@ def test_names() -> None:
     names = {"try_acquire": "acquire", "free": "release", "ping": None}
     assert verdict(h, "lock", names=names) == "valid"
     assert verdict(h, "lock", names={**names, "free": None}) == "invalid"
-    with pytest.raises(ValueError, match="names: the history has no 'fre'; it has free, ping, try_acquire"):
+    with pytest.raises(
+        ValueError,
+        match="names: the history has no function 'fre'; its functions are free, ping, try_acquire",
+    ):
         verdict(h, "lock", names={"fre": "release"})
     with pytest.raises(ValueError, match="names: expected a map"):
         verdict(h, "lock", names=["acquire"])

@@ -30,5 +30,5 @@ def test_every_line_says_what_a_checker_asks() -> None:
 
 
 def test_a_page_without_marks_is_refused() -> None:
-    with pytest.raises(ValueError, match="lacks the marks"):
+    with pytest.raises(ValueError, match="is missing the markers"):
         catalogue.rewrite("nothing")

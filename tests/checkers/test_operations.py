@@ -28,9 +28,12 @@ def test_pairs_by_process_in_order_of_invocation() -> None:
 @pytest.mark.parametrize(
     ("ops", "message"),
     [
-        ([(0, "ok")], "op 0: ok of process 0 completes no invocation"),
-        ([(0, "invoke"), (0, "ok"), (0, "info")], "op 2: info of process 0 completes no invocation"),
-        ([(0, "invoke"), (0, "invoke")], "op 1: process 0 invokes read while its op 0 is not completed"),
+        ([(0, "ok")], "op 0: process 0 has a completion (ok) without an invocation"),
+        (
+            [(0, "invoke"), (0, "ok"), (0, "info")],
+            "op 2: process 0 has a completion (info) without an invocation",
+        ),
+        ([(0, "invoke"), (0, "invoke")], "op 1: process 0 invokes read while its op 0 is still pending"),
     ],
 )
 def test_what_does_not_pair_is_one_clear_line(ops: list[tuple[int, Any]], message: str) -> None:

@@ -81,7 +81,7 @@ def test_an_option_that_nobody_asked_would_read_is_refused(
     ("given", "words"),
     [
         ({"budgt_s": 3}, ["budgt_s", "'budget_s'"]),
-        ({"zzz": 3}, ["zzz", "known are", "budget_s"]),
+        ({"zzz": 3}, ["zzz", "known options:", "budget_s"]),
         ({"budget_s": "x"}, ["budget_s", "a number of at least 0", "'x'"]),
         ({"budget_s": -1}, ["budget_s", "-1"]),
         ({"budget_s": True}, ["budget_s", "True"]),
@@ -124,7 +124,7 @@ def test_a_name_that_may_be_another_packages_own_is_left_to_it() -> None:
 def test_the_library_refuses_them_too() -> None:
     with pytest.raises(ValueError, match="did you mean 'budget_s'"):
         checkers.check([], budget=3)
-    with pytest.raises(ValueError, match="wfr_keys: no option of list-append"):
+    with pytest.raises(ValueError, match="wfr_keys: not an option of list-append"):
         checkers.check([], "list-append", wfr_keys=True)
-    with pytest.raises(ValueError, match="model: no option of bank"):
+    with pytest.raises(ValueError, match="model: not an option of bank"):
         checkers.check([], "bank", "register")

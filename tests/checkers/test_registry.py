@@ -43,7 +43,10 @@ def test_other_packages_add_theirs_but_take_no_name(monkeypatch: pytest.MonkeyPa
 
 @pytest.mark.parametrize(
     ("name", "hint"),
-    [("linearisability", "did you mean linearizability?"), ("xyz", "there are " + ", ".join(names()[:2]))],
+    [
+        ("linearisability", "did you mean linearizability?"),
+        ("xyz", "available checkers: " + ", ".join(names()[:2])),
+    ],
 )
 def test_an_unknown_name_is_one_line_with_the_nearest(name: str, hint: str) -> None:
     with pytest.raises(UnknownCheckerError) as caught:

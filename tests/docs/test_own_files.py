@@ -44,7 +44,7 @@ def test_a_file_that_is_no_checker(tmp_path: Path, text: str, words: str) -> Non
 @pytest.mark.parametrize(
     ("body", "words"),
     [
-        ("return [3]", "check yielded 3; expected a name, a list of operations, and a sentence"),
+        ("return [3]", "check yielded 3; expected an anomaly name, a list of operations and an explanation"),
         ("1 / 0", "ZeroDivisionError: division by zero (line 2)"),
     ],
 )
@@ -71,7 +71,7 @@ def test_what_a_checker_yields_is_an_anomaly(tmp_path: Path) -> None:
         ({"nemesis": ["absent.py"]}, "nemesis: absent.py: no such file"),
         (
             {"checkers": ["totl-queue"]},
-            "checkers: no checker is called 'totl-queue'; did you mean total-queue?",
+            "checkers: unknown checker 'totl-queue'; did you mean total-queue?",
         ),
         ({"histories": {"a.jsonl": "queue"}}, "histories: are written by a client file"),
     ],

@@ -40,11 +40,11 @@ SHOWN_MAX = 100_000
 """how many characters of a text are shown"""
 READ, APPEND = pieces.PARTS["read"], pieces.PARTS["append"]
 WHY = {
-    pieces.STRANGE: "it decides put, append and read only",
-    pieces.NO_TEXT: "it puts, or appends to strings, what are no strings",
+    pieces.STRANGE: "it supports only put, append and read",
+    pieces.NO_TEXT: "a non-string value was put, or appended to a string",
     pieces.EMPTY: "an empty string was put or appended",
-    pieces.ALIKE: "a value that was put or appended begins with another one",
-    growth.REPEATED: "which of several equal operations was read decides",
+    pieces.ALIKE: "a value that was put or appended starts with another such value",
+    growth.REPEATED: "the result depends on which of several identical operations was read",
 }
 
 

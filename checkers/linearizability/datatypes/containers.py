@@ -245,7 +245,7 @@ def _match_elements(objects: Objects, kind: str) -> tuple[Decisions, Elements, F
                 decisions.status[key] = DECLINED
                 decisions.why[key] = why
 
-    decline(np.flatnonzero(~puts & ~takes), f"it decides {put} and {take} only")
+    decline(np.flatnonzero(~puts & ~takes), f"it supports only {put} and {take}")
     crashed_takes = timeline.begin[takes & timeline.crashed]
     answered = np.flatnonzero(takes & ~timeline.crashed)
     nothing = objects.history.value.kind[objects.end[answered]] == NIL
@@ -255,7 +255,7 @@ def _match_elements(objects: Objects, kind: str) -> tuple[Decisions, Elements, F
     put_id = timeline.key[put_numbers] * arguments.size + arguments.invoked[put_numbers]
     order = np.argsort(put_id, kind="stable")
     put_numbers, put_id = put_numbers[order], put_id[order]
-    decline(put_numbers[1:][put_id[1:] == put_id[:-1]], "an element was put in twice")
+    decline(put_numbers[1:][put_id[1:] == put_id[:-1]], "an element was inserted twice")
     took_id = timeline.key[took] * arguments.size + arguments.completed[took]
     take_of, wrong = _matched(timeline, put_numbers, put_id, took, took_id)
     wrong = wrong[left[timeline.key[wrong]]]
@@ -304,7 +304,7 @@ def _refuse_nil(objects: Objects, puts: Int64, put: str) -> None:
     nil = puts[objects.history.value.kind[objects.begin[puts]] == NIL]
     if len(nil):
         index = int(objects.history.index[objects.begin[nil[0]]])
-        raise ModelError(f"op {index}: nil is no element to {put}")
+        raise ModelError(f"op {index}: cannot {put} nil")
 
 
 _PUT_TAKE = {
@@ -334,7 +334,7 @@ def _ranks(objects: Objects) -> Int64:
             seen.setdefault(type(value), thaw(value))
         examples = " and ".join(repr(value) for value in list(seen.values())[:2])
         raise ModelError(
-            f"elements of a priority queue are numbers, strings, or lists of them, all of one kind, not {examples}"
+            f"priority queue elements must be numbers, strings or lists, all of the same type; got {examples}"
         ) from None
     for place, (_, code) in enumerate(ordered):
         rank[code] = place
@@ -421,7 +421,7 @@ def _with_crashed_takes(
             decisions.status[key], decisions.position[key] = INVALID, impossible.position[key]
         else:
             decisions.status[key] = DECLINED
-            decisions.why[key] = "what its crashed operations took decides"
+            decisions.why[key] = "the result depends on which elements the crashed operations removed"
 
 
 def _assign_to_crashed(kind: str, elements: Elements, crashed: Int64, violations: Violations) -> Elements:

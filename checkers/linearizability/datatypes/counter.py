@@ -45,7 +45,7 @@ def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
     odd[key[moving[sizes[moving] != step[key[moving]]]]] = True
     for number in np.flatnonzero(odd).tolist():
         decisions.status[number] = DECLINED
-        decisions.why[number] = "its steps are not all equal integers"
+        decisions.why[number] = "the increments are not all the same integer"
     fine = ~odd
     decisions.status[fine] = VALID
     moving, reads = moving[fine[key[moving]]], reads[fine[key[reads]]]

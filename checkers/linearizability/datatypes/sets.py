@@ -300,13 +300,13 @@ def _supported(objects: Objects, timeline: Timeline, decisions: Decisions, keys:
     answer = kinds[np.where(timeline.crashed, objects.begin, objects.end)]
     odd = ~(adds | reads) | (adds & ~timeline.crashed & (answer == BOOL))
     odd |= reads & ~timeline.crashed & (answer != LIST) & (answer != NIL)
-    decline(np.flatnonzero(odd), "reads of the whole set, and more than adds")
+    decline(np.flatnonzero(odd), "whole-set reads are combined with operations other than plain adds")
     add = np.flatnonzero(adds)
     codes, firsts = objects.history.codes(objects.history.value, objects.begin[add])
     element = timeline.key[add] * (len(firsts) + 1) + codes
     order = np.argsort(element)
     again = element[order][1:] == element[order][:-1]
-    decline(add[order[1:][again]], "reads of the whole set, and an element that was added twice")
+    decline(add[order[1:][again]], "the whole set is read, and an element was added twice")
     fitting: Flags = (decisions.status == VALID)[timeline.key]
     return fitting
 

@@ -34,7 +34,7 @@ def test_a_liar_that_told_two_members_two_things_is_named() -> None:
     )
     assert result.verdict == "valid"
     assert guilty(result) == ["n3"]
-    assert "n3 lied" in result.why
+    assert "n3 is Byzantine" in result.why
     told = result.coverage["conversations"][0]
     assert [statement["heard_by"] for statement in told["statements"]] == [["n0"], ["n1"]]
 
@@ -65,7 +65,7 @@ def test_a_fork_needs_more_guilty_than_may_lie() -> None:
         *heard("n0", *one), *heard("n1", *other[:2]), decide("n0", V), decide("n1", W), liars=("n2", "n3")
     )
     assert kinds(result) == ["unaccounted"]
-    assert "proved guilty: n2" in result.why
+    assert "the evidence convicts n2" in result.why
     result = run(*told, liars=("n1", "n2", "n3"))
     assert result.verdict == "unknown", "three of four can make up anything without signing twice"
 

@@ -164,7 +164,7 @@ def test_other_operations_are_malformed(value: Any) -> None:
 
 
 def test_an_anomaly_to_allow_must_exist() -> None:
-    with pytest.raises(ValueError, match="no anomaly is called 'G2'"):
+    with pytest.raises(ValueError, match="unknown anomaly 'G2'"):
         Kafka({"allow": ["G2"]})
 
 

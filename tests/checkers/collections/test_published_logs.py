@@ -187,6 +187,6 @@ def test_a_cycle_is_told_by_who_polled_what() -> None:
     assert anomaly.op_indexes == [0, 1, 2, 3]
     assert anomaly.explanation == (
         "process 1 at n1 at 0.003000 s (op 2) polled what process 0 at 0.004000 s (op 3) sent to key x; "
-        "process 0 at 0.004000 s (op 3) polled what process 1 at n1 at 0.003000 s (op 2) sent to key y: "
-        "none of them can have come first"
+        "process 0 at 0.004000 s (op 3) polled what process 1 at n1 at 0.003000 s (op 2) sent to key y: these "
+        "dependencies form a cycle"
     )

@@ -53,7 +53,7 @@ def test_final_reads_of_an_eventual_set(reads: Any, verdict: str, found: list[st
 def test_a_number_that_came_back_as_a_text_is_told(value: Any, read_as: Any, shown: str) -> None:
     lost = next(a for a in final(added(value), (0, [read_as])).judge(SetFull()).anomalies if a.type == "lost")
     assert lost.explanation.partition("; ")[2] == (
-        f"{shown}, which is there, is another value" if shown else ""
+        f"the read contains {shown}, but that is a different value" if shown else ""
     )
 
 
@@ -130,9 +130,8 @@ def test_broadcast_is_an_add() -> None:
 def test_the_explanation_of_a_loss() -> None:
     (anomaly,) = final(added(1, 2), (0, [1, 2]), (1, [1])).judge(SetFull()).anomalies
     assert anomaly.explanation == (
-        "element 2 was acknowledged to process 0 at n0 at 0.004000 s, and is missing from the final reads "
-        "of n1; "
-        "n0 had it"
+        "element 2 was acknowledged to process 0 at n0 at 0.004000 s, but is missing from the final reads of "
+        "n1; it was present on n0"
     )
 
 

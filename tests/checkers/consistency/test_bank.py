@@ -60,7 +60,7 @@ def test_final_balances(reads, found):
 
 
 def test_a_loss_names_the_expected_balances():
-    assert "expected {a: 11, b: 9}" in judged((0, 10)).anomalies[0].explanation
+    assert "imply {a: 11, b: 9}" in judged((0, 10)).anomalies[0].explanation
 
 
 def test_beyond_the_limit_ranges_are_checked(monkeypatch):

@@ -23,7 +23,8 @@ def test_a_list_in_the_wrong_order_is_told_so() -> None:
     (anomaly,) = anomalies(ops)
     assert anomaly.op_indexes == [0, 1, 2, 3, 4, 5]
     assert (
-        "T3 read key x as [2 1], with what T1 appended after what T2 did; but T1 < T2" in anomaly.explanation
+        "T3 read key x as [2 1], with T1's append after T2's, although reads and process order imply T1 < T2"
+        in anomaly.explanation
     )
 
 
@@ -42,7 +43,7 @@ def test_registers_and_lists_in_one_history_are_not_judged() -> None:
     ops = [Op(0, 0, 0, "invoke", "txn", None, txn), Op(1, 1, 0, "ok", "txn", None, txn)]
     result = registry.create("causal").check(Record(ops))
     assert result.verdict == "unknown"
-    assert "histories of one kind" in result.why
+    assert "only one kind per history" in result.why
 
 
 def test_a_list_that_nobody_appended_to_holds_nothing() -> None:

@@ -44,4 +44,4 @@ def test_plain_reads_and_reads_of_several_keys_are_of_the_same_keys() -> None:
     h.done(0, "read", result={"x": 4, "y": None})
     (anomaly,) = h.judge(Monotonic()).anomalies
     assert anomaly.type == "nonmonotonic-process"
-    assert 'saw 4 of key "x"' in anomaly.explanation
+    assert 'saw 4 for key "x"' in anomaly.explanation

@@ -95,8 +95,9 @@ def test_a_released_lease_is_over() -> None:
     do(h, 0, "write", {"lease": "a"}, 120, 130)
     (anomaly,) = h.judge(Leases()).anomalies
     assert anomaly.explanation == (
-        'key "x": lease a of process 0 at n0 was over for certain at 0.110000 s (it was released (op 3)), and was '
-        "used for a write by process 0 at n0, who asked at 0.120000 s: 10 ms late, and grace_ms allows 0"
+        'key "x": lease a of process 0 at n0 had definitely ended by 0.110000 s (it was released (op 3)), but '
+        "it was used for a write by process 0 at n0 in a request sent at 0.120000 s, 10 ms too late (grace_ms "
+        "is 0)"
     )
 
 
@@ -170,7 +171,7 @@ def test_a_lease_nobody_saw_granted_is_not_judged() -> None:
 
 @pytest.mark.parametrize(
     ("f", "value", "words"),
-    [("grant", {}, "expected a grant to answer"), ("renew", 3, "the renew names no lease")],
+    [("grant", {}, "a grant must return"), ("renew", 3, "the renew does not name a lease")],
 )
 def test_what_is_no_lease_is_told(f: str, value: Any, words: str) -> None:
     h = History()

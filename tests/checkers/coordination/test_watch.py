@@ -162,7 +162,7 @@ def test_previous_values() -> None:
     watch(h, ONE, {**TWO, "previous": 1}, {**THREE, "previous": 1}, start=1)
     (anomaly,) = h.judge(Watch()).anomalies
     assert anomaly.type == "wrong-previous"
-    assert "with the previous value 1, and the event before said 2" in anomaly.explanation
+    assert "reported the previous value 1, but the preceding event reported 2" in anomaly.explanation
     fresh = three()
     watch(fresh, {**TWO, "previous": 7}, start=2)  # what came before, this watch does not know
     assert found(fresh) == []
@@ -170,7 +170,7 @@ def test_previous_values() -> None:
 
 def test_nothing_delivered_is_unknown() -> None:
     h = three()
-    assert h.judge(Watch()).why == "no watch was answered"
+    assert h.judge(Watch()).why == "no watch received a response"
     watch(h)
     assert h.judge(Watch()).verdict == "unknown"
     watch(h, start=4, bookmark=9)
@@ -184,9 +184,9 @@ def test_nothing_delivered_is_unknown() -> None:
     ("f", "asked", "value", "words"),
     [
         ("put", 1, {"revision": "1"}, "an integer revision"),
-        ("watch", 1, {}, "a map with watch"),
-        ("watch", {"watch": 1, "from": "2"}, {}, "from as an integer"),
-        ("watch", {"watch": 1}, {"events": 3}, "a map of events"),
+        ("watch", 1, {}, "a map with the field watch"),
+        ("watch", {"watch": 1, "from": "2"}, {}, "from must be an integer"),
+        ("watch", {"watch": 1}, {"events": 3}, "a map with a list of events"),
         ("watch", {"watch": 1}, {"events": [{"key": 1}]}, "an integer revision and a key"),
         ("txn", [["get", 1]], {"revision": 1}, "in a txn"),
     ],

@@ -106,7 +106,7 @@ def test_an_error_in_a_log_may_be_any_text(tmp_path: Path) -> None:
 def test_a_line_of_a_log_that_looks_like_an_op_is_not_passed_over(
     tmp_path: Path, line: str, column: int
 ) -> None:
-    with pytest.raises(MalformedHistoryError, match=rf":4:{column}: an op that cannot be read"):
+    with pytest.raises(MalformedHistoryError, match=f":4:{column}: cannot parse this op"):
         read(tmp_path / "jepsen.log", f"{LOG}INFO  jepsen.util - {line}\n")
     assert (
         len(read(tmp_path / "jepsen.log", f"{LOG}INFO  jepsen.util - 1\t:ok")) == 2

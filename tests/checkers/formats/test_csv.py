@@ -77,7 +77,8 @@ def test_other_names_of_columns(tmp_path: Path) -> None:
     assert read(tmp_path, text, {"client": "process", "kind": "type"}) == OPS
     assert read(tmp_path, text) == OPS
     with pytest.raises(
-        MalformedHistoryError, match=r'no op has a process; fields not read: client, took; .*"client": "pro'
+        MalformedHistoryError,
+        match=r'no op has a field for process; fields not read: client, took; .*"client": "pro',
     ):
         read(tmp_path, text.replace("kind", "type"))
 
@@ -85,10 +86,14 @@ def test_other_names_of_columns(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("old", "new", "words"),
     [
-        ("x,1\n2", "x,[1,2]\n2", "h.csv:2:1: 7 cells, and the header has 6; expected quotes"),
+        ("x,1\n2", "x,[1,2]\n2", "h.csv:2:1: this row has 7 cells, but the header has 6; quote values"),
         ("x,2", "x,1.23457E+12", "h.csv:5:1: 1.23457E.12: a spreadsheet has rounded this number"),
-        ("4000", "4.000", r"h.csv:5:1: 4.000: expected 4000, or 4.0000 if this is a decimal point"),
-        ("4000", "soon", "h.csv:5:1: expected an integer as time in nanoseconds, got 'soon'"),
+        (
+            "4000",
+            "4.000",
+            "h.csv:5:1: the number 4.000 is ambiguous; write 4000, or 4.0000 if the dot is a decimal point",
+        ),
+        ("4000", "soon", "h.csv:5:1: expected time to be an integer in nanoseconds, got 'soon'"),
         ("ok,read", "odd,read", "h.csv:5:1: expected the type invoke, ok, fail or info, got 'odd'"),
         ("x,2", 'x,"2', "h.csv:5:1: unexpected end of data"),
     ],

@@ -39,7 +39,7 @@ def test_what_means_the_same(tmp_path: Path, form: str) -> None:
 
 
 def test_one_op_without_a_time_among_others_is_refused(tmp_path: Path) -> None:
-    with pytest.raises(MalformedHistoryError, match="op 1 has no time, though others have one"):
+    with pytest.raises(MalformedHistoryError, match="op 1 has no time, although other ops do"):
         told(tmp_path, "jsonl", time=lambda time: None if time == 20 else time)
 
 

@@ -147,12 +147,12 @@ def test_what_is_not_edn_is_refused(text: str, tmp_path: Path) -> None:
         (OP % 1 + "\n  {:type :odd}", "2:3", "invoke, ok, fail or info"),
         (OP % 1 + "\n" + "5", "2:1", "expected an op"),
         (OP % 1 + "]", f"1:{len(OP % 1) + 1}", "expected an op"),
-        ("[" + OP % 1, f"1:{len(OP % 1) + 2}", "']' of its list"),
-        (OP % 1 + "\n{:type :ok\n:value", "2:1", "ends inside"),
+        ("[" + OP % 1, f"1:{len(OP % 1) + 2}", "']' that closes the list"),
+        (OP % 1 + "\n{:type :ok\n:value", "2:1", "ends in the middle of this op"),
         (OP % '\n["é" 3x]', "2:6", "not a number: 3x"),
         (OP.replace(":process 1", ":process 1.5") % 1, "1:1", "process"),
         (OP.replace(":process 1", ":time :x") % 1, "1:1", "time"),
-        (OP.replace(":read", "[1]") % 1, "1:1", "as f"),
+        (OP.replace(":read", "[1]") % 1, "1:1", "f to be a name"),
     ],
 )
 def test_says_where_and_what(text: str, place: str, words: str, tmp_path: Path) -> None:

@@ -82,7 +82,7 @@ def test_files_of_some_clients(call: Call) -> None:
     refused(
         call("check", "report/client-2"),
         "client-2/operations.json:1:1: a was read as '1'",
-        "expected all clients",
+        "expected the operations of all clients",
     )
     text = "".join((folder / f"client-{n}" / "operations.json").read_text() for n in (1, 2))
     Path("all.json").write_text(text)
@@ -93,11 +93,11 @@ def test_files_of_some_clients(call: Call) -> None:
 @pytest.mark.parametrize(
     ("old", "new", "words"),
     [
-        ('"Output"', '"Outcome"', r"operations.json:\d+:1: not an operation of etcd's tests"),
+        ('"Output"', '"Outcome"', r"operations.json:\d+:1: not an operation from etcd's robustness tests"),
         (
             '"Key": "a"',
             '"Kex": "a"',
-            r"operations.json:1:1: not an operation of etcd's tests: it has no 'Key'",
+            "operations.json:1:1: not an operation from etcd's robustness tests: the field 'Key' is missing",
         ),
         ("}\n", "\n", r"operations.json:\d+:\d+: Expecting"),
     ],
@@ -108,7 +108,7 @@ def test_what_is_no_report(old: str, new: str, words: str, tmp_path: Path) -> No
     with pytest.raises(MalformedHistoryError, match=words):
         formats.read(tmp_path / "report")
     (tmp_path / "empty").mkdir()
-    with pytest.raises(MalformedHistoryError, match="expected the folder of a report"):
+    with pytest.raises(MalformedHistoryError, match="expected a report directory"):
         formats.read(tmp_path / "empty")
 
 
@@ -117,5 +117,5 @@ def test_a_request_of_an_unknown_type_is_not_skipped(tmp_path: Path) -> None:
     path.write_text(
         '{"Call": 1, "ClientId": 1, "Input": {"Type": "swap", "Txn": null}, "Output": {}, "Return": 2}'
     )
-    with pytest.raises(MalformedHistoryError, match="a request of type 'swap'; expected range, txn"):
+    with pytest.raises(MalformedHistoryError, match="unknown request type 'swap'; expected range, txn"):
         formats.read(path)

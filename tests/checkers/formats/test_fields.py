@@ -88,9 +88,9 @@ def test_a_field_of_ours_may_mean_something_else(tmp_path: Path) -> None:
     ("fields", "words"),
     [
         ({"colour": "value"}, "fields: no op has a field 'colour'"),
-        ({"took": "values"}, "fields: expected a map of the file's fields to index, time"),
+        ({"took": "values"}, "fields: expected a map from the file's field names to index, time"),
         (["took"], "fields: expected a map"),
-        ({"took": "value"}, "two fields are its value"),
+        ({"took": "value"}, "two fields both map to value"),
     ],
 )
 def test_what_fields_cannot_be(fields: Any, words: str, tmp_path: Path) -> None:

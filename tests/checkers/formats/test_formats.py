@@ -51,7 +51,7 @@ def test_a_line_of_a_log_that_is_nearly_an_op(line: str, place: str, tmp_path: P
 
 
 def test_no_line_of_a_log_at_all(tmp_path: Path) -> None:
-    with pytest.raises(MalformedHistoryError, match=r"h:1:1: no line of a Jepsen log"):
+    with pytest.raises(MalformedHistoryError, match="h:1:1: the file has no Jepsen log lines"):
         read(tmp_path / "h", "nothing\nhere\n", "jepsen-log")
 
 
@@ -78,8 +78,8 @@ def test_porcupines_text_is_taken_as_it_stands_between_the_quotes(tmp_path: Path
     [
         ('{:process 0, :type :info, :f :put, :key "k", :value "x}', "expected {:process 0"),
         ('{:process 0, :type :ok, :f :cas, :key "k", :value "x"}', "get, put or append"),
-        ('{:process 0, :type :ok, :f :put, :key 1, :value "x"}', "a text as :key"),
-        ('{:process 0, :type :ok, :f :put, :key "k", :value 3}', "a text as :value"),
+        ('{:process 0, :type :ok, :f :put, :key 1, :value "x"}', ":key to be a string"),
+        ('{:process 0, :type :ok, :f :put, :key "k", :value 3}', ":value to be a string"),
     ],
 )
 def test_porcupines_text_that_is_none(line: str, words: str, tmp_path: Path) -> None:
@@ -175,19 +175,19 @@ def test_of_porcupine_only_what_its_reader_knows(tmp_path: Path) -> None:
         (
             "porcupine-kv",
             [Op(0, 0, 0, "invoke", "write", 1, "1"), Op(1, 0, 1, "invoke", "write", 1, 1)],
-            "neither all texts nor all integers",
+            "either all strings or all integers",
         ),
-        ("porcupine-kv", [Op(0, 0, 0, "invoke", "write", 1, 'a"b')], "cannot stand"),
-        ("porcupine-kv", [Op(0, 0, 0, "invoke", "write", 1)], "nothing at all"),
+        ("porcupine-kv", [Op(0, 0, 0, "invoke", "write", 1, 'a"b')], "format cannot represent"),
+        ("porcupine-kv", [Op(0, 0, 0, "invoke", "write", 1)], "writes nil"),
         ("edn", [Op(0, 0, 0, "invoke", "a b")], "keyword"),
         (
             "edn",
             [Op(0, 0, 0, "invoke", "write", 1, 1), Op(1, 0, 1, "invoke", "write", None, 1)],
-            "some have none",
+            "only some ops have a key",
         ),
-        ("elle-json", [Op(0, 0, 0, "invoke", "write", None, float("inf"))], "JSON cannot say"),
-        ("jsonl", [Op(0, 0, 0, "invoke", "write", None, [{"a": float("nan")}])], "JSON cannot say"),
-        ("jepsen-log", [Op(0, 0, 0, "invoke", "write", None, 1)], "only read"),
+        ("elle-json", [Op(0, 0, 0, "invoke", "write", None, float("inf"))], "JSON cannot represent"),
+        ("jsonl", [Op(0, 0, 0, "invoke", "write", None, [{"a": float("nan")}])], "JSON cannot represent"),
+        ("jepsen-log", [Op(0, 0, 0, "invoke", "write", None, 1)], "read-only"),
     ],
 )
 def test_what_a_format_cannot_say_is_refused(form: str, ops: list[Op], words: str) -> None:

@@ -249,5 +249,5 @@ def test_a_line_without_an_end_is_not_read_to_its_end(
 ) -> None:
     monkeypatch.setattr(_input, "OP_BYTES_MAX", 1 << 12)
     monkeypatch.setattr(_input, "PIECE_BYTES", 1 << 10)
-    with pytest.raises(MalformedHistoryError, match="h:2:1: an op of more than"):
+    with pytest.raises(MalformedHistoryError, match="h:2:1: an op is larger than"):
         read(tmp_path / "h", LINE + b"\n" + LINE[:-1] + b',"value":"' + b"x" * 100_000)

@@ -96,4 +96,4 @@ def test_both_lines_of_an_operation_written_at_its_end(
     ]
     path = written(tmp_path / "h", lines)
     assert check(path, checker="linearizability").verdict == verdict
-    assert "by the times" in formats.read_in_order(path).order
+    assert "from the ops' timestamps" in formats.read_in_order(path).order

@@ -85,10 +85,10 @@ def test_a_pipe_is_read_from_its_beginning(tmp_path: Path) -> None:
 
 
 REFUSED = {
-    "a tar archive": (gzip.compress(tarred(LINES)), "an archive (tar): unpack it first"),
-    "several files": (zipped(a=LINES, b=LINES), "an archive of 2 files: unpack it first"),
-    "cut off": (gzip.compress(LINES)[:60], "compressed, and damaged or cut off"),
-    "unknown compression": (b"\x28\xb5\x2f\xfd" + LINES, "an archive (Zstandard): unpack it first"),
+    "a tar archive": (gzip.compress(tarred(LINES)), "this is an archive (tar); unpack it first"),
+    "several files": (zipped(a=LINES, b=LINES), "this is an archive of 2 files; unpack it first"),
+    "cut off": (gzip.compress(LINES)[:60], "the compressed file is corrupt or truncated"),
+    "unknown compression": (b"\x28\xb5\x2f\xfd" + LINES, "this is an archive (Zstandard); unpack it first"),
 }
 
 

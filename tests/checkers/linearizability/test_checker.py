@@ -24,14 +24,17 @@ def test_nothing_checked_is_unknown():
     assert check([]).verdict == "unknown"
     assert "nothing was checked" in check([]).why
     nemesis = [Op(0, 0, "nemesis", "info", "partition", None, {"fault": 0})]
-    assert (check(nemesis).verdict, check(nemesis).why) == ("unknown", "nothing was checked: no operation")
+    assert (check(nemesis).verdict, check(nemesis).why) == (
+        "unknown",
+        "nothing was checked: the history has no operations",
+    )
 
 
 def test_what_certainly_never_happened_contradicts_nothing():
     """Knossos does the same. A crashed operation may have happened, but nobody saw its result."""
     failed = check([Op(0, 0, 1, "invoke", "write", None, 1), Op(1, 1, 1, "fail", "write", None, 1)])
     assert (failed.verdict, failed.coverage["operations"]) == ("valid", 0)
-    assert "all failed" in failed.why
+    assert "every operation failed" in failed.why
     crashed = check(history([("write", 1, None, 0, None)]))
     assert (crashed.verdict, crashed.why) == ("unknown", "nothing was checked: no operation succeeded")
 
@@ -91,10 +94,10 @@ def test_a_spent_budget_is_unknown_and_says_which_and_how_far():
 @pytest.mark.parametrize(
     ("ops", "words"),
     [
-        ([Op(0, 0, 1, "ok", "read", None, 1)], "had not invoked"),
-        ([Op(0, 0, 1, "invoke", "read"), Op(1, 0, 1, "invoke", "read")], "still open"),
+        ([Op(0, 0, 1, "ok", "read", None, 1)], "without having invoked"),
+        ([Op(0, 0, 1, "invoke", "read"), Op(1, 0, 1, "invoke", "read")], "still pending"),
         ([Op(0, 0, 1, "invoke", "read"), Op(1, 0, 1, "ok", "write", None, 1)], "completes write"),
-        ([Op(0, 0, 1, "invoke", "read", 1), Op(1, 0, 1, "ok", "read", 2, 1)], "of key 2"),
+        ([Op(0, 0, 1, "invoke", "read", 1), Op(1, 0, 1, "ok", "read", 2, 1)], "on key 2"),
         ([Op(0, 0, 1, "invoke", "push", None, 1), Op(1, 0, 1, "ok", "push", None, 1)], "no operation 'push'"),
         ([Op(0, 0, 1, "invoke", "cas", None, 1), Op(1, 0, 1, "ok", "cas", None, 1)], "[from, to]"),
     ],

@@ -98,4 +98,4 @@ def test_among_many_elements_the_one_that_was_passed_over_is_found():
     assert anomaly.op_indexes == [12, 13, len(ops) - 2, len(ops) - 1]
     assert anomaly.data["states"] == [[3]]
     assert "pop" in anomaly.explanation
-    assert "can only have been [3]" in anomaly.explanation
+    assert "could only have been [3]" in anomaly.explanation

@@ -253,7 +253,7 @@ def test_a_spent_budget_is_unknown_and_the_proved_prefix_is_possible():
     for configurations in (10, 1000, 10_000):
         found = general_search.decide(objects, QUEUE, effort(configurations))
         assert found.status[0] == UNKNOWN
-        assert found.why[0] == f"{configurations} configurations were explored"
+        assert found.why[0] == f"the limit of {configurations} configurations was reached"
         proved = objects.until(int(found.position[0]))
         assert general_search.decide(proved, QUEUE, Budget(3600, 1000)).status[0] == VALID
     found = general_search.decide(objects, QUEUE, Budget(3600, 0.5))

@@ -46,8 +46,8 @@ def test_a_violation_is_told_when_no_time_is_left(model):
     assert at_leisure.verdict == in_a_hurry.verdict == "invalid"
     (calm,), (hasty,) = at_leisure.anomalies, in_a_hurry.anomalies
     assert "ran out" not in calm.explanation
-    assert "neither the smallest explanation nor the first impossible completion" in hasty.explanation
-    assert hasty.explanation.endswith("the time budget of 0 s ran out before that was known.")
+    assert "not be the smallest counterexample or the earliest violation" in hasty.explanation
+    assert hasty.explanation.endswith("the time budget of 0 s ran out before the search finished.")
     assert hasty.data["op"] in hasty.op_indexes
 
 

@@ -96,8 +96,8 @@ def test_a_model_is_a_value():
 @pytest.mark.parametrize(
     ("text", "name", "words"),
     [
-        (OWN, "NONE", "no model is called NONE, only MODEL"),
-        ("x = 1", "MODEL", "no model is called MODEL, none at all"),
+        (OWN, "NONE", "no model named NONE; the file defines only MODEL"),
+        ("x = 1", "MODEL", "no model named MODEL; the file defines no models"),
         ("1 /", "MODEL", "SyntaxError"),
         ("raise RuntimeError('a\\nb')", "MODEL", "RuntimeError: a b"),
     ],
@@ -116,21 +116,26 @@ def test_a_file_without_the_model_is_refused_in_one_line(tmp_path, text, name, w
 @pytest.mark.parametrize(
     ("model", "f", "value", "words"),
     [
-        ("kv", "cas", 3, "the value of a cas is [from, to], not 3"),
-        ("append-kv", "append", [1], "what is appended to a string is a string, not [1]"),
-        ("multi-register", "txn", 3, "the value of a transaction is a list of [f, register, value], not 3"),
+        ("kv", "cas", 3, "the value of a cas must be [from, to], got 3"),
+        ("append-kv", "append", [1], "only a string can be appended to a string, got [1]"),
+        (
+            "multi-register",
+            "txn",
+            3,
+            "the value of a transaction must be a list of [f, register, value], got 3",
+        ),
         (
             "multi-register",
             "txn",
             [["swap", "x", 1]],
-            "a part of a transaction is [read or write, register, value]",
+            "each part of a transaction must be [read or write, register, value]",
         ),
-        ("counter", "add", "x", "what is added to a counter is a number, not 'x'"),
-        ("set", "contains", 1, "contains 1 answers true or false, not 1"),
-        ("fifo-queue", "enqueue", None, "nil is no element to enqueue"),
-        ("unordered-queue", "enqueue", None, "nil is no element to enqueue"),
-        ("stack", "push", None, "nil is no element to push"),
-        ("append-list", "read", 3, "a read of a list answers a list, not 3"),
+        ("counter", "add", "x", "the amount added to a counter must be a number, got 'x'"),
+        ("set", "contains", 1, "contains 1 must return true or false, got 1"),
+        ("fifo-queue", "enqueue", None, "cannot enqueue nil"),
+        ("unordered-queue", "enqueue", None, "cannot enqueue nil"),
+        ("stack", "push", None, "cannot push nil"),
+        ("append-list", "read", 3, "a read of a list must return a list, got 3"),
     ],
 )
 def test_a_bad_value_is_refused_in_one_line_that_names_it(model, f, value, words):
@@ -144,7 +149,7 @@ def test_a_bad_value_is_refused_in_one_line_that_names_it(model, f, value, words
 def test_elements_of_a_priority_queue_have_an_order():
     mixed = done(("enqueue", 1, ...), ("enqueue", "x", ...))
     for engine in MODELS["priority-queue"].engines:
-        with pytest.raises(ModelError, match="elements of a priority queue are numbers, strings, or lists"):
+        with pytest.raises(ModelError, match="priority queue elements must be"):
             Linearizability("priority-queue", engine=engine).check(Record(mixed))
     pairs = done(("enqueue", [2, "a"], ...), ("enqueue", [1, "b"], ...), ("dequeue", None, [1, "b"]))
     assert check(pairs, model="priority-queue").verdict == "valid"
@@ -152,7 +157,7 @@ def test_elements_of_a_priority_queue_have_an_order():
 
 @pytest.mark.parametrize("name", sorted(MODELS))
 def test_every_model_refuses_a_function_that_it_does_not_know(name):
-    with pytest.raises(ModelError, match="has no operation 'frobnicate', only"):
+    with pytest.raises(ModelError, match=r"has no operation 'frobnicate' \(supported: "):
         check(done(("frobnicate", 1, 1)), model=name)
 
 
@@ -221,5 +226,5 @@ def test_the_states_that_an_explanation_shows_can_be_written_down(model, parts):
     result = check(done(*parts), model=model)
     assert result.verdict == "invalid"
     assert result.anomalies[0].data["states"]
-    assert "by then" in result.anomalies[0].explanation.lower()
+    assert "at that point" in result.anomalies[0].explanation.lower()
     assert json.loads(json.dumps(result.anomalies[0].data)) == result.anomalies[0].data

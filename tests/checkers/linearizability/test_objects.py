@@ -129,5 +129,5 @@ def test_uncompiled_kernels_find_the_same(values, monkeypatch):
 def test_a_cas_of_no_pair_is_refused_with_its_value():
     ops = [Op(0, 0, 0, "invoke", "cas", None, [1]), Op(1, 1, 0, "ok", "cas", None, [1])]
     objects, _ = grouped(columnar(ops), MODELS["cas-register"])
-    with pytest.raises(ModelError, match=r"is \[from, to\], not \[1\]"):
+    with pytest.raises(ModelError, match=r"must be \[from, to\], got \[1\]"):
         _ = objects.effects

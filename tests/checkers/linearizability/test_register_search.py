@@ -293,7 +293,7 @@ def test_a_spent_budget_is_unknown_and_the_proved_prefix_is_possible():
         budget = effort(configurations)
         found = engine.decide(objects, CAS_REGISTER, budget)
         assert found.status[0] == UNKNOWN
-        assert found.why[0] == f"{configurations} configurations were explored"
+        assert found.why[0] == f"the limit of {configurations} configurations was reached"
         assert budget.configurations == configurations + 1
         proved = int(found.position[0])
         seen.add(proved)

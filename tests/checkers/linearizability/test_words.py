@@ -96,13 +96,12 @@ def test_the_explanation_names_key_operations_nodes_times_and_the_reason():
     assert anomaly.data["kind"] == "stale read"
     assert anomaly.op_indexes == [0, 1, 2, 3, 6, 7]
     assert anomaly.explanation == (
-        "Process 2 wrote 12 to key 2 at n0, from 3.800 s to 3.900 s, and this was acknowledged.\n"
-        "Process 3 wrote 17 to key 2 at n1, from 4.200 s to 4.213 s, and this was acknowledged.\n"
-        "Process 8 read key 2 at n4, from 4.300 s to 4.304 s, and got 12.\n"
-        "By then key 2 can only have been 17, and nothing under way explains the answer.\n"
-        "12 was written only once, and process 3's write of 17 had replaced it.\n"
-        "No order of these operations that respects real time fits a cas-register.\n"
-        "So 12 was out of date when it was returned."
+        "Process 2 wrote 12 to key 2 at n0, from 3.800 s to 3.900 s, and the write was acknowledged.\nProcess "
+        "3 wrote 17 to key 2 at n1, from 4.200 s to 4.213 s, and the write was acknowledged.\nProcess 8 read "
+        "key 2 at n4, from 4.300 s to 4.304 s, and got 12.\nAt that point key 2 could only have been 17, and "
+        "no concurrent operation explains the result.\n12 was written only once, and process 3's write of 17 "
+        "had overwritten it.\nNo order of these operations is consistent with both real time and the "
+        "cas-register model.\nSo 12 was stale when it was returned."
     )
 
 
@@ -127,11 +126,11 @@ def test_a_write_that_failed_later_is_no_reason():
 @pytest.mark.parametrize(
     ("wrote", "read", "end"),
     [
-        (1, 0, "\nIf it was there from the beginning, the option initial=0 says so."),
-        (1, "1", "\nThe number 1 is another value."),
-        ("1", 1, '\nThe text "1" is another value.'),
-        (1, 1.0, "\nThe whole number 1 is another value."),
-        (1, 2, "fits a cas-register."),
+        (1, 0, "\nIf that is the initial value, set the option initial=0."),
+        (1, "1", "\nThe number 1 was written, but that is a different value."),
+        ("1", 1, '\nThe string "1" was written, but that is a different value.'),
+        (1, 1.0, "\nThe integer 1 was written, but that is a different value."),
+        (1, 2, "and the cas-register model."),
     ],
 )
 def test_what_nobody_wrote_may_have_a_simple_reason(wrote, read, end):
@@ -142,7 +141,7 @@ def test_what_nobody_wrote_may_have_a_simple_reason(wrote, read, end):
 
 def test_what_a_key_is_called_says_nothing_of_values():
     (anomaly,) = check(history([("write", 1, None, 0, 1), ("read", None, 2, 2, 3)], key="2")).anomalies
-    assert anomaly.explanation.endswith("fits a cas-register.")
+    assert anomaly.explanation.endswith("and the cas-register model.")
 
 
 def on_nodes(steps, nodes):
@@ -185,7 +184,7 @@ def test_a_read_of_what_a_cas_replaced_says_which():
     steps = [("write", 1, None, 0, 3), ("cas", (1, 2), None, 1, 2), ("read", None, 1, 4, 5)]
     (anomaly,) = check(history(steps)).anomalies
     assert anomaly.data["kind"] == "lost write"
-    assert "process 1's compare-and-set from 1 to 2 had replaced it" in anomaly.explanation
+    assert "process 1's compare-and-set from 1 to 2 had overwritten it" in anomaly.explanation
     assert check(history([*steps[:2], ("read", None, 2, 4, 5)])).verdict == "valid"
 
 
@@ -211,6 +210,6 @@ def test_of_a_list_it_is_told_why_each_operation_comes_before_the_next():
         "T1: process 1, 0.002000 s to 0.003000 s (ops 2, 3): append 2",
         "T2: process 0, 0.000000 s to 0.001000 s (ops 0, 1): append 1",
         "T1 appended 2 to the object and T2 appended 1 after it: process 2 (op 5) read [2 1], so T1 < T2 (ww).",
-        "T2 was ok at 0.001000 s, before T1 was invoked at 0.002000 s, so T2 < T1 (realtime).",
-        "So T1 < T2 < T1: no order of them is possible.",
+        "T2 completed at 0.001000 s, before T1 was invoked at 0.002000 s, so T2 < T1 (realtime).",
+        "So T1 < T2 < T1, which is a cycle: these transactions cannot be ordered.",
     ]

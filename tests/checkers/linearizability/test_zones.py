@@ -276,7 +276,7 @@ def test_keys_are_decided_each_by_the_engine_that_can():
     forced = check(ops, engine="zones")
     assert forced.verdict == "unknown"
     assert "engine zones does not apply" in forced.why
-    assert 'on key "b"' in forced.why
+    assert 'key "b": engine' in forced.why
     assert check(ops, engine="search").coverage["engines"] == {"search": 2}
 
 

@@ -48,5 +48,5 @@ def test_half_of_the_rate_comes_later_than_the_first_ok() -> None:
 
 def test_no_faults_and_nothing_invoked() -> None:
     result = run(STEADY, None, None).judge(Availability())
-    assert (result.verdict, result.why) == ("valid", "no fault was applied")
+    assert (result.verdict, result.why) == ("valid", "no faults were injected")
     assert History().judge(Availability()).verdict == "unknown"

@@ -87,5 +87,5 @@ def test_another_leader_that_leads_on_is_enough() -> None:
 def test_nothing_to_judge_is_unknown() -> None:
     assert judge(Elections(), ("n0", "started", {}), ops=ops()).verdict == "unknown"
     result = judge(Elections(), lead("n0", 1, 10), ops=ops((0, 9000)))
-    assert (result.verdict, result.why) == ("unknown", "no time without faults was longer than 2.000000 s")
+    assert (result.verdict, result.why) == ("unknown", "no fault-free period lasted longer than 2.000000 s")
     assert judge(Elections(), lead("n0", 1, 10), ops=ops(), byzantine=["n0"]).verdict == "unknown"

@@ -64,7 +64,7 @@ def test_a_few_of_many_unanswered_operations_are_listed() -> None:
     after = [op.index for op in h.ops if op.type == "invoke" and op.index > heal]
     assert len(after) == 31
     assert anomaly.op_indexes == [heal, *after[:SHOWN_MAX]]
-    assert f"of {len(after)} operations" in anomaly.explanation
+    assert f"none of the {len(after)} operations" in anomaly.explanation
 
 
 def test_nothing_asked_after_the_heal_is_unknown() -> None:
@@ -157,8 +157,8 @@ def test_the_dead_are_told_with_their_operations() -> None:
     (anomaly,) = h.judge(Progress()).anomalies
     assert anomaly.op_indexes == [1, *range(4, 4 + 2 * SHOWN_MAX, 2)]
     assert anomaly.explanation == (
-        "the last fault was healed at 1.000000 s; of 7 operations on node n1 invoked more than 2.000000 s later none "
-        "succeeded up to 3.115000 s, though others did"
+        "the last fault was healed at 1.000000 s; none of the 7 operations invoked on node n1 after a grace "
+        "period of 2.000000 s had succeeded by 3.115000 s, although operations on other nodes had"
     )
     assert anomaly.data == {"node": "n1"}
 
@@ -166,7 +166,7 @@ def test_the_dead_are_told_with_their_operations() -> None:
 def test_an_end_before_the_bound_is_unknown() -> None:
     result = run(STEADY, end=2500).judge(Progress(), max_recovery_s=1)
     assert result.verdict == "unknown"
-    assert "before the bound" in result.why
+    assert "before the recovery limit" in result.why
 
 
 @pytest.mark.parametrize("value", [-1, "2", True])
@@ -243,8 +243,8 @@ def test_an_answer_right_after_the_heal_and_then_never_again(final: bool) -> Non
     (anomaly,) = h.judge(Progress()).anomalies
     assert anomaly.type == "no-progress-after-heal"
     assert anomaly.explanation == (
-        "the last fault was healed at 3.000000 s; none of the 3 operations invoked after 5.000000 s was served up to "
-        "13.000000 s"
+        "the last fault was healed at 3.000000 s; none of the 3 operations invoked after 5.000000 s had "
+        "succeeded by 13.000000 s"
     )
     h.done(0, "write", 1)
     assert types(h.judge(Progress())) == ([] if final else ["slow-after-heal"])

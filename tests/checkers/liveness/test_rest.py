@@ -71,4 +71,4 @@ GROWS = [usage(10_000), usage(20_000, log=99_000)]
 )
 def test_who_is_not_at_rest_is_not_judged(events: list[Event], ops: list[Op]) -> None:
     result = judge(Rest(), *BEGIN, *events, ops=ops)
-    assert (result.verdict, result.why.partition(":")[0]) == ("valid", "nobody was judged")
+    assert (result.verdict, result.why.partition(":")[0]) == ("valid", "not checked")

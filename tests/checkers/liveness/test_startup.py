@@ -83,7 +83,9 @@ def test_panics() -> None:
     never_up = [panic("n0", 10 * i) for i in range(3)]  # a log that cannot even be read
     (anomaly,) = judge(Startup(), *never_up).anomalies
     assert (anomaly.type, anomaly.trace_indexes) == ("panic-loop", [0, 1, 2])
-    assert anomaly.explanation.endswith("and did nothing between: the log is torn")
+    assert anomaly.explanation.endswith(
+        "without making progress, most recently at 0.020000 s: the log is torn"
+    )
 
 
 @pytest.mark.parametrize(("since", "found"), [(15, []), (26, ["panic-loop"]), (None, ["panic-loop"])])

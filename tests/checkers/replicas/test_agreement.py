@@ -206,9 +206,9 @@ def test_a_repeated_value_is_noticed_for_as_long_as_is_said(monkeypatch: pytest.
 @pytest.mark.parametrize(
     ("event", "words"),
     [
-        (("n0", "decide", {"index": 1}), "trace event 0: decide of n0 has no value"),
-        (("n0", "decide", {"value": 1}), "expected an integer height, got None"),
-        (("n0", "append", {"index": 1, "entries": [3]}), "expected entries"),
+        (("n0", "decide", {"index": 1}), "trace event 0: the decide event of n0 has no value"),
+        (("n0", "decide", {"value": 1}), "expected height to be an integer, got None"),
+        (("n0", "append", {"index": 1, "entries": [3]}), "expected each entry"),
     ],
 )
 def test_an_event_that_is_none_is_told(event: Event, words: str) -> None:
@@ -220,11 +220,11 @@ def test_what_a_log_has_decided_and_a_delivery_that_parts_from_it() -> None:
     """The log's node reports no value when it decides, but the explanation names it."""
     (anomaly,) = judge(Agreement(), append("n1", 1, "a"), commit("n1", 1), deliver("n0", "b")).anomalies
     assert anomaly.type == "prefix"
-    assert "n1 delivered a as its" in anomaly.explanation
+    assert "n1 delivered a as delivery number 1" in anomaly.explanation
 
 
 @pytest.mark.parametrize(("again", "told"), [("c0:1", True), ("", False)])
 def test_a_retried_request_is_traced_as_an_empty_entry(again: str, told: bool) -> None:
     result = judge(Agreement(), decide("n0", 1, "c0:1"), decide("n0", 2, again))
     assert ("duplicate" in types(result)) == told
-    assert any('trace "" as' in anomaly.explanation for anomaly in result.anomalies) == told
+    assert any('record "" as' in anomaly.explanation for anomaly in result.anomalies) == told

@@ -31,8 +31,8 @@ def found(*events: Event, **options: Any) -> list[str]:
 def test_who_stands_behind_the_others_is_named() -> None:
     result = judge(CatchUp(), *STARTED, at("n2", 54, 900), *AHEAD, ops=CUT)
     assert result.why == (
-        "n2 applied 54 of 900 that n0 has, and took no step from 20.000000 s to the end (60.000000 s), though no "
-        "fault was in force"
+        "n2 had applied up to 54 while n0 had reached 900, and it made no progress from 20.000000 s to the end "
+        "(60.000000 s), although no fault was active"
     )
     assert result.anomalies[0].data == {
         "member": "n2",
@@ -94,7 +94,7 @@ def test_a_run_that_ends_soon_is_not_judged() -> None:
     result = judge(CatchUp(), *STARTED, at("n2", 54, 900), *AHEAD, ops=ops(("pause", ["n2"], 1000, 55_000)))
     assert (result.verdict, result.why) == (
         "valid",
-        "nobody was judged: the history ends less than 10.000000 s after the last fault",
+        "not checked: the history ends less than 10.000000 s after the last fault",
     )
 
 

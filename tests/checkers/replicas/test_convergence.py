@@ -51,7 +51,7 @@ def test_all_answers_of_the_last_round_count() -> None:
 
     settling = (0, "n0", [1]), (1, "n1", [1, 2]), (2, "n0", [1, 2, 3]), (3, "n1", [1, 2, 3])
     (anomaly,) = judged(*settling).anomalies
-    assert anomaly.explanation.startswith("in the final phase n0, n1 answered 3 elements")
+    assert anomaly.explanation.startswith("in the final phase, n0, n1 returned 3 elements")
     assert judged(*settling, (0, "n0", [1, 2, 3]), (1, "n1", [1, 2, 3])).verdict == "valid"
 
 
@@ -85,8 +85,8 @@ def test_without_a_final_phase_unknown() -> None:
 def test_the_explanation_names_nodes_and_elements() -> None:
     (anomaly,) = final((0, [1, 2]), (1, [1, 2]), (2, [1])).judge(Convergence()).anomalies
     assert anomaly.explanation == (
-        "in the final phase n0, n1 answered 2 elements (0.005000 s); "
-        "n2 answered 1 elements (without 2) (0.009000 s)"
+        "in the final phase, n0, n1 returned 2 elements (0.005000 s); n2 returned 1 element (without 2) "
+        "(0.009000 s)"
     )
     assert anomaly.data["groups"] == [["n0", "n1"], ["n2"]]
 
@@ -94,7 +94,7 @@ def test_the_explanation_names_nodes_and_elements() -> None:
 def test_a_missing_key_differs_from_an_empty_set_if_asked() -> None:
     (anomaly,) = final((0, None), (1, []), (2, [])).judge(Convergence(), null_is_empty=False).anomalies
     assert anomaly.explanation.endswith(
-        "n0 answered that there is no such key; n1, n2 answered an empty list"
+        "n0 reported that the key does not exist, but n1, n2 returned an empty list"
     )
     assert final((0, None), (1, None)).judge(Convergence(), null_is_empty=False).verdict == "valid"
     assert final((0, []), (1, [])).judge(Convergence(), null_is_empty=False).verdict == "valid"
@@ -112,8 +112,8 @@ def test_an_update_in_flight_may_delete_a_key_between_two_reads() -> None:
 def test_nil_and_the_empty_set_are_the_same() -> None:
     assert final((0, None), (1, [])).judge(Convergence()).verdict == "valid"
     (anomaly,) = final((0, None), (1, 5)).judge(Convergence()).anomalies
-    assert "n0 answered nothing" in anomaly.explanation
-    assert "n1 answered 5 " in anomaly.explanation
+    assert "n0 returned nothing" in anomaly.explanation
+    assert "n1 returned 5 " in anomaly.explanation
 
 
 def added(*, at_ms: int = 0, fault: tuple[int, int] | None = None) -> History:
@@ -175,9 +175,8 @@ def test_too_late_is_told_with_the_elements() -> None:
     read(h, "n1", [], 2000)
     (anomaly,) = closed(h).judge(Convergence(), max_convergence_s=1).anomalies
     assert anomaly.explanation == (
-        "n1 did not show 1, 2 to process 1 at n1, who asked at 2.000000 s: the first was acknowledged at "
-        "0.001000 s and "
-        "no fault was in force since 0.000000 s; allowed: 1.000000 s"
+        "n1 did not return 1, 2 in a read by process 1 at n1 invoked at 2.000000 s, although the first was "
+        "acknowledged at 0.001000 s and no fault had been active since 0.000000 s; the limit is 1.000000 s"
     )
     assert anomaly.data == {"node": "n1", "missing": 2}
 

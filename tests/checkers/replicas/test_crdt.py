@@ -217,8 +217,9 @@ def test_the_trace_tells_who_brought_a_removed_element_back() -> None:
         ("n2", "learned", {"id": "n0:1", "from": "n1"}, 950),
     )
     assert early.explanation.endswith(
-        "How it came back: its add was undone at n2 (0.005000 s). At 0.900000 s n0 brought it back to n1: n0 had not "
-        "heard of that by then, and n1 had dropped its record of the remove at 0.300000 s, and took it for new"
+        "How it came back: it was removed on n2 (0.005000 s). At 0.900000 s n0 sent it back to n1: n0 had not "
+        "yet learned of the remove, and n1 had dropped its tombstone at 0.300000 s, so it treated the element "
+        "as new"
     )
     assert early.trace_indexes == [0, 3, 5, 6]
     # an add that comes after its remove is no news to anybody who remembers that
@@ -229,11 +230,11 @@ def test_the_trace_tells_who_was_never_told_of_a_remove() -> None:
     knows = ("n1", "learned", {"id": "n2:1", "from": "n2"}, 6)
     never = came_back(("n2", "forgot", {"id": "n2:1"}, 300))
     assert never.explanation.endswith(
-        "Why it is still there: its add was undone at n2 (0.005000 s), and n1 never heard of that: n2 knew of it, "
-        "and dropped the record of it from 0.300000 s on, when not everybody had been told"
+        "Why it is still there: it was removed on n2 (0.005000 s), and n1 never learned of the remove: n2 knew "
+        "of it, but began dropping the tombstone at 0.300000 s, before every node had received it"
     )
     assert never.trace_indexes == [3, 4]
-    assert came_back().explanation.endswith("and n1 never heard of that")
+    assert came_back().explanation.endswith("and n1 never learned of the remove")
     assert "Why it is still there" not in came_back(knows).explanation
 
 
@@ -312,16 +313,19 @@ def test_what_cannot_be_judged_is_unknown() -> None:
     h.done(0, "add", 1)
     assert h.judge(Crdt(), crdt="g-set").why == "the history has no final phase"
     h.phase("final")
-    assert h.judge(Crdt(), crdt="g-set").why == "no node answered a read in the final phase"
+    assert h.judge(Crdt(), crdt="g-set").why == "no node responded to a read in the final phase"
     h.done(0, "read", result=[1])
     assert h.judge(Crdt(), crdt="g-set").verdict == "valid"
-    assert h.judge(Crdt(), crdt="lww-register").why == "add is no update of a lww-register (write)"
+    assert (
+        h.judge(Crdt(), crdt="lww-register").why
+        == "a lww-register does not support add (its updates are write)"
+    )
 
 
 @pytest.mark.parametrize(
     ("kind", "updates", "words"),
     [
-        ("pn-counter", [("increment", "x")], "expected increment of an integer"),
+        ("pn-counter", [("increment", "x")], "expected an integer argument for increment"),
         (
             "lww-register",
             [("write", n, "ok", {"timestamp": t}) for n, t in ((1, 1), (2, "x"))],

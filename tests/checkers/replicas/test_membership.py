@@ -152,7 +152,7 @@ def test_a_member_that_stood_still_for_a_moment_must_not_declare_others_dead() -
 
 
 def test_what_cannot_be_judged_is_unknown() -> None:
-    assert "nothing of how members see one another" in judge(Membership(), *STARTED, ops=ops()).why
+    assert "no events with the nodes' membership views" in judge(Membership(), *STARTED, ops=ops()).why
     late = ops(("kill", ["n1"], 1000, 55_000))
     assert "less than 10.000000 s after the last fault" in judge(Membership(), *STARTED, *HERE, ops=late).why
 

@@ -305,7 +305,7 @@ def test_a_restart_may_bring_back_an_earlier_log() -> None:
 def test_a_log_from_nowhere_is_unknown() -> None:
     result = judge(*BASE, started("n1", 3, 1, 1)).result()
     assert result.verdict == "unknown"
-    assert "no node appended" in result.why
+    assert "no node had appended" in result.why
 
 
 def test_a_trace_without_raft_is_unknown() -> None:
@@ -324,7 +324,8 @@ def test_keeps_few_of_a_type_and_counts_all() -> None:
 def test_explanation_names_node_term_and_times() -> None:
     (anomaly,) = judge(*BASE, lead("n2", 1)).result().anomalies
     assert anomaly.explanation == (
-        "n2 became leader of term 1 at 0.006000 s, and so had n0 at 0.005000 s: two leaders in one term"
+        "n2 became leader of term 1 at 0.006000 s, but n0 had already done so at 0.005000 s: two leaders in "
+        "one term"
     )
     assert anomaly.trace_indexes == [5, 6]
 
@@ -342,24 +343,26 @@ LOST: dict[str, tuple[list[Event], str, list[int]]] = {
     "LeaderCompleteness": (
         [*TWO_OF_THREE, append("n2", 1, A), lead("n2", 2)],
         (
-            "n2 became leader of term 2 at 0.010000 s without entry 2 of term 1 (c1:2: process 1's 2nd operation) "
-            "which n0 at 0.008000 s had committed in an earlier term: its log ends at index 1"
+            "n2 became leader of term 2 at 0.010000 s without entry 2 of term 1 (c1:2: process 1's 2nd "
+            "operation) which had been committed in an earlier term by n0 at 0.008000 s: its log ends at index "
+            "1"
         ),
         [8, 10],
     ),
     "CommittedIsDurable": (
         [*COMMITTED, truncate("n1", 1), append("n1", 2, C)],
         (
-            "n1 removed entry 2 of term 1 (c1:2: process 1's 2nd operation) from its log at 0.011000 s and did not "
-            "put it back, though n0 at 0.009000 s had committed it"
+            "n1 removed entry 2 of term 1 (c1:2: process 1's 2nd operation) from its log at 0.011000 s and did "
+            "not restore it, although it had been committed by n0 at 0.009000 s"
         ),
         [9, 11],
     ),
     "StateMachineSafety": (
         [*TWO_OF_THREE, append("n2", 1, A, C), commit("n2", 2, 2, 2)],
         (
-            "n2 committed entry 2 of term 2 (c2:1: process 2's 1st operation) at 0.010000 s, where "
-            "n0 at 0.008000 s had committed entry 2 of term 1 (c1:2: process 1's 2nd operation)"
+            "n2 committed entry 2 of term 2 (c2:1: process 2's 1st operation) at 0.010000 s, but entry 2 of "
+            "term 1 (c1:2: process 1's 2nd operation) had already been committed at that index by n0 at "
+            "0.008000 s"
         ),
         [8, 10],
     ),
@@ -405,8 +408,8 @@ def test_with_the_history_the_lost_entry_is_an_operation() -> None:
     (anomaly,) = resolved(monitor.result(), history).anomalies
     assert (anomaly.op_indexes, anomaly.data["key"]) == ([90, 91], 3)
     assert anomaly.explanation.endswith(
-        "had committed it. Entry c1:2 is the write of 17 to key 3: process 1 at n0 asked for it at 0.007000 s, "
-        "and was told at 0.009000 s that it succeeded"
+        "committed by n0 at 0.009000 s. Entry c1:2 is the write of 17 to key 3: process 1 at n0 invoked it at "
+        "0.007000 s and was told at 0.009000 s that it succeeded"
     )
     assert resolved(monitor.result(), history) == resolved(monitor.result(), history)
     # were it that process' 1st operation, the entry would be none that the history knows
@@ -429,22 +432,26 @@ def test_with_the_history_the_lost_entry_is_an_operation() -> None:
 def test_every_operation_has_a_name(ops: list[Any], told: str) -> None:
     done = [*reads(1, 1), *(Op(90 + i, i, 1, *fields) for i, fields in enumerate(ops))]
     (anomaly,) = resolved(judge(*LOST["LeaderCompleteness"][0]).result(), done).anomalies
-    assert f"Entry c1:2 is {told}: process 1 asked for it" in anomaly.explanation
-    assert anomaly.explanation.endswith(
-        "that it failed" if len(ops) > 1 else "never learned whether that happened"
-    )
+    assert f"Entry c1:2 is {told}: process 1 invoked it" in anomaly.explanation
+    assert anomaly.explanation.endswith("that it failed" if len(ops) > 1 else "never learned the outcome")
 
 
 def test_several_lost_entries_are_told_by_the_first_that_a_client_asked_for() -> None:
     empty = (1, "")
     events = [*BASE, append("n0", 1, empty, A, B), append("n1", 1, empty, A, B), commit("n0", 3, 1, 1)]
     (anomaly,) = judge(*events, lead("n2", 2)).result().anomalies
-    told = "without entries 1 to 3, among them entry 2 of term 1 (c1:1: process 1's 1st operation), which n0"
+    told = (
+        "without entries 1 to 3, among them entry 2 of term 1 (c1:1: process 1's 1st operation), which had "
+        "been committed in an earlier term by n0"
+    )
     assert told in anomaly.explanation
     assert anomaly.data["entries"] == ["c1:1", "c1:2"]
     events = [*BASE, append("n0", 1, empty), append("n1", 1, empty), commit("n0", 1, 1, 1)]
     (nameless,) = judge(*events, lead("n2", 2)).result().anomalies
-    assert "without entry 1 of term 1 (an empty entry) which n0" in nameless.explanation
+    assert (
+        "without entry 1 of term 1 (an empty entry) which had been committed in an earlier term by n0"
+        in nameless.explanation
+    )
 
 
 @pytest.mark.parametrize("name", PAIRS)

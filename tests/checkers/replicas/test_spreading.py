@@ -53,16 +53,16 @@ def test_time_under_faults_does_not_count() -> None:
     assert judged(*events, faults=split, max_convergence_s=1).verdict == "valid"
     late = judged(*events, faults=split, max_convergence_s=0.9)
     assert late.anomalies[0].explanation == (
-        "an update that was taken at 1.000000 s came to n1 at 9.000000 s only. For 1.000000 s of that time no fault "
-        "was in force; allowed: 0.900000 s"
+        "an update accepted at 1.000000 s did not reach n1 until 9.000000 s. No fault was active for 1.000000 "
+        "s of that time; the limit is 0.900000 s"
     )
 
 
 def test_a_run_without_updates_has_nothing_to_spread() -> None:
-    assert judged().why == "nobody asked for anything"
-    assert judged(update(1, 0)).why == "no update came to another member"
+    assert judged().why == "no operations were invoked"
+    assert judged(update(1, 0)).why == "no update reached a second node"
     h = History()
     h.done(0, "read", result=[])
     assert judge(Spreading(), ops=h.ops, nodes=NODES).verdict == "valid"
     h.done(0, "add", 1)
-    assert "the trace tells of no update" in judge(Spreading(), ops=h.ops, nodes=NODES).why
+    assert "the trace has no update events" in judge(Spreading(), ops=h.ops, nodes=NODES).why

@@ -40,9 +40,9 @@ def test_the_first_index_the_nodes_and_the_entries_are_named() -> None:
     told = [apply("n0", 2, 7), apply("n1", 2, 7), apply("n0", 3, 8), apply("n1", 3, 9), apply("n1", 4, 9)]
     (anomaly,) = judge(StateDivergence(), *logs, *told, apply("n0", 4, 10), ops=ops).anomalies[:1]
     assert anomaly.explanation.startswith(
-        "after index 3 the state of n1 is 9 (told at 0.005000 s), and that of n0 was 8 (told at 0.004000 s); they "
-        "agreed last after index 2; both applied entry 3 (c2:1: process 2's 1st operation). Entry c2:1 is the write "
-        "of 5 to key"
+        "after applying index 3, the state of n1 was 9 (reported at 0.005000 s), but the state of n0 was 8 "
+        "(reported at 0.004000 s); they last agreed at index 2; both applied entry 3 (c2:1: process 2's 1st "
+        "operation). Entry c2:1 is the write of 5 to key"
     )
     assert (anomaly.trace_indexes, anomaly.op_indexes) == ([4, 5], [0, 1])
     assert (anomaly.data["index"], anomaly.data["nodes"]) == (3, ["n0", "n1"])
@@ -53,14 +53,14 @@ def test_where_the_logs_differ_that_is_said() -> None:
         (n, "append", {"index": 1, "entries": [[1, "c1:1"], [1, f"c{k}:2"]]}) for k, n in enumerate(NODES[:2])
     ]
     (anomaly,) = judge(StateDivergence(), *logs, apply("n0", 2, 1), apply("n1", 2, 2)).anomalies
-    assert "at index 2 n1 has c1:2: process 1's 2nd operation and n0 has c0:2" in anomaly.explanation
+    assert "at index 2, n1 has c1:2: process 1's 2nd operation and n0 has c0:2" in anomaly.explanation
 
 
 def test_a_node_that_replays_its_log_must_come_to_its_own_state() -> None:
     again: Event = ("n0", "started", {"last_index": 2, "last_term": 1})
     assert types(judge(StateDivergence(), apply("n0", 2, 1), again, apply("n0", 2, 1))) == []
     (anomaly,) = judge(StateDivergence(), apply("n0", 2, 1), again, apply("n0", 2, 3)).anomalies
-    assert "its own in an earlier life was 1" in anomaly.explanation
+    assert "its own state before a restart was 1" in anomaly.explanation
 
 
 def test_a_node_is_accused_once_a_life() -> None:

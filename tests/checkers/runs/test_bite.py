@@ -138,7 +138,7 @@ def test_why_nothing_bit_is_told_in_the_words_of_its_family() -> None:
     h = History()
     add(h, 0, "echo-twice", {"repeated": 0, "bit": False, "idle": "nobody asked it for anything"})
     result = h.judge(Bite(), nemesis=["echo-twice"])
-    assert result.why == "no echo-twice fault bit (1 did not bite): nobody asked it for anything"
+    assert result.why == "no echo-twice fault took effect (1 had no effect): nobody asked it for anything"
     assert result.anomalies[0].explanation.endswith("(evidence: repeated: 0)")
 
 
@@ -162,7 +162,7 @@ def test_a_fault_is_hidden_by_what_takes_from_its_targets_what_it_needs(
 
 def test_planned_without_faults() -> None:
     result = History().judge(Bite(), nemesis=[])
-    assert (result.verdict, result.why) == ("valid", "planned without faults")
+    assert (result.verdict, result.why) == ("valid", "no faults were planned")
 
 
 def test_every_planned_family_must_bite() -> None:
@@ -172,7 +172,7 @@ def test_every_planned_family_must_bite() -> None:
     result = h.judge(Bite(), nemesis=["partition", "kill"])
     assert result.verdict == "unknown"
     assert result.why == (
-        "no kill fault bit (none was applied; to make room for one, raise time_limit or lower interval)"
+        "no kill fault took effect (none was injected; increase time_limit or decrease interval to fit one in)"
     )
 
 
@@ -180,7 +180,7 @@ def test_unfired_is_told_from_not_bitten() -> None:
     h = History()
     h.nemesis("kill", {"fault": 0, "phase": "unfired"})
     result = h.judge(Bite(), nemesis=["kill"])
-    assert result.why == "no kill fault bit (1 unfired)"
+    assert result.why == "no kill fault took effect (1 never triggered)"
     assert result.anomalies == []
 
 
@@ -190,8 +190,9 @@ def test_a_partition_of_nodes_that_never_speak_says_so() -> None:
     why = h.judge(Bite(), nemesis=["partition"]).why
     assert (
         why
-        == "no partition fault bit (1 did not bite): no node sent another anything over the links that were cut; "
-        "faults must outlast the pauses between messages: raise interval (--interval) or recovery_s (--recovery-s)"
+        == "no partition fault took effect (1 had no effect): no messages were sent over the links that were "
+        "cut; a fault must last longer than the gaps between messages: increase interval (--interval) or "
+        "recovery_s (--recovery-s)"
     )
 
 
@@ -260,4 +261,4 @@ def test_a_family_of_which_all_was_hidden_has_shown_nothing() -> None:
     h.nemesis("kill", {"fault": 0, "phase": "stop", "targets": ["n1"], "evidence": one(DEAD)})
     result = h.judge(Bite(), nemesis=["clock", "kill"])
     assert result.verdict == "unknown"
-    assert "no clock fault bit" in result.why
+    assert "no clock fault took effect" in result.why

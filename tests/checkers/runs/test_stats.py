@@ -52,7 +52,7 @@ def test_an_f_without_ok_is_unknown() -> None:
 
 
 def test_nothing_invoked_is_unknown() -> None:
-    assert "nothing" in History().judge(Stats()).why
+    assert "no operations" in History().judge(Stats()).why
 
 
 def test_quantiles_are_nearest_rank() -> None:
@@ -78,7 +78,7 @@ def test_a_backup_that_refuses_all_does_not_say_that_too_little_was_done() -> No
 
 def test_why_nothing_was_ok_is_said_in_the_words_of_the_node() -> None:
     why = history(0, 3, [10, "not supported: write"]).judge(Stats()).why
-    assert why == "no write was ok (n0: error 10, not supported: write)"
+    assert why == "no write operation succeeded (n0: error 10, not supported: write)"
 
 
 @pytest.mark.parametrize(("rejecting", "verdict"), [("n0", "valid"), ("n1", "unknown")])

@@ -94,7 +94,7 @@ def test_a_rule(name: str) -> None:
         assert result.verdict == ("unknown" if broken else "valid")
         if broken:
             assert kind in types(result)
-            assert result.why.startswith("not a well-formed history: op ")
+            assert result.why.startswith("the history is malformed: op ")
 
 
 def test_a_prefix_may_end_anywhere() -> None:

@@ -240,11 +240,10 @@ def test_many_readers_of_an_unread_version() -> None:
 def test_the_explanation_names_who_when_and_why() -> None:
     (anomaly,) = judge(CASES["G-single-realtime"][0]).anomalies
     assert anomaly.explanation == (
-        "T1: process 1 at n1, 0.003000 s to 0.004000 s (ops 2, 3): r x []\n"
-        "T2: process 0 at n0, 0.001000 s to 0.002000 s (ops 0, 1): append x 1\n"
-        "T1 read key x as [] and did not see 1, which T2 appended, so T1 < T2 (rw).\n"
-        "T2 was ok at 0.002000 s, before T1 was invoked at 0.003000 s, so T2 < T1 (realtime).\n"
-        "So T1 < T2 < T1: no order of them is possible."
+        "T1: process 1 at n1, 0.003000 s to 0.004000 s (ops 2, 3): r x []\nT2: process 0 at n0, 0.001000 s to "
+        "0.002000 s (ops 0, 1): append x 1\nT1 read key x as [] and did not see 1, which T2 appended, so T1 < "
+        "T2 (rw).\nT2 completed at 0.002000 s, before T1 was invoked at 0.003000 s, so T2 < T1 (realtime).\nSo "
+        "T1 < T2 < T1, which is a cycle: these transactions cannot be ordered."
     )
     assert anomaly.op_indexes == [0, 1, 2, 3]
     assert anomaly.data["edges"] == ["rw", "realtime"]

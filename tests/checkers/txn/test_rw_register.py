@@ -52,12 +52,12 @@ def test_a_stale_read_is_found_by_the_order_of_writes_in_time() -> None:
     (anomaly,) = judge(h).anomalies
     assert anomaly.type == "G-single-realtime"
     assert anomaly.explanation == (
-        "T1: process 2 at n2, 0.005000 s to 0.006000 s (ops 4, 5): r x 1\n"
-        "T2: process 1 at n1, 0.003000 s to 0.004000 s (ops 2, 3): w x 2\n"
-        "T1 read key x as 1 and T2 wrote 2, which comes later (process 0 at n0 (op 1) had it and was ok before "
-        "process 1 at n1 (op 3) began with the other), so T1 < T2 (rw).\n"
-        "T2 was ok at 0.004000 s, before T1 was invoked at 0.005000 s, so T2 < T1 (realtime).\n"
-        "So T1 < T2 < T1: no order of them is possible."
+        "T1: process 2 at n2, 0.005000 s to 0.006000 s (ops 4, 5): r x 1\nT2: process 1 at n1, 0.003000 s to "
+        "0.004000 s (ops 2, 3): w x 2\nT1 read key x as 1 and T2 wrote 2, which is a later version (process 0 "
+        "at n0 (op 1) read or wrote the earlier version and committed before process 1 at n1 (op 3) began; the "
+        "latter read or wrote the later version), so T1 < T2 (rw).\nT2 completed at 0.004000 s, before T1 was "
+        "invoked at 0.005000 s, so T2 < T1 (realtime).\nSo T1 < T2 < T1, which is a cycle: these transactions "
+        "cannot be ordered."
     )
     assert [part["edge"] for part in anomaly.data["cycle"]] == ["rw", "realtime"]
     assert anomaly.data["key"] == "x"
@@ -89,7 +89,7 @@ def test_assumptions_that_contradict_the_history_are_cyclic_versions() -> None:
         assert types(result) == ["cyclic-versions"]
         assert result.coverage["not"] == ["read-uncommitted"]
     assert judge(h, "read-committed", wfr_keys=True).verdict == "valid"
-    with pytest.raises(ValueError, match="wfr_keys is true or false"):
+    with pytest.raises(ValueError, match="option wfr_keys: expected true or false"):
         judge(h, wfr_keys=3)
 
 
@@ -185,7 +185,7 @@ def test_what_no_version_order_shows_is_weighed() -> None:
     h = history(*lines, *(line.replace("invoke", "ok") for line in lines))
     (anomaly,) = judge(h, "serializable").anomalies
     assert anomaly.type == "G2-item"
-    assert "wrote key y, but not after process" in anomaly.explanation
+    assert "wrote key y, but that write cannot have come after process" in anomaly.explanation
 
 
 def test_what_was_seen_was_written_before_what_was_returned() -> None:

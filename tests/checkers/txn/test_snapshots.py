@@ -107,7 +107,7 @@ def test_snapshot_isolation_agrees_with_all_executions(checker: Any, missed_max:
         assert not possible or result.verdict == "valid", (seed, txns, result)
         missed += result.verdict == "valid" and not possible
         rejected += result.verdict == "invalid"
-        shown += any("would have seen all that it wrote" in a.explanation for a in result.anomalies)
+        shown += any("would have seen all of T" in a.explanation for a in result.anomalies)
     assert rejected > 50
     assert shown > 10
 

@@ -101,7 +101,7 @@ def scrambled(seed: int, write: str = "append") -> list[Op]:
     return ops
 
 
-UNSEEN = "would have seen all that it wrote"
+UNSEEN = "would have seen all of T"
 
 MODELS = (
     "read-uncommitted",

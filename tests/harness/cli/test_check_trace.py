@@ -32,7 +32,7 @@ def test_a_foreign_trace_is_judged(files: Call) -> None:
     asked = ("check", "h.jsonl", "--workload", "agreement", "--trace", "t.jsonl")
     called = files(*asked)
     assert called.code == 1
-    assert "at index 1 n1 decided b" in called.out.lower()
+    assert "n1 decided b at index 1" in called.out.lower()
     assert files(*asked, "--option", 'byzantine=["n1"]').code == 0
 
 

@@ -190,7 +190,7 @@ def test_a_history_without_times_is_told_by_its_ops(call: Call) -> None:
     done = call("check", "history.json")
     assert done.code == 1
     assert "process 0, ops 0, 1: append 1 1\n" in done.out
-    assert "T2 was ok at op 1, before T1 was invoked at op 2" in done.out
+    assert "T2 completed at op 1, before T1 was invoked at op 2" in done.out
     assert " s " not in done.out.partition("G-single")[2]
 
 

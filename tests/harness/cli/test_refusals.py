@@ -78,8 +78,11 @@ FLAGS = [
     (["bugs", "no-sesions"], ["no-sesions", "'no-sessions'"]),
     (["bugs", "--campaign", "c.yaml"], ["c.yaml", "plants no such bug"]),
     (["test", "--option", "checker={budget_s: 5, budget_s: 6}"], ["'budget_s' is given twice"]),
-    (["test", "--option", "checker={total: 5}"], ["options.checker.total", "no option of linearizability"]),
-    (["check", "h.jsonl", "--option", "wfr_keys=true"], ["--option wfr_keys", "but of rw-register"]),
+    (
+        ["test", "--option", "checker={total: 5}"],
+        ["options.checker.total", "not an option of linearizability"],
+    ),
+    (["check", "h.jsonl", "--option", "wfr_keys=true"], ["--option wfr_keys", "it applies to rw-register"]),
 ]
 
 
@@ -124,7 +127,10 @@ FILES = [
     ("name: c\ndefaults: {transport: udp}\n", ["defaults.transport", "'udp'", "known are stdio, tcp"]),
     ("name: c\ndefaults: {rate: -5}\n", ["defaults.rate", "> 0"]),
     ("name: c\ndefaults: {options: {checker: {budgt_s: 3}}}\n", ["options.checker.budgt_s", "'budget_s'"]),
-    ("name: c\ndefaults: {options: {checker: {fs: [x]}}}\n", ["options.checker.fs", "but of monotonic"]),
+    (
+        "name: c\ndefaults: {options: {checker: {fs: [x]}}}\n",
+        ["options.checker.fs", "it applies to monotonic"],
+    ),
     ("name: c\nseeds: {start: -1}\n", ["seeds.start"]),
     ("name: c\nseeds: {cuont: 3}\n", ["seeds", "'cuont'", "'count'"]),
     ("name: c\nseeds: 5\n", ["seeds"]),

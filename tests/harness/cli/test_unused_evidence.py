@@ -236,7 +236,7 @@ APPENDED = ended(3, ["append", "x", 1])
     ("records", "code", "words"),
     [
         ([APPENDED, ended(3, ["r", "x", []]), ended(4, ["r", "x", [1]])], 1, "G-single-process"),
-        ([APPENDED, ended(4, ["r", "x", []]), ended(4, ["r", "x", [1]])], 0, "and not real time"),
+        ([APPENDED, ended(4, ["r", "x", []]), ended(4, ["r", "x", [1]])], 0, "real time is ignored"),
         (
             events([*FENCED[:2], ("acquire", None, None, {"fence": 4})]),
             1,

@@ -91,7 +91,7 @@ def test_in_simulation(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, family: 
     outcome = run(tmp_path / "disarmed", "sim", [family])
     assert outcome.verdict == "unknown"
     assert list(unknown(outcome)) == ["bite"]
-    assert unknown(outcome)["bite"].startswith(f"no {family} fault bit (")
+    assert unknown(outcome)["bite"].startswith(f"no {family} fault took effect (")
     assert outcome.summary["bite"][family]["bit"] == 0
     assert outcome.summary["bite"][family]["did_not_bite"] > 0
 
@@ -105,7 +105,7 @@ def test_one_that_bites_does_not_speak_for_another(
     disarm(monkeypatch, SimCluster, family)
     outcome = run(tmp_path, "sim", [other, family])
     assert outcome.verdict == "unknown"
-    assert unknown(outcome)["bite"].startswith(f"no {family} fault bit (")
+    assert unknown(outcome)["bite"].startswith(f"no {family} fault took effect (")
     assert outcome.summary["bite"][other]["bit"] > 0
 
 
@@ -118,5 +118,5 @@ def test_on_real_processes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, fami
     disarm(monkeypatch, LiveCluster, family)
     outcome = run(tmp_path / "disarmed", "process", [family])
     assert outcome.verdict == "unknown"
-    assert unknown(outcome)["bite"].startswith(f"no {family} fault bit (")
+    assert unknown(outcome)["bite"].startswith(f"no {family} fault took effect (")
     assert outcome.summary["bite"][family]["bit"] == 0

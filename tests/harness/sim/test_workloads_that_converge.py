@@ -79,7 +79,7 @@ def test_so_it_is_with_other_seeds(tmp_path: Path, workload: str, seed: int) -> 
 
 
 def test_an_element_that_should_be_gone_is_told_to_somebody_who_was_not_there(tmp_path: Path) -> None:
-    """The text names the element, who had removed it, where it still is, and why."""
+    """The text names the element, who removed it, where it still is, and why."""
     run = msgspec.structs.replace(
         spec("or-set"), nemesis=["partition"], bug="early-collection", interval=8.0, rate=40.0
     )
@@ -91,7 +91,7 @@ def test_an_element_that_should_be_gone_is_told_to_somebody_who_was_not_there(tm
             break
     assert headline is not None
     assert re.search(
-        rf"{headline[1]} is in it, though process \d+ at n\d had removed it \(\d+\.\d+ s\)", page
+        rf"{headline[1]} is present, although process \d+ at n\d removed it \(\d+\.\d+ s\)", page
     )
-    assert "never heard of that: n" in page
-    assert "dropped the record of it from" in page
+    assert "never learned of the remove: n" in page
+    assert "began dropping the tombstone at" in page

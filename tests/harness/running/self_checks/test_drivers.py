@@ -46,7 +46,7 @@ def test_an_interpreter_that_does_not_wait_for_the_end(tmp_path: Path, monkeypat
     honest, chosen = Interpreter._perform, Nth(50, lambda _: True)
     install(monkeypatch)
     monkeypatch.setattr(Interpreter, "_perform", perform)
-    with pytest.raises(HarnessError, match="not a well-formed history"):
+    with pytest.raises(HarnessError, match="the history is malformed"):
         run(tmp_path)
 
 

@@ -110,9 +110,9 @@ def test_a_recorder_that(tmp_path: Path, monkeypatch: Patch, name: str) -> None:
 
 UNLEDGERED = {
     "drops a completion": "is invoked while op",
-    "swaps two lines": "after an op of",
+    "swaps two lines": "earlier than the previous op",
     "records a wrong outcome": "is invoked after op",
-    "records a completion too early": "after an op of",
+    "records a completion too early": "earlier than the previous op",
 }
 
 
@@ -123,7 +123,7 @@ def test_even_without_the_ledger_the_rules_of_histories_notice_that_it(
     install(monkeypatch)
     RECORDERS[name][0](monkeypatch)
     monkeypatch.setattr(Ledger, "discrepancy", lambda *_: "")
-    with pytest.raises(HarnessError, match=f"^not a well-formed history: op .*{UNLEDGERED[name]}"):
+    with pytest.raises(HarnessError, match=f"^the history is malformed: op .*{UNLEDGERED[name]}"):
         run(tmp_path)
 
 

@@ -30,7 +30,7 @@ def test_a_monitor_that_is_never_fed(tmp_path: Path, monkeypatch: Patch) -> None
     feed(monkeypatch, lambda _: False)
     outcome = run(tmp_path / "broken", system="raft", nemesis=[])
     assert outcome.verdict == "unknown"
-    assert whys(outcome) == {"raft-invariants": "the trace has no event of a Raft core"}
+    assert whys(outcome) == {"raft-invariants": "the trace has no Raft events"}
 
 
 def test_a_monitor_that_misses_an_event(tmp_path: Path, monkeypatch: Patch) -> None:
