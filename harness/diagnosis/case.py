@@ -63,8 +63,8 @@ class Case(msgspec.Struct, kw_only=True):
 
     @property
     def size(self) -> str:
-        """Return the run's size, as in ``3 operations, 2 nodes and no fault``."""
-        faults = words.count(len(self.schedule), "fault") if self.schedule else "no fault"
+        """Return the run's size, as in ``3 operations, 2 nodes and no faults``."""
+        faults = words.count(len(self.schedule), "fault") if self.schedule else "no faults"
         spares = f" (plus {words.count(self.spares, 'spare')})" if self.spares else ""
         return words.listing(
             [

@@ -8,7 +8,7 @@ from harness.diagnosis.roles import LOOKS
 from harness.diagnosis.suspicion import Evidence, Suspicion
 
 POLL_NS = 250_000_000
-"""Roles of foreign systems are polled, so a member may lead for this long before the trace says so."""
+"""Roles of third-party systems are polled, so a node may lead for this long before the trace says so."""
 
 
 def from_leadership(incident: Incident, run: Evidence) -> Suspicion | None:
@@ -23,10 +23,11 @@ def from_leadership(incident: Incident, run: Evidence) -> Suspicion | None:
                 continue
             if others := _leaders(run, away.start, away.stop - 1):
                 return Suspicion(
-                    how=f"{words.listing(others)} led while {node} was {LOOKS[away.role]}; {node} came back at "
-                    f"{words.seconds(away.stop)} s, between the conflicting answers, and acted as {run.leader}.",
+                    how=f"{words.listing(others)} took over while {node} was {LOOKS[away.role]}; {node} came "
+                    f"back at {words.seconds(away.stop)} s, between the conflicting responses, and acted as "
+                    f"{run.leader}.",
                     who=node,
-                    defect="A member that comes back leads with its old data, without catching up first.",
+                    defect="A node that comes back acts as leader with stale data instead of catching up first.",
                     nodes=frozenset({node}),
                 )
     leaders = _leaders(run, moment, moment)
@@ -35,7 +36,8 @@ def from_leadership(incident: Incident, run: Evidence) -> Suspicion | None:
     return Suspicion(
         how=f"{words.listing(leaders)} each acted as {run.leader} at {words.seconds(moment)} s.",
         who=run.suspects(leaders, moment),
-        defect="Several members lead at once (split brain): a leader answers without a majority behind it.",
+        defect="Several nodes act as leader at once (split brain): a leader responds without the support of a "
+        "majority.",
         nodes=frozenset(leaders),
     )
 

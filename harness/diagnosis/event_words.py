@@ -19,15 +19,15 @@ def _request(identity: str) -> str:
 
 
 def _update(identity: str) -> str:
-    """Describe an update by its origin and number: ``n3/65fc39a4:6`` gives ``n3's update no. 6``."""
+    """Describe an update by its origin and number: ``n3/65fc39a4:6`` gives ``n3's update #6``."""
     found = re.fullmatch(r"([^/:]+)(?:/\w+)?:(\d+)", str(identity))
-    return f"{found[1]}'s update no. {found[2]}" if found else f"update {identity}"
+    return f"{found[1]}'s update #{found[2]}" if found else f"update {identity}"
 
 
 def _describe_statement(event: TraceEvent) -> str:
     """Describe a signed proposal or vote: the node's own, or one that it received."""
     data = event.data
-    did = "signed a" if data["by"] == event.node else f"heard {data['by']}'s"
+    did = "signed a" if data["by"] == event.node else f"received {data['by']}'s"
     block = f"block {data['value'][:8]}" if data["value"] else "no block"
     return f"{did} {data['kind']} for {block} in round {data['round']} of height {data['height']}"
 
@@ -56,13 +56,13 @@ def _describe_membership(event: TraceEvent) -> str:
     data = event.data
     if data["member"] == event.node:
         return f"declared itself {data['state']} (incarnation {data['incarnation']})"
-    by = f", by word of {data['from']}" if data.get("from") not in (None, event.node) else ""
-    return f"took {data['member']} for {data['state']} (incarnation {data['incarnation']}{by})"
+    by = f", as reported by {data['from']}" if data.get("from") not in (None, event.node) else ""
+    return f"marked {data['member']} as {data['state']} (incarnation {data['incarnation']}{by})"
 
 
 _EVENT_FORMATTERS: dict[str, Callable[[dict[str, Any]], str]] = {
     "role": lambda d: (
-        "no longer said whether it leads"
+        "stopped reporting its role"
         if d["role"] == "unknown"
         else " in ".join(
             [
@@ -76,14 +76,14 @@ _EVENT_FORMATTERS: dict[str, Callable[[dict[str, Any]], str]] = {
         )
     ),
     "unsynced": lambda d: (
-        f"lost {d['lost_bytes']:,} bytes of {d['lost_writes']:,} writes, and {d['lost_names']} names; "
-        f"it had asked for {d['syncs']:,} syncs"
+        f"lost {d['lost_bytes']:,} bytes from {d['lost_writes']:,} writes, and {d['lost_names']} directory "
+        f"entries; it had requested {d['syncs']:,} syncs"
     ),
-    "believes": lambda d: f"knew {d['master']} as the master",
+    "believes": lambda d: f"considered {d['master']} the master",
     "vote": lambda d: f"voted for {d['for']} in term {d['term']}",
     "append": _appended,
     "truncate": lambda d: f"removed the entries after {d['after']} from its log",
-    "snapshot": lambda d: f"took a snapshot in the place of its log up to entry {d['last_index']}",
+    "snapshot": lambda d: f"took a snapshot that replaces its log up to entry {d['last_index']}",
     "commit": lambda d: f"committed up to entry {d['index']} (of term {d['entry_term']}) in term {d['term']}",
     "apply": lambda d: f"applied its log up to entry {d['index']}",
     "started": _started,
@@ -95,14 +95,15 @@ _EVENT_FORMATTERS: dict[str, Callable[[dict[str, Any]], str]] = {
         f"accepted {'add' if d['f'] == 'count' else d['f']} {words.compact(d['value'])} as {_update(d['id'])}"
     ),
     "learned": lambda d: f"received {_update(d['id'])} from {d['from']}",
-    "forgot": lambda d: f"dropped its record of a remove ({_update(d['id'])})",
+    "forgot": lambda d: f"dropped the tombstone of a remove ({_update(d['id'])})",
     "usage": lambda d: (
-        f"held {d['data_bytes'] or 0:,} bytes of data and {d['log_bytes']:,} of log, and had sent {d['sent_bytes']:,}"
+        f"held {d['data_bytes'] or 0:,} bytes of data and {d['log_bytes']:,} bytes of log, and had sent "
+        f"{d['sent_bytes']:,} bytes"
     ),
     "panic": lambda d: f"crashed: {d['why']}",
     "state": lambda d: f"held data with checksum {d['state']} after entry {d['index']}",
     "killed": lambda _: "killed",
-    "disk_lost": lambda d: f"lost its disk, and {d.get('lost_bytes', 0):,} bytes with it",
+    "disk_lost": lambda d: f"lost its disk, which held {d.get('lost_bytes', 0):,} bytes",
     "power_lost": lambda d: f"lost power and {d.get('lost_bytes', 0):,} unsynced bytes",
     "paused": lambda _: "paused",
     "resumed": lambda _: "resumed",

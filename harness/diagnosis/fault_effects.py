@@ -54,7 +54,7 @@ def _retry(fault: Fault, name: str, suspicion: Suspicion, run: Evidence) -> str:
         invoke, other = operation.invoke, answered_by(operation)
         if other and invoke.node in fault.targets and fault.active(invoke.time, end_time(operation)):
             return (
-                f"during {name} {invoke.node} did not serve a request, so the client sent it to {other} too"
+                f"during {name}, {invoke.node} did not serve a request, so the client retried it on {other}"
             )
     return ""
 
@@ -62,7 +62,7 @@ def _retry(fault: Fault, name: str, suspicion: Suspicion, run: Evidence) -> str:
 def _lost_writes(fault: Fault, name: str) -> str:
     """Describe which nodes lost unsynced data in a power-loss fault."""
     lost = fault.lost_writes
-    return f"in {name} {words.listing(lost)} lost writes that were not synced to disk" if lost else ""
+    return f"in {name}, {words.listing(lost)} lost writes that had not been synced to disk" if lost else ""
 
 
 def _takeover(fault: Fault, name: str, until: int, run: Evidence) -> str:
@@ -74,7 +74,7 @@ def _takeover(fault: Fault, name: str, until: int, run: Evidence) -> str:
         if old is not None and node != old and start <= time <= stop:
             of_term = f" of {run.term(term)}" if term else ""
             order = "after" if fault.gap(time) else "during"
-            return f"{order} {name} {node} became {run.leader}{of_term} in place of {old}"
+            return f"{order} {name}, {node} replaced {old} as {run.leader}{of_term}"
     return ""
 
 
@@ -85,7 +85,7 @@ def _conflict(fault: Fault, name: str, suspicion: Suspicion) -> str:
         return ""
     event = suspicion.earlier[0]
     if event.kind == "member" and not fault.gap(event.time):
-        return f"during {name} {event.node} {trace_words(event)}"
+        return f"during {name}, {event.node} {trace_words(event)}"
     if (event.node, event.kind) == (step.node, step.kind) and event.time <= (fault.start or 0):
         return f"{name} hit {step.node} between its two conflicting steps"
     return ""

@@ -22,6 +22,13 @@ from nemeses import registry
 from nemeses.family import Words
 from nemeses.words import Phrase, mapping
 
+_OUTCOMES = {
+    "bit": "took effect",
+    "did not bite": "no effect",
+    "unfired": "not triggered",
+    "unhealed": "not healed",
+}
+
 
 class Fault(msgspec.Struct):
     """A fault, prepared for display.
@@ -55,6 +62,11 @@ class Fault(msgspec.Struct):
     def what(self) -> str:
         """Return a short text such as ``n2 cut off from n0 and n1``."""
         return self.phrase.short
+
+    @property
+    def outcome(self) -> str:
+        """Return ``bite`` as a report words it, such as ``took effect``."""
+        return _OUTCOMES.get(self.bite, self.bite)
 
     @property
     def leader(self) -> str | None:
@@ -107,7 +119,11 @@ def _fault(
     if fault.family in units:
         evidence = {**evidence, "unit": units[fault.family]}
     bite = outcome.replace("_", " ")
-    seen = "its trigger never came" if fault.start is None else "the recording ends before its evidence"
+    seen = (
+        "its trigger never fired"
+        if fault.start is None
+        else "the recording ends before its effect was measured"
+    )
     return Fault(
         number=fault.number,
         family=fault.family,
@@ -145,13 +161,13 @@ def _describe_availability(row: dict[str, Any]) -> str:
     parts = []
     before, during = row.get("rate_before_milli"), row.get("rate_during_milli")
     if isinstance(before, int) and isinstance(during, int):
-        parts.append(f"{before // 1000:,} answers a second before, {during // 1000:,} during")
+        parts.append(f"{before // 1000:,} responses/s before, {during // 1000:,} during")
     if "first_ok_ms" in row:
         first = row["first_ok_ms"]
         parts.append(
-            "no answer any more after it"
+            "no successful response afterwards"
             if first is None
-            else f"first answer {words.duration(int(first * 1_000_000))} after it healed"
+            else f"first successful response {words.duration(int(first * 1_000_000))} after it healed"
         )
     return "; ".join(parts)
 
@@ -163,7 +179,7 @@ def _unfired(number: int, planned: dict[str, Any]) -> Fault:
     aim = ", ".join(_names(target))
     phrase = Phrase(aim or "the cluster", "", f"{family}{f' ({shape})' if shape else ''}")
     detail = mapping(planned.get("parameters"))
-    seen = "planned, but the recording ends before it"
+    seen = "planned, but the recording ends before it starts"
     return Fault(
         number, family, [], None, None, detail, "unfired", phrase, seen, rank=family_words(family).rank
     )

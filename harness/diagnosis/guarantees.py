@@ -6,80 +6,84 @@ from checkers.result import Result
 from checkers.txn.isolation import FORBIDDEN
 
 _PROMISES = {
-    "accountability": "Honest members follow the voting rules; whoever breaks them is proved guilty, and "
-    "nobody else is.",
-    "adya-g2": "Of two inserts that each require the other to be absent, at most one succeeds.",
-    "agreement": "Correct members decide one log: the same values in the same order, each asked for by somebody.",
-    "availability": "Operations succeed, and do so again once a fault is healed.",
+    "accountability": "Honest nodes follow the voting rules. Every node that breaks them is proved guilty, and no "
+    "other node is.",
+    "adya-g2": "If two inserts each require the other to be absent, at most one succeeds.",
+    "agreement": "Correct nodes agree on one log: the same values in the same order, each of them requested by a "
+    "client.",
+    "availability": "Operations succeed, and succeed again after a fault is healed.",
     "bank": "Each acknowledged transfer takes effect exactly once, and the total of all accounts never changes.",
-    "bft-agreement": "Honest members decide one chain, each decision by a quorum, whatever liars say.",
-    "bft-progress": "Honest members decide within a few rounds once nothing disturbs the network.",
-    "bite": "The planned faults had an effect that was observed on the affected side.",
+    "bft-agreement": "Honest nodes agree on one chain, and a quorum backs each decision, whatever Byzantine nodes "
+    "send.",
+    "bft-progress": "Honest nodes decide within a few rounds once the network is stable.",
+    "bite": "The planned faults had an observable effect on their targets.",
     "catch-up": "Every healthy node catches up with the others.",
     "causal": "A client that sees a write also sees everything that the write depends on.",
     "causal-register": "A client that sees a write also sees everything that the write depends on.",
-    "causal-reverse": "A read that sees a write also sees every write that ended before that one began.",
-    "convergence": "Once every fault is healed, all members come to the same state.",
-    "counter": "The counter's value is the sum of what was added.",
-    "crdt": "In the end every member has all updates that were acknowledged, merged.",
-    "echo": "A reply repeats what was sent.",
-    "elections": "While nothing disturbs them, nodes elect a leader and keep it.",
-    "kafka": "A log delivers every acknowledged message, in order and at one offset.",
-    "leadership": "One member leads at a time, and nobody disturbs it.",
-    "leases": "A lease is held by one at a time, and nothing is done with it after its time.",
-    "linearizability": "Linearizability: every operation seems to happen at one instant between its call and "
-    "its answer.",
-    "list-append": "Transactions keep their isolation level.",
-    "lock": "A lock is held by one client at a time, and its fencing tokens grow.",
+    "causal-reverse": "A read that sees a write also sees every write that completed before that write began.",
+    "convergence": "Once every fault is healed, all nodes converge to the same state.",
+    "counter": "The counter's value is the sum of all increments.",
+    "crdt": "Every node eventually merges all acknowledged updates.",
+    "echo": "A response repeats the payload of its request.",
+    "elections": "In the absence of faults, the nodes elect a leader and keep it.",
+    "kafka": "A log delivers every acknowledged message, in order and at a single offset.",
+    "leadership": "There is one leader at a time, and other nodes do not disrupt it.",
+    "leases": "A lease has one holder at a time, and is not used after it expires.",
+    "linearizability": "Linearizability: every operation appears to take effect atomically between its invocation "
+    "and its response.",
+    "list-append": "Transactions satisfy their isolation level.",
+    "lock": "A lock is held by one client at a time, and its fencing tokens increase.",
     "long-fork": "All readers see independent writes in the same order.",
-    "membership": "Everybody knows which members run and which do not, once every fault is healed.",
-    "monotonic": "A value that can only grow never goes back.",
-    "pn-counter": "In the end every member shows the sum of all additions, each counted once.",
-    "progress": "Operations succeed while a quorum is healthy, and on every node and key once faults are healed.",
+    "membership": "Once every fault is healed, every node knows which members are up and which are down.",
+    "monotonic": "A monotonic value never decreases.",
+    "pn-counter": "Every node eventually reports the sum of all increments, each counted once.",
+    "progress": "Operations succeed while a quorum is healthy, and succeed on every node and key once faults are "
+    "healed.",
     "queue": "A queue delivers only what was enqueued, and no more often than allowed.",
-    "raft-invariants": "Raft's safety: one leader per term, logs agree, committed entries are durable, "
-    "and each request is executed once.",
-    "growth": "Snapshots keep the log and the memory of a node bounded.",
-    "rest": "Members come to rest when nobody asks for anything.",
-    "rw-register": "Transactions keep their isolation level.",
+    "raft-invariants": "Raft's safety properties: there is one leader per term, logs agree, committed entries are "
+    "durable, and each request is executed once.",
+    "growth": "Snapshots keep each node's log size and memory use bounded.",
+    "rest": "Nodes become idle when clients send no requests.",
+    "rw-register": "Transactions satisfy their isolation level.",
     "sessions": "A client sees its own writes, and never an older value than it has already seen.",
-    "set": "The final read shows every acknowledged element, and none that nobody added.",
-    "set-full": "An element that was acknowledged is seen by every later read.",
-    "spreading": "What one member took comes to all others, in the time that is allowed.",
-    "startup": "A node that is started comes to work, and does not crash on an exception.",
-    "state-divergence": "Members that applied the same log have the same state.",
-    "stats": "Enough operations succeed for the run to say something.",
-    "invariants": "The invariants that the protocol states about its nodes hold after every step.",
-    "storm": "Nodes come to rest between requests.",
-    "takeover": "Once the leader is gone, another member takes the lead and serves clients in time.",
-    "tasks": "A task is done once, by who holds it, after those that it depends on; nobody's death keeps it.",
-    "tombstones": "Members eventually drop the tombstones of removed elements.",
+    "set": "The final read contains every acknowledged element, and no element that was never added.",
+    "set-full": "Every acknowledged element is visible to every later read.",
+    "spreading": "An update that one node accepts reaches all other nodes within the time limit.",
+    "startup": "Every node starts successfully and does not crash with an exception.",
+    "state-divergence": "Nodes that applied the same log have the same state.",
+    "stats": "Enough operations succeed for the run to be meaningful.",
+    "invariants": "The protocol's own invariants hold after every step.",
+    "storm": "Nodes become idle between requests.",
+    "takeover": "When the leader fails, another node takes over and serves clients within the time limit.",
+    "tasks": "Each task is completed once, by the worker that holds it, after its dependencies. A dead worker's "
+    "tasks are released.",
+    "tombstones": "Nodes eventually drop the tombstones of removed elements.",
     "total-queue": "A queue delivers everything that was enqueued, nothing else, and no more often than allowed.",
-    "unique-ids": "No id is handed out twice.",
-    "watch": "A watch delivers every change once, in order, and goes on where it was left.",
+    "unique-ids": "No ID is issued twice.",
+    "watch": "A watch delivers every change once, in order, and resumes where it left off.",
     "well-formed": "The history follows the rules that all checkers rely on.",
 }
 """The guarantee that each built-in checker tests."""
 
 
 _MODELS = {
-    "read-uncommitted": "transactions do not overwrite one another's writes in a circle",
-    "read-committed": "a transaction reads only what was committed",
-    "cursor-stability": "a transaction reads only what was committed, and no update that it builds on is lost",
-    "read-atomic": "a transaction sees all that another one wrote, or nothing of it",
-    "causal-consistency": "a transaction that sees an effect also sees all that came before it",
-    "repeatable-read": "what a transaction has read does not change before it ends",
-    "snapshot-isolation": "a transaction reads from one state of the data, and never overwrites an update that it "
-    "did not see",
-    "serializable": "transactions seem to run one after another",
-    "strict-serializable": "transactions seem to run one after another, in an order that respects real time",
+    "read-uncommitted": "transactions do not overwrite one another's writes in a cycle",
+    "read-committed": "a transaction reads only committed data",
+    "cursor-stability": "a transaction reads only committed data, and updates are not lost",
+    "read-atomic": "a transaction sees either all of another transaction's writes or none of them",
+    "causal-consistency": "a transaction that sees an effect also sees everything that causally precedes it",
+    "repeatable-read": "data that a transaction has read does not change before the transaction ends",
+    "snapshot-isolation": "a transaction reads from a single snapshot, and never overwrites an update that it did "
+    "not see",
+    "serializable": "transactions appear to run one at a time",
+    "strict-serializable": "transactions appear to run one at a time, in an order that respects real time",
 }
-"""model of consistency -> what it promises"""
+"""What each consistency model guarantees."""
 
 
 _ANOMALY_PROMISES = dict.fromkeys(
     ("hasty-leader", "isolated-leader", "stale-leader"),
-    "A leader's answers are up to date: they reflect all that was committed before the request.",
+    "A leader's responses are up to date: they reflect everything that was committed before the request.",
 )
 """The guarantees, by anomaly type, that are narrower than the guarantee of the anomaly's checker."""
 

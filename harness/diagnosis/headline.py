@@ -57,7 +57,7 @@ class Headline(msgspec.Struct):
         """Return the lines for a terminal."""
         first, *others = self.broken
         rows = [
-            ("Promised: ", self.promise),
+            ("Guarantee: ", self.promise),
             ("", sentence(first)),
             ("", f"{self.cause} {self.caveat}".strip()),
             ("Effect: ", self.effect),
@@ -92,8 +92,11 @@ def missed_target_warnings(faults: Sequence[Fault]) -> list[str]:
         if isinstance(why := fault.detail.get("fallback"), str):
             missed.setdefault(why.split(":", 1)[0], []).append(fault)
     return [
-        f"warning: {'fault' if len(group) == 1 else 'faults'} {words.listing([str(f.number) for f in group], 12)} "
-        f"{'was' if len(group) == 1 else 'were'} aimed at the leader and drew any node: {why}"
+        (
+            f"warning: {'fault' if len(group) == 1 else 'faults'} "
+            f"{words.listing([str(f.number) for f in group], 12)} {'was' if len(group) == 1 else 'were'} "
+            f"aimed at the leader but hit a random node instead: {why}"
+        )
         for why, group in missed.items()
     ]
 
@@ -112,11 +115,9 @@ def _describe_anomalies(case: Case, incidents: Sequence[Incident]) -> list[str]:
             descriptions.append(_describe_extent(case, result, incident))
     descriptions = list(dict.fromkeys(descriptions))
     if case.is_run and traced:
-        descriptions[0] += "; clients saw no wrong answer"
+        descriptions[0] += "; clients saw no incorrect response"
     more = len(descriptions) - KINDS_MAX
-    return descriptions[:KINDS_MAX] + (
-        [f"{words.count(more, 'more kind', 'more kinds')} of damage"] if more > 0 else []
-    )
+    return descriptions[:KINDS_MAX] + ([words.count(more, "more anomaly type")] if more > 0 else [])
 
 
 def _describe_extent(case: Case, result: Result, incident: Incident) -> str:
@@ -137,7 +138,7 @@ def _describe_extent(case: Case, result: Result, incident: Incident) -> str:
             return (
                 f"{of_keys}, {lead}"
                 if len(kinds) == 1
-                else f"answers {of_keys} cannot be right; the first: {lead}"
+                else f"responses {of_keys} are not linearizable; in the first case, {lead}"
             )
     # A checker's own words name the key, unless the anomaly is about log entries.
     names_key = incident.quote and not incident.meaning and ENTRIES not in incident.anomaly.data
@@ -156,7 +157,7 @@ def _describe_loss(_: Case, result: Result, incident: Incident) -> str:
     # ``had`` lists the nodes that still hold a lost element. Checking the first anomaly is enough, because elements
     # that no node holds are reported first.
     partly = next((a.data.get("had") for a in result.anomalies if a.type == "lost"), None)
-    fate = f"{is_} missing on some members" if partly else f"{is_} lost"
+    fate = f"{is_} missing on some nodes" if partly else f"{is_} lost"
     if incident.was_read:
         return f"{lost:,} of {words.count(all_, 'element')} that were acknowledged or read {fate}"
     return f"{lost:,} of {words.count(all_, 'acknowledged element')} {fate}"
@@ -166,7 +167,9 @@ def _describe_outage(_case: Case, result: Result, _: Incident) -> str:
     asked = result.coverage.get("invoked_since_heal")
     if not isinstance(asked, int) or asked < 2 or result.coverage.get("answered_since_heal"):
         return ""
-    return f"none of the last {words.count(asked, 'operation')} succeeded, though every fault was healed"
+    return (
+        f"none of the last {words.count(asked, 'operation')} succeeded, although every fault had been healed"
+    )
 
 
 def _describe_unavailability(case: Case, result: Result, incident: Incident) -> str:
@@ -182,10 +185,11 @@ def _describe_unavailability(case: Case, result: Result, incident: Incident) -> 
     lasted = words.duration((case.end if again is None else again) - incident.damaged)
     healthy = first.get("healthy_since_ns", 0)
     return (
-        f"{words.listing(nodes) or 'the cluster'} served no {kinds} for {lasted}"
-        f"{', up to the end of the run' if again is None else ''}, though {words.listing(first['quorum'])} "
-        f"{'was up' if len(first['quorum']) == 1 else 'were up, connected'} and free of faults"
-        f"{f' from {words.seconds(healthy)} s on' if healthy > incident.damaged else ''}"
+        f"{words.listing(nodes) or 'the cluster'} served no {kinds} for "
+        f"{lasted}{' until the end of the run' if again is None else ''}, although "
+        f"{words.listing(first['quorum'])} {'was up' if len(first['quorum']) == 1 else 'were up, connected'} "
+        "and free of "
+        f"faults{f' from {words.seconds(healthy)} s onwards' if healthy > incident.damaged else ''}"
     )
 
 
@@ -196,9 +200,9 @@ def _describe_standstill(_case: Case, _: Result, incident: Incident) -> str:
         return ""
     successor = data.get("successor")
     return (
-        f"no client was served for {words.duration(data['until_ns'] - data['since_ns'])} after the leader was gone "
-        f"(allowed: {words.duration(data['allowance_ns'])}), "
-        f"{f'though {successor} took over' if successor else 'and nobody took the lead'}"
+        f"no client was served for {words.duration(data['until_ns'] - data['since_ns'])} after the leader "
+        f"failed (limit: {words.duration(data['allowance_ns'])}), "
+        f"{f'although {successor} took over' if successor else 'and no node took over'}"
     )
 
 
@@ -221,20 +225,26 @@ def _cause(case: Case, found: Findings) -> str:
     incident, faults = found.incidents[0], found.faults
     when = words.span(incident.start, incident.stop)
     if not (faults or case.is_run):
-        return f"This was at {when}."
+        return f"This happened at {when}."
     if not faults:
-        return "No fault led to it: the run fails without any."
+        return "The run fails without any faults."
     descriptions = [describe_fault(fault, found.roles) for fault in incident.suspects]
     if case.is_smallest:
         return _proven_cause(descriptions, case.without)
     if found.blamed != incident.suspects:
-        return f"Left after shrinking: {'; '.join(describe_fault(fault, found.roles) for fault in found.blamed)}."
+        return (
+            "Faults left after shrinking: "
+            f"{'; '.join(describe_fault(fault, found.roles) for fault in found.blamed)}."
+        )
     earlier = [fault for fault in faults if fault.active(0, incident.seen)]
     if earlier and incident.type in UNDATED and found.suspicion.step is None:
         families = Counter(fault.family for fault in earlier)
         counts = words.listing([words.count(n, f"{family} fault") for family, n in families.items()])
         latest = describe_fault(max(earlier, key=lambda fault: fault.start or 0), found.roles)
-        return f"Only the final reads show it, so any fault may be the cause: {counts}. The last: {latest}."
+        return (
+            f"Only the final reads show the anomaly, so any of the faults may have caused it: {counts}. In "
+            f"the last one, {latest}."
+        )
     if not descriptions:
         when = (
             f"{words.seconds(incident.damaged)} s"
@@ -242,38 +252,38 @@ def _cause(case: Case, found: Findings) -> str:
             else when
         )
         gaps = [fault.gap(incident.damaged) for fault in earlier if fault.active(0, incident.damaged)]
-        ended = f"; the last one had ended {words.duration(min(gaps))} before" if gaps else ""
-        return f"No fault was in force then, at {when}{ended}."
+        ended = f"; the last one had ended {words.duration(min(gaps))} earlier" if gaps else ""
+        return f"No fault was active at the time ({when}){ended}."
     moment, last = incident.damaged, incident.suspects[0]
     if incident.type in SILENCES:
         order = "after" if last.stop is not None and last.stop < moment else "when"
         healed = (
             incident.type.endswith("-unavailable") and last.stop is not None and last.stop < incident.seen
         )
-        outlasted = "; the outage went on after that had healed" if healed else ""
-        return f"Since {words.seconds(moment)} s, {order} {descriptions[0]}{outlasted}."
+        outlasted = "; it continued after that fault was healed" if healed else ""
+        return f"The outage began at {words.seconds(moment)} s, {order} {descriptions[0]}{outlasted}."
     if not last.gap(moment):
         text = f"while {words.listing(descriptions)}"
     else:
         # The responsible fault may start after ``moment``: it can destroy an earlier, unreplicated write.
         order = "before" if (last.start or 0) > moment else "after"
         text = f"at {words.seconds(moment)} s, {order} {descriptions[0]}"
-    return f"It began {text}." if is_first(found.incidents) else f"{text[:1].upper()}{text[1:]}."
+    return f"This {'first ' if is_first(found.incidents) else ''}happened {text}."
 
 
 def _caveat(case: Case, found: Findings) -> str:
     if case.is_smallest or not (found.blamed and case.is_timed):
         return ""
-    it = "it" if len(found.blamed) == 1 else "them"
+    which = "this fault" if len(found.blamed) == 1 else "these faults"
     if case.is_shrunk:
-        return f"Shrinking did not settle whether the failure needs {it}."
+        return f"Shrinking did not determine whether the failure depends on {which}."
     slow = case.is_uncalibrated and found.incidents[0].type in SILENCES
-    advice = " If the system normally needs this long to recover, say so with --recovery-s." if slow else ""
-    return f"Whether the failure needs {it} was not tested.{advice}"
+    advice = " If the system normally takes this long to recover, set --recovery-s." if slow else ""
+    return f"The failure may not depend on {which}; that was not tested.{advice}"
 
 
 def _proven_cause(descriptions: Sequence[str], without: Sequence[str]) -> str:
-    """Return the "Because ..." sentence, given descriptions of the faults that shrinking proved necessary.
+    """Return the sentence that names the cause, given descriptions of the faults that shrinking proved necessary.
 
     ``without`` has the verdicts of the runs that lack one of them.
     """
@@ -281,13 +291,12 @@ def _proven_cause(descriptions: Sequence[str], without: Sequence[str]) -> str:
     if without and set(without) == {"valid"}:
         rest = "the run does not fail"
     elif "invalid" in without:
-        rest = f"this failure goes away, but the run {'fails' if one else 'may fail'} in another way"
+        rest = f"this failure goes away, but the run {'fails' if one else 'may fail'} in a different way"
     else:
-        rest = "this failure is not seen"
+        rest = "this failure does not occur"
         rest += f", but the verdict {'is' if one else 'may be'} unknown" if without else ""
     if one:
-        return f"Because {descriptions[0]}. Without it, {rest}."
+        return f"This happened because {descriptions[0]}. Without this fault, {rest}."
     shown = "; ".join(descriptions[:CAUSES_MAX])
     more = f"; and {len(descriptions) - CAUSES_MAX} more" if len(descriptions) > CAUSES_MAX else ""
-    together = f"{len(descriptions)} faults together"
-    return f"Because of {together}: {shown}{more}. Leave out any of them, and {rest}."
+    return f"{len(descriptions)} faults together caused this: {shown}{more}. Without any one of them, {rest}."

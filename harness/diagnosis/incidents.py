@@ -293,8 +293,9 @@ def _meaning(anomaly: Anomaly) -> str:
     kind = anomaly.data.get("kind")
     description = (words.meaning(kind) if isinstance(kind, str) else "") or words.meaning(anomaly.type)
     if type(term := anomaly.data.get("term")) is int:
-        description = description.replace("in one term", f"in term {term}")
-    for name, subject, called in (("element", "an element", "element "), ("member", "a member", "")):
+        description = description.replace("in the same term", f"in term {term}")
+    subjects = ("element", "an element", "element "), ("member", "a member", ""), ("member", "a node", "")
+    for name, subject, called in subjects:
         value = anomaly.data.get(name)
         if value is not None and description.startswith(f"{subject} "):
             shown = value if isinstance(value, str) and not called else words.compact(value)

@@ -100,14 +100,14 @@ def _explained(
     ]
     if belief is not None:
         master = belief.data.get("master")
-        words.append(f"{write.node} took {'itself' if master == write.node else master} for the master")
+        words.append(f"{write.node} considered {'itself' if master == write.node else master} the master")
     if after is not None:
         both = [r.node for r in periods if r.node != after.node and r.at(after.start)]
         term = f" (term {after.term})" if after.term else ""
-        still = f" while {' and '.join(both)} still led" if both else ""
-        words.append(f"the lead went to {after.node} at {seconds(after.start)}{term}{still}")
+        still = f" while {' and '.join(both)} still acted as leader" if both else ""
+        words.append(f"{after.node} became leader at {seconds(after.start)}{term}{still}")
     words += [
-        f"{tenure.node} went on as leader until {seconds(tenure.stop)}"
+        f"{tenure.node} remained leader until {seconds(tenure.stop)}"
         for tenure in then
         if after is not None and tenure.stop > after.start
     ]
@@ -122,9 +122,13 @@ def _explained(
 
 def _led(then: Sequence[Tenure]) -> str:
     if not then:
-        return "nobody led"
+        return "there was no leader"
     terms = [f"term {r.term}, " if r.term else "" for r in then]
     said = " and ".join(
         f"{r.node} ({term}since {seconds(r.start)})" for r, term in zip(then, terms, strict=True)
     )
-    return f"{said} both led" if len(then) == 2 else f"{said} led"
+    return (
+        f"{said} were both leaders"
+        if len(then) == 2
+        else f"{said} {'was the leader' if len(then) == 1 else 'were all leaders'}"
+    )

@@ -17,8 +17,8 @@ from harness.storage import run_reader
 
 REPORTED_NS = 15_000_000_000
 """A third-party system may serve from its new leader for this long before it reports the election."""
-UNREPLICATED = "A write is acknowledged before a majority of the members has it."
-UNCOMMITTED = "A write can be read before it is committed, and is undone later (dirty read)."
+UNREPLICATED = "A write is acknowledged before it is replicated to a majority of the nodes."
+UNCOMMITTED = "A write can be read before it is committed, and is later rolled back (dirty read)."
 
 
 def from_power_loss(known: int, seen: int, what: str, run: Evidence) -> Suspicion | None:
@@ -46,10 +46,10 @@ def from_power_loss(known: int, seen: int, what: str, run: Evidence) -> Suspicio
     fault = min((fault for fault, _ in unsynced), key=lambda fault: fault.start or 0)
     nodes = sorted(node for other, node in unsynced if other is fault)
     return Suspicion(
-        how=f"{what} {words.listing(nodes)} synced nothing from {words.seconds(known)} s until the power loss at "
+        how=f"{what} {words.listing(nodes)} did not sync between {words.seconds(known)} s and the power loss at "
         f"{words.seconds(fault.start or 0)} s, which dropped unsynced writes.",
         who=run.suspects(nodes, known),
-        defect="A node confirms a write, to a client or a peer, before it is safe on disk.",
+        defect="A node acknowledges a write, to a client or a peer, before syncing it to disk.",
         nodes=frozenset(nodes),
         faults=[fault],
         damaged=known,
@@ -65,7 +65,7 @@ def from_failover(write: Operation, reader: str, seen: int, what: str, run: Evid
     if run.case.is_led and not cuts:
         return None  # the successor may have the write, and read too early
     return Suspicion(
-        how=f"{what} {reader} had replaced {writer} as {run.leader}, without that write.",
+        how=f"{what} {reader} had replaced {writer} as {run.leader} but did not have that write.",
         who=run.suspects([writer], known),
         defect=UNREPLICATED,
         nodes=frozenset({writer}),
@@ -82,8 +82,9 @@ def from_uncommitted(
         node, known = responding_node(read), end_time(read)
         if is_replaced(node, known, reader, seen, run):
             return Suspicion(
-                how=f"{node} showed {deed(write.invoke)}, which was never acknowledged, at "
-                f"{words.seconds(known)} s. {reader} replaced it as {run.leader}, without that write.",
+                how=f"A read on {node} observed {deed(write.invoke)}, which was never acknowledged, at "
+                f"{words.seconds(known)} s. {reader} replaced {node} as {run.leader} but did not have that "
+                "write.",
                 who=run.suspects([node], known),
                 defect=UNCOMMITTED,
                 nodes=frozenset({node}),

@@ -1,4 +1,4 @@
-"""Prepares the messages of a run for a reader: finds the periodic ones, and words each as one line."""
+"""Prepares the messages of a run for display: finds the periodic ones, and formats each as one line."""
 
 from __future__ import annotations
 
@@ -162,7 +162,7 @@ def title(one: Activity) -> str:
 
 
 def detail(one: Activity) -> str:
-    """Word the content of an activity."""
+    """Format the content of an activity."""
     if one.kind == STATE:
         return "; ".join(_change(path, pair) for path, pair in one.body.items())
     hidden = (
@@ -188,7 +188,7 @@ def remarks(one: Activity) -> list[str]:
             if one.sent_ns is not None and one.sent_ns != one.time_ns
             else []
         ),
-        *([f"left before write #{one.unsynced} was synced"] if one.unsynced else []),
+        *([f"sent before write #{one.unsynced} was synced"] if one.unsynced else []),
     ]
 
 

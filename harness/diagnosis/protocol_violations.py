@@ -104,10 +104,12 @@ def _voted_twice(step: _Step, run: Evidence) -> Suspicion:
     (first, second), who = candidates, words.listing(nodes)
     if restarted:
         how = f"{who} voted for {first} in {run.term(term)}, restarted, and voted for {second} in the same term."
-        defect = "A vote is forgotten in a restart: it is not on disk when it is given."
+        defect = (
+            "A node forgets its vote when it restarts, because it grants the vote before syncing it to disk."
+        )
     else:
         how = f"{who} voted for both {first} and {second} in {run.term(term)}."
-        defect = "A member votes for two candidates in one term."
+        defect = "A node votes for two candidates in the same term."
     return Suspicion(how=how, who=who, defect=defect, nodes=frozenset(nodes), votes=term)
 
 
@@ -117,36 +119,38 @@ def _stale_leader(step: _Step, run: Evidence) -> Suspicion:
     since = (
         f"{successor[1]} had become {run.leader} of {run.term(data['later'])}"
         if successor
-        else "it had been replaced"
+        else "Leadership had changed"
     )
-    how = f"{since}, and {data['node']} still answered clients as {run.leader} of {run.term(data['term'])}."
+    how = f"{since}, but {data['node']} still served clients as {run.leader} of {run.term(data['term'])}."
     return _suspect(step, run, how, STALE_LEADER)
 
 
-STALE_LEADER = "A leader that was replaced still answers: it does not make sure that a majority follows it."
+STALE_LEADER = (
+    "A deposed leader keeps serving requests, because it does not confirm that a majority still follows it."
+)
 
 
 def _not_durable(step: _Step, run: Evidence) -> Suspicion:
     """Diagnose a committed entry that a majority lacks: either a member lost it, or it was committed too early."""
     event = step.events[-1]
-    entry = f"entry {step.anomaly.data['index']} of the log"
+    entry = f"log entry {step.anomaly.data['index']}"
     if "node" in step.anomaly.data or event.kind == "truncate":
         commit = step.events[0]
         how = f"{event.node} removed {entry} {step.at}, "
-        how += f"though {commit.node} had committed it at {words.seconds(commit.time)} s."
-        return _suspect(step, run, how, "Entries that are committed are removed from a log.")
+        how += f"although {commit.node} had committed it at {words.seconds(commit.time)} s."
+        return _suspect(step, run, how, "A node removes committed entries from its log.")
     if event.kind == "started":
-        how = f"{event.node} had acknowledged {entry}, and came back from its restart without it."
-        defect = "An entry is acknowledged before it is safe on disk, or dropped when the log is read again."
+        how = f"{event.node} had acknowledged {entry}, but no longer had it after a restart."
+        defect = "An entry is acknowledged before it is synced to disk, or is dropped during log recovery."
         return _suspect(step, run, how, defect)
     stored, unsynced, removed = log_replicas.copies(
         step.anomaly.data["index"], step.anomaly.data.get("term"), event, run
     )
     holders = f" (only {words.listing(stored)})" if stored else ""
-    how = f"{event.node} committed {entry} when fewer than a majority of the members had it on disk{holders}."
+    how = f"{event.node} committed {entry} when fewer than a majority of the nodes had it on disk{holders}."
     nodes = [append.node for append in unsynced]
     if nodes:
-        how += f" {words.listing(nodes)} had it in the log, but had not synced it yet."
+        how += f" {words.listing(nodes)} had appended it but not yet synced it."
     members = [e.data["voters"] for e in log_replicas.before(event, run, "members") if e.node == event.node]
     voters = set(members[-1] if members else run.case.nodes)
     if nodes and 2 * len(voters & {*stored, *nodes}) > len(voters):
@@ -167,13 +171,16 @@ def _not_durable(step: _Step, run: Evidence) -> Suspicion:
         return Suspicion(
             how=f"{words.listing(suspects)} had stored {entry}, and then truncated it. {how}",
             who=run.suspects(suspects, step.time),
-            defect="A member removes entries from its log that do not conflict with the leader's.",
+            defect="A node truncates log entries that do not conflict with the leader's log.",
             nodes=frozenset(suspects),
             step=removed[-1][1],
             earlier=[*(put for put, _ in removed), event],
         )
     return _suspect(
-        step, run, how, "The leader commits with too few copies, or counts copies that it must not."
+        step,
+        run,
+        how,
+        "The leader commits an entry with too few replicas, or counts replicas that it should not.",
     )
 
 
@@ -185,32 +192,32 @@ def _committed_earlier_term(step: _Step, run: Evidence) -> Suspicion:
         f"{data['index']} of {run.term(term) if term else 'an earlier term'}: a later leader may still overwrite it "
         "(Figure 8 of the Raft paper)."
     )
-    return _suspect(step, run, how, "A leader commits entries of earlier terms by counting their copies.")
+    return _suspect(step, run, how, "A leader commits entries from earlier terms by counting replicas.")
 
 
 def _diverged(step: _Step, run: Evidence) -> Suspicion:
     data, how = step.anomaly.data, step.quote
     if "states" in data:
         (first, second), (expected, found) = data["nodes"], data["states"]
-        whose = f"that of {first}" if first != second else "its own before a restart"
+        whose = f"{first}'s" if first != second else "its own checksum before a restart"
         agreed = f"; they last agreed after entry {data['agreed']}" if data.get("agreed") else ""
         how = (
-            f"After entry {data['index']} of the log, {step.at}, the checksum of the data of {second} "
-            f"was {found}, and {whose} was {expected}{agreed}."
+            f"After log entry {data['index']}, {step.at}, {second}'s state checksum was {found}, but {whose} "
+            f"was {expected}{agreed}."
         )
-    return _suspect(step, run, how, "The same log leads to different data.")
+    return _suspect(step, run, how, "Nodes that apply the same log end up in different states.")
 
 
 def _executed_twice(step: _Step, run: Evidence) -> Suspicion:
     event = step.events[-1]
     how = (
         f"A request was retried or duplicated, and logged twice: {event.node} applied entry "
-        f"{event.data.get('index')} {step.at}, and its state changed, though an earlier entry has the "
+        f"{event.data.get('index')} {step.at}, and its state changed, although an earlier entry contains the "
         "same request."
     )
     requests = step.anomaly.data.get(ENTRIES, ())
     appends = [e for e in _own_appends(step, run) if any(entry[1] in requests for entry in e.data["entries"])]
-    found = _suspect(step, run, how, "A request that is in the log twice is executed twice.")
+    found = _suspect(step, run, how, "A request that appears twice in the log is executed twice.")
     return msgspec.structs.replace(found, earlier=appends)
 
 
@@ -226,10 +233,10 @@ def _voted_for_outdated(step: _Step, run: Evidence) -> Suspicion:
     if (own := data.get("last_entry")) and (theirs := data.get("candidate_last_entry")):
         how = (
             f"{data['node']} voted in {run.term(data['term'])} {step.at} for {data['candidate']}, whose log "
-            f"ends with entry {theirs['index']} of term {theirs['term']}. Its own is more up to date: it ends with "
-            f"entry {own['index']} of term {own['term']}."
+            f"ends with entry {theirs['index']} of term {theirs['term']}. The voter's log is more up to "
+            f"date: it ends with entry {own['index']} of term {own['term']}."
         )
-    defect = "A member votes for a candidate whose log is older than its own."
+    defect = "A node votes for a candidate whose log is less up to date than its own."
     found = _suspect(step, run, how, defect, votes=step.anomaly.data.get("term"))
     return msgspec.structs.replace(found, earlier=_own_appends(step, run)[-1:])
 
@@ -247,13 +254,13 @@ def _incomplete_leader(step: _Step, run: Evidence) -> Suspicion:
         - {leader}
     )
     how = (
-        f"{words.listing(voters) or 'A majority'} voted for {leader} in {run.term(term)}, though {leader} lacks "
-        f"entry {data['index']} of the log, which had been committed."
+        f"{words.listing(voters) or 'A majority'} voted for {leader} in {run.term(term)}, although {leader} "
+        f"lacked committed log entry {data['index']}."
     )
     return Suspicion(
         how=how,
         who=words.listing(voters) or leader,
-        defect="A member votes for a candidate whose log is older than its own.",
+        defect="A node votes for a candidate whose log is less up to date than its own.",
         nodes=frozenset(voters or [leader]),
         votes=term,
     )
@@ -265,19 +272,19 @@ def _resurrected(step: _Step, _: Evidence) -> Suspicion:
     nodes = list(dict.fromkeys(forgot)) or [step.events[-1].node]
     element = f"Element {words.shorten(words.compact(step.anomaly.data.get('element')), 40)}"
     remove = next((e for e in step.events if e.kind == "update" and e.data.get("f") == "remove"), None)
-    how = f"{element} was removed" + (f" at {remove.node} ({words.seconds(remove.time)} s)" if remove else "")
+    how = f"{element} was removed" + (f" on {remove.node} ({words.seconds(remove.time)} s)" if remove else "")
     if unaware := step.anomaly.data.get("unaware"):
-        how += f", and {words.listing(unaware)} never heard of that"
+        how += f", but {words.listing(unaware)} never learned of the removal"
     elif "returned" not in step.anomaly.data:
-        how += f", yet {words.listing(step.nodes)} still had it in the end"
+        how += f", yet {words.listing(step.nodes)} still had it at the end of the run"
     if dropped := next((event for event in step.events if event.kind == "forgot"), None):
-        how += f"; {words.listing(nodes)} dropped the record of the remove from {words.seconds(dropped.time)} s on"
+        how += f"; {words.listing(nodes)} dropped the tombstone, starting at {words.seconds(dropped.time)} s"
     if returned := step.anomaly.data.get("returned"):
-        how += f", and {returned['from']} brought the element back to {returned['to']} {step.at}"
+        how += f", and {returned['from']} sent the element back to {returned['to']} {step.at}"
     defect = (
-        "The record of a remove is dropped before every member has heard of the remove."
+        "A tombstone is dropped before every node has learned of the removal."
         if forgot
-        else "A remove does not reach every member."
+        else "A removal does not reach every node."
     )
     return Suspicion(
         how=f"{how}.",
@@ -292,17 +299,20 @@ def _falsely_dead(step: _Step, run: Evidence) -> Suspicion:
     """Diagnose why a live member is considered dead: its refutation was missing, outdated or ignored."""
     member, accusers = str(step.anomaly.data["member"]), [str(node) for node in step.anomaly.data["by"]]
     incarnation = max(e.data.get("incarnation", 0) if e.kind == "member" else 0 for e in step.events)
-    how = f"{words.listing(accusers)} took {member} for dead in incarnation {incarnation}"
+    how = f"{words.listing(accusers)} marked {member} as dead in incarnation {incarnation}"
     refutation = _refutation(member, step.time, run)
     suspects = accusers
     if refutation is None:
         how += f", and {member} never refuted that."
-        defect = "A member that is held dead is not told so, and cannot refute it."
+        defect = "A member that is marked as dead is not notified, so it cannot refute the claim."
     else:
         answered = refutation.data.get("incarnation", 0)
-        how += f"; {member} answered that it is alive in incarnation {answered}, which changed nothing."
+        how += f"; {member} announced that it was alive in incarnation {answered}, but this had no effect."
         if answered <= incarnation:
-            suspects, defect = [member], "A member refutes its death without raising its incarnation."
+            suspects, defect = (
+                [member],
+                "A member refutes a report of its death without incrementing its incarnation number.",
+            )
         else:
             defect = "A refutation does not reach the other members, or they ignore it."
     return Suspicion(
@@ -343,36 +353,34 @@ _ROOT_CAUSES: dict[str, Callable[[_Step, Evidence], Suspicion]] = {
     "LeaderCompleteness": _incomplete_leader,
     "CurrentTermCommit": _committed_earlier_term,
     "CurrentTermChange": _as_explained(
-        "A leader changes the members before it has committed an entry of its own term."
+        "A leader changes the membership before it has committed an entry from its own term."
     ),
     "ElectionRestriction": _voted_for_outdated,
     "ExecutedOnce": _executed_twice,
-    "LatestConfiguration": _as_explained("A member does not go by the latest list of members in its log."),
+    "LatestConfiguration": _as_explained("A node does not use the latest configuration in its log."),
     "LeaderAppendOnly": _as_explained("A leader removes entries from its own log."),
     "stale-leader": _stale_leader,
-    "isolated-leader": _as_explained("A leader answers without the word of a majority that it still leads."),
-    "isolated-candidate": _as_explained(
-        "A member raises its term though nobody can have agreed to vote for it."
+    "isolated-leader": _as_explained("A leader responds without confirming its leadership with a majority."),
+    "isolated-candidate": _as_explained("A node increments its term although it cannot have won a pre-vote."),
+    "hasty-leader": _as_explained(
+        "A new leader serves requests before it has committed an entry from its own term."
     ),
-    "hasty-leader": _as_explained("A new leader answers before it has committed an entry of its own term."),
     "state-divergence": _diverged,
     "resurrected-element": _resurrected,
     "uncertified": _as_explained(
-        "A member decides with fewer votes than a quorum: it asks for too few, or counts a vote more than once."
+        "A node decides without a quorum of votes: it requires too few, or counts a vote more than once."
     ),
-    "unproved": _as_explained("A member believes a proposal without the votes on which it rests."),
-    "forged": _as_explained("A member does not check signatures."),
-    "amnesia": _as_explained("A member votes against the value on which it is locked."),
+    "unproved": _as_explained("A node accepts a proposal without the votes that justify it."),
+    "forged": _as_explained("A node does not verify signatures."),
+    "amnesia": _as_explained("A node votes against the value on which it is locked."),
 }
 """Diagnosis functions, by anomaly type, for protocol violations that can cause anomalies of any other type."""
 
 _STANDALONE: dict[str, Callable[[_Step, Evidence], Suspicion]] = {
-    "clinging-leader": _as_explained("A leader goes on though no majority follows it."),
-    "disturbed-leader": _as_explained(
-        "A member stands for election without asking first whether anybody would vote for it."
-    ),
+    "clinging-leader": _as_explained("A leader does not step down after losing its majority."),
+    "disturbed-leader": _as_explained("A node starts an election without a pre-vote."),
     "live-seen-dead": _falsely_dead,
-    "back-from-the-dead": _as_explained("Old news about a member is taken for new."),
-    "framed": _as_explained("A member accuses others without a proof."),
+    "back-from-the-dead": _as_explained("Stale information about a member is treated as current."),
+    "framed": _as_explained("A node accuses other nodes without proof."),
 }
 """Diagnosis functions, by anomaly type, for protocol violations that do not explain anomalies of other types."""

@@ -47,7 +47,7 @@ def describe_fault(fault: Fault, roles: Roles) -> str:
         subject, found = re.subn(
             rf"(?<![\w.-]){re.escape(leader)}(?![\w.-])", f"{leader} (leader)", subject, count=1
         )
-        also = "" if found else f", {leader} being the leader"
+        also = "" if found else f" while {leader} was the leader"
     clause = msgspec.structs.replace(fault.phrase, subject=subject).clause
     return f"{clause}{also} ({fault.family}, {words.span(fault.start or 0, fault.stop)})"
 

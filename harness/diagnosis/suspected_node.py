@@ -48,7 +48,11 @@ def fallback_suspicion(incident: Incident, run: Evidence, *, is_first: bool = Fa
     if incident.wrong is None:
         done = (o.complete.time for o in incident.operations if o.complete and o.complete.type == "ok")
         lost = from_power_loss(min(done, default=incident.seen), incident.seen, "", run)
-        found = lost or from_leadership(incident, run) or Suspicion(how=f"It was seen at {who}{rival}.")
+        found = (
+            lost
+            or from_leadership(incident, run)
+            or Suspicion(how=f"The anomaly was observed on {who}{rival}.")
+        )
         # The explanation of a cycle is too long to quote, and the report draws it.
         evidence = "" if "cycle" in incident.anomaly.data else incident.quote
         how = f"{evidence} {found.how.lstrip()}".lstrip()
@@ -71,19 +75,21 @@ def fallback_suspicion(incident: Incident, run: Evidence, *, is_first: bool = Fa
             nodes=frozenset(suspects),
         )
     return Suspicion(
-        how=f"The {'first ' if is_first else ''}wrong answer came from {who}{rival}.", who=who, nodes=nodes
+        how=f"The {'first ' if is_first else ''}incorrect response came from {who}{rival}.",
+        who=who,
+        nodes=nodes,
     )
 
 
 _MISREAD_DIAGNOSES = {
-    "duplicate-elements": ("One append, asked for at {0}, took effect twice.", REPEATED),
+    "duplicate-elements": ("An append sent to {0} took effect twice.", REPEATED),
     "G1a": (
-        "The write was refused at {0}, and took effect all the same; {1} showed it.",
-        "A write that was refused, or undone, can be read (dirty read).",
+        "The write failed on {0} but still took effect; {1} returned it.",
+        "A write that was rejected or rolled back can be read (dirty read).",
     ),
     "G1b": (
-        "The transaction that was seen half done went through {0}; {1} showed it.",
-        "What a transaction has not finished yet can be read.",
+        "The transaction ran on {0}; {1} returned its intermediate state.",
+        "The intermediate state of an unfinished transaction can be read.",
     ),
 }
 """Maps an anomaly type to (explanation template, likely defect). {0} is the node that took the write, {1} the node
@@ -92,24 +98,22 @@ that served the read.
 
 
 def _diagnose_loss(incident: Incident, run: Evidence, who: str, rival: str, *, is_first: bool) -> Suspicion:
-    what = "The first of them" if is_first else "It"
-    missing = (
-        "no member" if set(incident.lacking) >= set(run.roles.lanes) else words.listing(incident.lacking)
-    )
-    had = "had" if missing == "no member" else "did not have"
-    known = "was read at" if incident.was_read else "was acknowledged by"
+    what = "The first lost write" if is_first else "The write"
+    missing = "no node" if set(incident.lacking) >= set(run.roles.lanes) else words.listing(incident.lacking)
+    had = "had" if missing == "no node" else "did not have"
+    known = "was read on" if incident.was_read else "was acknowledged by"
     next_leader = _next_leader_clause(incident, run)
-    how = f"{what} {known} {who}{rival}{next_leader}; in the end {missing} {had} it."
+    how = f"{what} {known} {who}{rival}{next_leader}; at the end of the run, {missing} {had} it."
     if incident.was_read and next_leader:
         defect = UNCOMMITTED
     elif any(run.was_down(node, incident.damaged, incident.seen) for node in incident.answered):
-        defect = "A write is acknowledged before it is safe on disk, or on the disks of enough members."
+        defect = "A write is acknowledged before it is synced to disk, or before enough nodes have synced it."
     elif unsynced := from_power_loss(incident.damaged, incident.seen, how, run):
         return unsynced
     elif next_leader or rival:
         defect = UNREPLICATED
     else:
-        defect = "What one member acknowledges does not reach the others."
+        defect = "Writes that one node acknowledges do not reach the other nodes."
     return Suspicion(
         how=how,
         who=who,
@@ -126,12 +130,12 @@ def _diagnose_outage(incident: Incident, run: Evidence) -> Suspicion:
     quiet = [(count, since, node) for node, (since, count) in roles.silent.items() if count >= UNANSWERED_MIN]
     if quiet:
         count, since, node = max(quiet)
-        others = "; the others answered no client" if incident.type == "no-progress-after-heal" else ""
-        quiet_since = f"{node} said nothing more from {words.seconds(since)} s on"
+        others = "; the other nodes served no clients" if incident.type == "no-progress-after-heal" else ""
+        quiet_since = f"{node} sent nothing after {words.seconds(since)} s"
         return Suspicion(
-            how=f"{quiet_since}, though {count:,} messages reached it{others}.",
+            how=f"{quiet_since}, although it received {count:,} messages{others}.",
             who=node,
-            defect="A member stops working, and does not end.",
+            defect="A node hangs without exiting.",
             nodes=frozenset({node}),
         )
     leaderless = _leaderless(incident, run)
@@ -141,19 +145,19 @@ def _diagnose_outage(incident: Incident, run: Evidence) -> Suspicion:
         first, last = requests[0], requests[-1]
         return Suspicion(
             how=f"The outcome of the {first.invoke.f} at {words.seconds(first.invoke.time)} s is unknown "
-            f"({error_of(first) or 'no reply'}); the next requests were refused "
+            f"({error_of(first) or 'no response'}); later requests were rejected "
             f"({error_of(last) or 'no reason given'}).",
-            defect="A request whose reply was lost took effect, and blocks the key.",
+            defect="A request took effect but its response was lost, which leaves the key blocked.",
         )
     contacted = sorted({node for o in requests if (node := contacted_node(o))})
     errors = sorted({error for o in requests if (error := error_of(o))})
     error_text = f" ({words.listing(errors, 3)})" if errors else ""
     how = (
-        f"{leaderless}Asked in vain: {words.listing(contacted)}{error_text}."
+        f"{leaderless}Requests to {words.listing(contacted)} did not succeed{error_text}."
         if contacted
         else leaderless.rstrip()
     )
-    return Suspicion(how=how, defect="The members elect no leader." if leaderless else "")
+    return Suspicion(how=how, defect="The nodes fail to elect a leader." if leaderless else "")
 
 
 def _leaderless(incident: Incident, run: Evidence) -> str:
@@ -170,10 +174,10 @@ def _leaderless(incident: Incident, run: Evidence) -> str:
         if LOOKS[spans[-1].role] == "candidate" and spans[-1].start < incident.stop:
             stuck.setdefault(spans[-1].term, []).append(node)
     stayed = "".join(
-        f"; {words.listing(nodes)} stayed {run.labels[1]}{f' in {run.term(term)}' if term else ''}"
+        f"; {words.listing(nodes)} remained {run.labels[1]}{f' in {run.term(term)}' if term else ''}"
         for term, nodes in stuck.items()
     )
-    return f"No member was {run.leader} from {words.seconds(max(led))} s on{stayed}. "
+    return f"There was no {run.leader} after {words.seconds(max(led))} s{stayed}. "
 
 
 def _diagnose_crashes(incident: Incident, run: Evidence) -> Suspicion | None:
@@ -194,9 +198,7 @@ def _diagnose_crashes(incident: Incident, run: Evidence) -> Suspicion | None:
     return Suspicion(
         how=f"{who} crashed{' on restart' if at_start else ''} and stayed down ({first.node}: {why}).",
         who=who,
-        defect="A member cannot start from the files that it left behind."
-        if at_start
-        else "A member crashes.",
+        defect="A node cannot restart from its own data files." if at_start else "A node crashes.",
         earlier=crashes,
         nodes=frozenset(nodes),
     )
@@ -215,7 +217,7 @@ def _term_regression(incident: Incident, run: Evidence) -> str:
     if not forgot:
         return ""
     epochs = f"{run.case.roles.epoch}s up to {latest}"
-    return f" {words.listing(forgot)} had been in {epochs}, and no longer knew it once started again."
+    return f" {words.listing(forgot)} had reached {epochs}, but forgot this after restarting."
 
 
 def _newer_leader_clause(answered: Sequence[str], time: int, run: Evidence) -> str:

@@ -22,11 +22,11 @@ def sentence(case: Case, faults: Sequence[Fault]) -> str:
     if case.verdict == "invalid":
         blamed = [result for result in case.results if result.verdict == "invalid"]
         why = "; ".join(_strip_period(result.why) for result in blamed if result.why)
-        return f"{why or 'a checker says so, without naming an anomaly'}."
+        return f"{why or 'a checker rejected the history without naming an anomaly'}."
     if case.verdict == "unknown":
         return _unknown(case.results)
     untested = next((_strip_period(r.why) for r in warned(case.results)), "")
-    return f"{untested}. Besides, {judged(case, faults)}" if untested else judged(case, faults)
+    return f"{untested}. Otherwise, {judged(case, faults)}" if untested else judged(case, faults)
 
 
 def _strip_period(text: str) -> str:
@@ -44,7 +44,7 @@ def _unknown(results: Sequence[Result]) -> str:
             f"{'; '.join(reasons[:3])}{f'; and {len(reasons) - 3} more reasons' if len(reasons) > 3 else ''}."
         )
     return (
-        "no checker judged this run." if not results else "a checker could not decide, and does not say why."
+        "no checker ran on this history." if not results else "a checker could not decide and gave no reason."
     )
 
 
@@ -57,23 +57,22 @@ def judged(case: Case, faults: Sequence[Fault]) -> str:
     names = [name for name in names if not (idle and name == "takeover")]
     checkers = words.listing([name for name in names if name not in _RUN_QUALITY_CHECKERS] or names)
     operations_ = words.count(len(case.operations), "operation")
-    head = f"{operations_} ({ok:,} ok) were judged by {checkers}, and nothing was broken"
+    head = f"{operations_} ({ok:,} ok) checked by {checkers}; no anomalies found"
     proofs = next((r.coverage.get("guilty") for r in case.results if r.checker == "accountability"), None)
     if proofs:
         head += (
-            f", though {words.listing([one.member for one in msgspec.convert(proofs, list[Guilty])])} lied"
+            ", despite Byzantine behaviour by "
+            f"{words.listing([one.member for one in msgspec.convert(proofs, list[Guilty])])}"
         )
     if not faults and not case.is_run:
         return f"{head}."
     if not faults:
-        return f"{head}; no fault was planned, so this says nothing about its behaviour under faults."
+        return f"{head}. No faults were planned, so this run says nothing about behaviour under faults."
     bit = [fault for fault in faults if fault.bite == "bit"]
     kinds = Counter(fault.family for fault in bit)
     named = f" ({words.listing([f'{kinds[family]} {family}' for family in sorted(kinds)])})" if bit else ""
     hidden = sum(fault.bite == "hidden" for fault in faults)
     behind = (
-        f", and {hidden} of the rest {'was' if hidden == 1 else 'were'} hidden behind others"
-        if hidden
-        else ""
+        f"; {hidden} of the rest {'was' if hidden == 1 else 'were'} hidden by other faults" if hidden else ""
     )
-    return f"{head}, while {len(bit)} of {words.count(len(faults), 'fault')} bit{named}{behind}."
+    return f"{head}. {len(bit)} of {words.count(len(faults), 'fault')} took effect{named}{behind}."

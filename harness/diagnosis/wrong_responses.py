@@ -62,7 +62,7 @@ def from_answer(incident: Incident, run: Evidence) -> Suspicion | None:
         newer = _describe_write(missed, incident)
         return Suspicion(
             how=f"Either {newer} was undone, or {deed(source.invoke)} took effect again after it.",
-            defect="A request is executed twice, or an acknowledged write is taken back.",
+            defect="A request is executed twice, or an acknowledged write is rolled back.",
             decisive=decisive | {source.invoke.index},
         )
     return _diagnose_stale_read(incident, wrong, missed, run, decisive)
@@ -87,8 +87,9 @@ def from_clock(incident: Incident, faults: Sequence[Fault], run: Evidence) -> Su
             write, side = (old, "ahead") if ahead >= behind else (new, "behind")
             node = answered_by(write) or write.invoke.node or ""
             return Suspicion(
-                how=f"{node} took {deed(write.invoke)} while its clock was {words.duration(max(ahead, behind))} "
-                f"{side}; {deed(old.invoke)} won over {deed(new.invoke)}, which came later.",
+                how=f"{node} accepted {deed(write.invoke)} while its clock was "
+                f"{words.duration(max(ahead, behind))} {side}; {deed(old.invoke)} won over "
+                f"{deed(new.invoke)}, which came later.",
                 who=node,
                 defect="Writes are ordered by the wall clock, so an older write can win over a newer one.",
                 nodes=frozenset({node}),
@@ -117,9 +118,9 @@ def _diagnose_balances(incident: Incident, run: Evidence) -> Suspicion:
         for node in restarted
         if ("leader", "down") in pairwise(LOOKS[span.role] for span in run.roles.lanes[node])
     ]
-    unknown = "" if run.roles.leaders else "; the record does not say which member led"
+    unknown = "" if run.roles.leaders else "; the trace does not show which node was the leader"
     return Suspicion(
-        how=f"{how} {words.listing(restarted)} had been restarted before{unknown}.",
+        how=f"{how} {words.listing(restarted)} had been restarted earlier{unknown}.",
         who=f"{words.listing(leaders)} (went down as {run.leader})" if leaders else "",
         defect="An acknowledged transfer does not survive a restart, or takes effect twice.",
         nodes=frozenset(leaders),
@@ -135,7 +136,8 @@ def _diagnose_counter(incident: Incident, run: Evidence) -> Suspicion:
     if extra is None or extra.time > incident.seen:
         return Suspicion(how=how, defect="An update is lost, applied late, or counted more than once.")
     return Suspicion(
-        how=f"At {words.seconds(extra.time)} s {extra.node} counted more updates than clients had sent it. {how}",
+        how=f"At {words.seconds(extra.time)} s, {extra.node} had counted more updates than clients had sent it. "
+        f"{how}",
         who=extra.node,
         defect="An update is counted again, for example when a request or message arrives twice.",
         nodes=frozenset({extra.node}),
@@ -168,9 +170,9 @@ def _diagnose_dirty_read(incident: Incident, wrong: Operation, source: Operation
     node = answered_by(source) or source.invoke.node or ""
     response = _describe_response(wrong, incident)
     return Suspicion(
-        how=f"{node or 'The system'} refused {deed(source.invoke)}, and {incident.answered[0]} {response}.",
+        how=f"{node or 'The system'} rejected {deed(source.invoke)}, but {incident.answered[0]} {response}.",
         who=run.suspects([node], end_time(source)) if node else "",
-        defect="A write that was refused takes effect all the same, or is read before it is undone (dirty read).",
+        defect="A rejected write still takes effect, or can be read before it is rolled back (dirty read).",
         nodes=frozenset({node}),
         decisive=frozenset({wrong.invoke.index, source.invoke.index}),
     )
@@ -200,7 +202,7 @@ def _diagnose_stale_read(
     leader = run.roles.leader(seen)
     own = next((s for s in run.roles.lanes.get(node, ()) if s.start <= seen < s.stop), None)
     suspect = node
-    missing = f"{writer} had acknowledged {what}, and later {node} {answer}."
+    missing = f"{writer} had acknowledged {what}, but later {node} {answer}."
     if (
         leader is not None
         and own is not None
@@ -211,26 +213,28 @@ def _diagnose_stale_read(
         by = "" if writer == leader[0] else f"{writer} "
         how = (
             f"{leader[0]} had become {run.leader} of {run.term(leader[1])}, and {by}had acknowledged {what}; "
-            f"{node} still took itself for the {run.leader}, and {answer}."
+            f"{node} still considered itself the {run.leader} and {answer}."
         )
         defect = STALE_LEADER
     elif run.was_down(writer, end_time(missed), seen) and (writer == node or incident.kind == "lost write"):
-        how = f"{writer} had acknowledged {what}, and was restarted; after that {node} {answer}."
-        defect, suspect = "A write is acknowledged before it is safe on disk.", writer
+        how = f"{writer} had acknowledged {what} and was then restarted; afterwards, {node} {answer}."
+        defect, suspect = "A write is acknowledged before it is synced to disk.", writer
     elif lost := from_power_loss(end_time(missed), seen, missing, run) or from_failover(
         missed, node, seen, missing, run
     ):
         return msgspec.structs.replace(lost, decisive=decisive)
     elif writer != node:
         late = words.duration(wrong.invoke.time - end_time(missed))
-        how = f"{writer} had acknowledged {what}, and {late} later {node} {answer}."
-        defect = f"{node} answers from data that lag behind, without asking whether they are up to date."
+        how = f"{writer} had acknowledged {what}, but {late} later {node} {answer}."
+        defect = f"{node} serves stale data without checking that it is up to date."
         if run.case.is_led and leader is not None and leader[0] != node:
             suspect = leader[0]  # the node had passed the request on to the leader
-            defect = f"{suspect} answers, through {node}, without knowing all that was acknowledged."
+            defect = (
+                f"{suspect} serves requests forwarded by {node} without knowing of all acknowledged writes."
+            )
     else:
-        how = f"{node} itself had acknowledged {what}, and later {answer}."
-        defect = "What was acknowledged is forgotten, or overwritten by something older."
+        how = f"{node} itself had acknowledged {what}, but later {answer}."
+        defect = "An acknowledged write is lost, or overwritten by an older one."
     return Suspicion(
         how=how,
         who=run.suspects([suspect], seen),
@@ -295,8 +299,10 @@ def _describe_retry(operation: Operation) -> str:
     """Describe a retried request that was executed twice, naming the member that did not answer the first attempt."""
     what, first, other = deed(operation.invoke), operation.invoke.node, answered_by(operation)
     if other:
-        return f"{first} did not answer {what}, so the client sent it to {other} too; it was executed twice"
-    return f"{what[:1].upper()}{what[1:]} was sent again and executed twice"
+        return (
+            f"{first} did not respond to {what}, so the client retried it on {other}; it was executed twice"
+        )
+    return f"{what[:1].upper()}{what[1:]} was retried and executed twice"
 
 
 def _describe_write(operation: Operation, incident: Incident) -> str:
@@ -306,10 +312,10 @@ def _describe_write(operation: Operation, incident: Incident) -> str:
 
 
 def _describe_response(operation: Operation, incident: Incident) -> str:
-    """Say what the wrong answer was, as in ``answered a read of key 3 with 7``."""
+    """Describe the incorrect response, as in ``returned 7 for a read``."""
     invoke, complete = operation.invoke, operation.complete
     if steps := steps_on(operation, incident.keys):
-        return f"answered {words.shorten(', '.join(steps), 90)}"
+        return f"returned {words.shorten(', '.join(steps), 90)}"
     if invoke.f == "read" and complete is not None:
-        return f"answered a read with {words.shorten(words.compact(complete.value), 60)}"
-    return f"let {words.shorten(deed(invoke), 90)} succeed"
+        return f"returned {words.shorten(words.compact(complete.value), 60)} for a read"
+    return f"accepted {words.shorten(deed(invoke), 90)}"

@@ -180,11 +180,12 @@ def fit(
             share = share * 2 * (len(packed) // budget)
     if attempt and share == 1:
         notes.append(
-            f"Values are cut to {limit} characters to keep this file small; those of witnesses are longer."
+            f"Values are truncated to {limit} characters to keep this file small; operations that prove an "
+            "anomaly have a higher limit."
         )
     if share > 1:
         notes.append(
-            f"This history is too large to show whole: one in {share} operations is shown, and every one that"
-            f" proves an anomaly."
+            f"This history is too large to show in full. The page shows one in {share} operations, plus "
+            "every operation that proves an anomaly."
         )
     return packed, notes

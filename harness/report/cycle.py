@@ -17,11 +17,11 @@ LINE_CHARS, KEY_CHARS = 36, 12
 
 
 KINDS = {
-    "ww": "it wrote over what the first wrote",
-    "wr": "it read what the first wrote",
-    "rw": "it wrote over what the first read",
-    "process": "the same process did it later",
-    "realtime": "it began after the first was done",
+    "ww": "the second overwrote what the first wrote",
+    "wr": "the second read what the first wrote",
+    "rw": "the second overwrote what the first read",
+    "process": "the same process ran the second after the first",
+    "realtime": "the second began after the first completed",
 }
 """Legend text for each kind of dependency. "It" is the transaction that the arrow points to."""
 

@@ -51,7 +51,7 @@ def operation_row(operation: Operation, impossible: frozenset[int]) -> Row:
     error = error_of(operation)
     other = answered_by(operation)
     outcome = (
-        words.outcome(kind) + (f" ({error})" if error else "") + (f", answered by {other}" if other else "")
+        words.outcome(kind) + (f" ({error})" if error else "") + (f", served by {other}" if other else "")
     )
     return Row(
         index="\u2013".join(str(index) for index in history_indexes(operation)),
@@ -77,7 +77,7 @@ def _value(operation: Operation) -> str:
     invoke, complete = operation.invoke, operation.complete
     displayed = words.value_of(complete) if complete is not None else ""
     return (
-        f"{words.value_of(invoke)}, answered {displayed}"
+        f"{words.value_of(invoke)}, returned {displayed}"
         if _is_receipt(operation)
         else displayed or words.value_of(invoke)
     )
@@ -110,7 +110,7 @@ def fault_row(fault: Fault, end: int) -> Row:
         key="",
         value=fault.what,
         label=fault.what,
-        outcome=fault.bite,
+        outcome=fault.outcome,
         kind="fault",
         width=float(stop - start),
     )
@@ -119,7 +119,7 @@ def fault_row(fault: Fault, end: int) -> Row:
 def event_row(event: TraceEvent) -> Row:
     text = trace_words(event)
     if event.kind == "apply" and "state" in event.data:
-        text += f" (checksum of its data: {event.data['state']})"
+        text += f" (state checksum: {event.data['state']})"
     return Row(
         index=f"trace {event.index}",
         start=event.time,

@@ -132,7 +132,7 @@ class _Log(msgspec.Struct):
     committed: int = 0
 
     def __str__(self) -> str:
-        return f"log to {self.last}, committed to {self.committed}" if self.last else ""
+        return f"last index {self.last}, commit {self.committed}" if self.last else ""
 
 
 def _append(log: _Log, data: dict[str, Any]) -> None:
@@ -313,7 +313,7 @@ def _arrows(
             x_of(m.time),
             tops[m.sender] + BAR // 2,
             tops[m.receiver] + BAR // 2,
-            f"{m.what} of {m.sender} {'for' if m.what == 'vote' else 'to'} {m.receiver}",
+            f"{m.what} from {m.sender} {'for' if m.what == 'vote' else 'to'} {m.receiver}",
             decides=m.what == "vote" and m.sender in suspects,
         )
         for m in messages
@@ -420,7 +420,7 @@ def _operation(
         what, label = "", ", ".join(about)
     key = f"key {row.key}{':' if label else ''}" if row.key else ""
     text = _label(" ".join(part for part in (what, key, label) if part))
-    text += f" (answered by {other})" if (other := answered_by(operation)) else ""
+    text += f" (served by {other})" if (other := answered_by(operation)) else ""
     title = f"process {row.process}: {text}, {row.when}, {row.outcome}"
     wrong = operation.invoke.index == incident.wrong
     decides = not wrong and not suspicion.decisive.isdisjoint(history_indexes(operation))

@@ -38,7 +38,7 @@ def history_report(
         title=f"{case.verdict.capitalize()}: {name}",
         place=name,
         rows=timeline_rows(case.operations),
-        commands=[("Judge the history once more", command)],
+        commands=[("Check the history again", command)],
         facts=_facts(name, case.operations, is_timed=case.is_timed),
     )
     return assets.write(path, render.draw(case, about))
@@ -52,7 +52,7 @@ def _facts(name: str, operations: Operations, *, is_timed: bool) -> list[tuple[s
     span = (
         words.span(int(history.time.min()), last_time(history))
         if is_timed
-        else "without times, in their order"
+        else "ordered by index (no timestamps)"
     )
     return [
         ("History", name),
@@ -60,7 +60,7 @@ def _facts(name: str, operations: Operations, *, is_timed: bool) -> list[tuple[s
         ("Functions", words.listing(functions, 12)),
         ("Processes", f"{len(clients):,}"),
         *([("Nodes", words.listing(nodes, 8))] if nodes else []),
-        *([("Nemesis, not drawn", words.listing(foreign, 12))] if foreign else []),
+        *([("Nemesis operations (not shown)", words.listing(foreign, 12))] if foreign else []),
         ("Recorded", f"{len(history):,} ops, {span}"),
     ]
 

@@ -16,10 +16,11 @@ ROWS_MAX = 120
 """The maximum number of rows in the table of votes for one block height."""
 _VERBS = dict(zip(KINDS, ("proposes", "prevotes", "precommits"), strict=True))
 _EXPLANATIONS = {
-    "equivocation": "It said two different things in one round, where an honest member says one.",
-    "amnesia": "A precommit bound it to a value; later it voted for another one that no quorum had wanted since.",
+    "equivocation": "It signed two conflicting messages in the same round.",
+    "amnesia": "It locked on a value with a precommit, and later voted for a different value that no quorum had "
+    "supported since.",
 }
-_AMNESIA_LABELS = {"precommit": "binds itself", "prevote": "forgets that it is bound"}
+_AMNESIA_LABELS = {"precommit": "locks on a value", "prevote": "ignores its lock"}
 """Labels for the two votes that prove amnesia: the precommit that locks a value, and the prevote that ignores the
 lock.
 """
@@ -134,7 +135,7 @@ def _row(same: list[_Statement], hearers: list[str], letters: dict[str, str]) ->
         did=_VERBS[first.kind],
         cells=[_cell(values, letters) for values in heard],
         is_conflicting=len(same) > 1,
-        wrong="two stories" if len(same) > 1 else forgets,
+        wrong="conflicting messages" if len(same) > 1 else forgets,
     )
 
 
@@ -153,7 +154,9 @@ def _sentence(talk: _Conversation, rows: Sequence[Row], letters: dict[str, str])
     phrases = []
     if conflict is not None:
         who = words.listing(sorted({row.by for row in rows if row.is_conflicting}))
-        phrases.append(f"{who} told different members different things, first in round {conflict.round}")
+        phrases.append(
+            f"{who} sent conflicting messages to different nodes, starting in round {conflict.round}"
+        )
     outcomes = {
         letters[value]: [n for n, v in talk.decided.items() if v == value] for value in talk.decided.values()
     }
@@ -162,5 +165,5 @@ def _sentence(talk: _Conversation, rows: Sequence[Row], letters: dict[str, str])
             " and ".join(f"{words.listing(who)} decided {letter}" for letter, who in outcomes.items())
         )
     elif outcomes:
-        phrases.append(f"all honest members that decided chose {next(iter(outcomes))}")
+        phrases.append(f"all honest nodes that decided chose {next(iter(outcomes))}")
     return "; ".join(phrases)

@@ -64,7 +64,7 @@ def draw(case: Case, about: About) -> str:
         "end": roles.end,
         "has": {"times": case.is_timed, "nodes": bool(case.nodes), "keys": case.has_keys},
         "faults": [
-            [f.number, f.family, f.start, f.stop, f.what, f.bite] for f in faults if f.start is not None
+            [f.number, f.family, f.start, f.stop, f.what, f.outcome] for f in faults if f.start is not None
         ],
         "epoch": case.roles.epoch,
         "looks": looks,
@@ -83,7 +83,7 @@ def draw(case: Case, about: About) -> str:
     ]
     named = sum(len(result.anomalies) for result in blamed(case))
     if named > len(incidents):
-        rest = ", all are in results.json" if case.is_run else ""
+        rest = ", and results.json has all of them" if case.is_run else ""
         notes.append(f"{named:,} anomalies were found; the first {len(incidents)} are shown here{rest}.")
     return assets.render(
         "report.html.j2",
@@ -103,7 +103,7 @@ def draw(case: Case, about: About) -> str:
         faults=[_fault_row(fault) for fault in faults],
         hidden=any(fault.bite == "hidden" for fault in faults),
         results=[_result_row(result) for result in case.results],
-        broken="What was broken" if case.verdict == "invalid" else "What is in doubt",
+        broken="Anomalies" if case.verdict == "invalid" else "Possible anomalies",
         has_spreading=bool(spreading),
         scene=_scene(*summarized),
         sequence=sequence_diagram.diagram(*summarized),
@@ -143,10 +143,11 @@ def _fault_row(fault: Fault) -> dict[str, Any]:
         "family": fault.family,
         "what": fault.what,
         "targets": ", ".join(fault.targets),
-        "when": "never began" if fault.start is None else words.span(fault.start, fault.stop),
+        "when": "never started" if fault.start is None else words.span(fault.start, fault.stop),
         "start": fault.start,
         "stop": fault.stop,
         "bite": fault.bite,
+        "outcome": fault.outcome,
         "seen": fault.seen,
         "after": fault.after,
         "detail": words.shorten(words.compact(fault.detail), 400) if fault.detail else "",

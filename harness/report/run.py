@@ -42,7 +42,7 @@ def run_report(folder_: Path) -> Path:
     case = of_run(run)
     name = str(run.spec.get("name", run.folder.name))
     about = render.About(
-        title=f"{run.verdict.capitalize()}: {name}, seed {run.spec.get('seed', 'not known')}",
+        title=f"{run.verdict.capitalize()}: {name}, seed {run.spec.get('seed', 'unknown')}",
         place=_location(run.folder),
         rows=_timeline_rows(run),
         commands=commands(run),
@@ -101,7 +101,7 @@ def commands(run: Run) -> list[tuple[str, str]]:
     """Return (description, shell command) pairs that reproduce or recheck the run."""
     path = shlex.quote(shown_path(run.folder))
     spec = run.spec
-    out = [("Run the same plan again and compare", f"splitbrain replay {path}")]
+    out = [("Replay the run and compare the results", f"splitbrain replay {path}")]
     if spec:
         parts = ["splitbrain test"]
         bin_ = spec.get("bin")
@@ -120,11 +120,11 @@ def commands(run: Run) -> list[tuple[str, str]]:
         parts += ["--nodes", str(spec.get("nodes", 5)), "--time-limit", _number(spec.get("time_limit", 10))]
         parts += ["--seed", str(spec.get("seed", 1)), "--env", str(spec.get("env", "sim"))]
         parts += _settings(spec)
-        out.append(("The same from its parts (what has no flag is in run.yaml)", " ".join(parts)))
+        out.append(("Run it from flags (settings without a flag are in run.yaml)", " ".join(parts)))
     workload = shlex.quote(str(spec.get("workload", "register")))
     out.append(
         (
-            "Judge the recorded history once more",
+            "Check the recorded history again",
             f"splitbrain check {path}/history.jsonl --workload {workload}",
         )
     )
@@ -142,7 +142,7 @@ def _scheduled_kinds(faults: object) -> list[str]:
         if isinstance(faults, list)
         else []
     )
-    return [f"{kind} (by hand)" for kind in dict.fromkeys(kinds)]
+    return [f"{kind} (explicit schedule)" for kind in dict.fromkeys(kinds)]
 
 
 def _cut_vertices(run: Run, config: Mapping[str, Any]) -> list[str]:
@@ -158,9 +158,9 @@ def facts(run: Run, operations: Operations, means: Mapping[str, str]) -> list[tu
     made_by = [f"{name} {words.value('', v)}" for name, v in run.made_by.items() if isinstance(v, str)]
     rows = [
         ("Run", str(spec.get("name", run.folder.name))),
-        ("System", str(spec.get("bin") or spec.get("system", "not known"))),
+        ("System", str(spec.get("bin") or spec.get("system", "unknown"))),
         ("Planted bug", str(spec.get("bug") or "none")),
-        ("Workload", str(spec.get("workload", "not known"))),
+        ("Workload", str(spec.get("workload", "unknown"))),
         ("Nemesis", ", ".join(str(name) for name in nemesis) or "none"),
         (
             "Nodes",
@@ -168,15 +168,15 @@ def facts(run: Run, operations: Operations, means: Mapping[str, str]) -> list[tu
             if "nodes" in spec
             else words.listing(run.nodes(), 8),
         ),
-        ("Environment", str(spec.get("env", "not known"))),
-        ("Seed", str(spec.get("seed", "not known"))),
+        ("Environment", str(spec.get("env", "unknown"))),
+        ("Seed", str(spec.get("seed", "unknown"))),
         (
             "Clients",
-            f"{run.lanes()} threads, {_number(spec.get('rate', 'not known'))} operations a second asked for",
+            f"{run.lanes()} threads, target rate {_number(spec.get('rate', 'unknown'))} operations per second",
         ),
         ("Operations", words.outcomes(operations.outcomes())),
         ("Recorded", f"{words.seconds(last_time(operations.history), 1)} s, {len(operations.history):,} ops"),
-        ("Made by", ", ".join(made_by) or "not recorded"),
+        ("Recorded with", ", ".join(made_by) or "not recorded"),
     ]
     if means:
         done = [
@@ -185,7 +185,7 @@ def facts(run: Run, operations: Operations, means: Mapping[str, str]) -> list[tu
         rows.insert(-1, ("Links", "; ".join(done)))
     options = spec.get("options")
     if cut_vertices := _cut_vertices(run, mapping(mapping(options).get("config"))):
-        rows.insert(-1, ("Each parts the others if lost", words.listing(cut_vertices, 8)))
+        rows.insert(-1, ("Nodes whose loss splits the network", words.listing(cut_vertices, 8)))
     if isinstance(options, dict) and options:
         rows.insert(-1, ("Options", words.shorten(words.compact(options), 300)))
     return rows

@@ -221,7 +221,7 @@ window.splitbrain = {
   ready: begin().catch((error) => {
     const old = typeof DecompressionStream === "undefined";
     $("trouble").hidden = false;
-    $("trouble").textContent = old ? "This browser is too old to unpack the operations (it lacks DecompressionStream); all else on this page reads without them." : `The operations could not be unpacked: ${error}`;
+    $("trouble").textContent = old ? "This browser is too old to unpack the operations (it lacks DecompressionStream); the rest of this page works without them." : `The operations could not be unpacked: ${error}`;
     throw error;
   }),
   visibleOps,

@@ -1,6 +1,6 @@
 // The payload of harness/report/compact_history.py, back into arrays. D: the header; O: operations as arrays.
 const TYPE = ["ok", "fail", "info", "open"];
-const OUTCOME = ["ok", "failed: did not happen", "unknown: may happen at any later time", "never answered"];
+const OUTCOME = ["ok", "failed: did not take effect", "unknown: may take effect at any later time", "no response"];
 let D = null;
 const O = { n: 0 };
 

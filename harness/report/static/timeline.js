@@ -107,7 +107,7 @@ function clipText(c, text, x, y, room) {
   c.fillText(shown, x, y);
 }
 
-// black or white, whichever is read better on a "#rrggbb" colour
+// black or white, whichever is more legible on a "#rrggbb" colour
 function over(colour) {
   const n = parseInt(colour.slice(1), 16);
   return ((n >> 16) & 255) * 0.299 + ((n >> 8) & 255) * 0.587 + (n & 255) * 0.114 > 140 ? "#111111" : "#ffffff";
@@ -125,7 +125,7 @@ function drawFaultRows(g) {
       if (fault[FAMILY] !== family) continue;
       const [a, b] = bounds(g, fault[START], faultStop(fault));
       c.fillStyle = ink.fault;
-      c.globalAlpha = fault[BITE] === "did not bite" ? 0.45 : 1;
+      c.globalAlpha = fault[BITE] === "no effect" ? 0.45 : 1;
       c.fillRect(a, y + 1, Math.max(b - a, 2), FAULT_ROW - 3);
       c.globalAlpha = 1;
       c.fillStyle = over(ink.fault);
@@ -198,7 +198,7 @@ function drawOps() {
   axis(g, bottom);
   const n = seen.length;
   const [a, b] = [V.from, V.to].map((time) => moment(time, digitsFor(V.to - V.from)));
-  const sum = seen.length > SINGLE_MAX ? " Bars are drawn together; zoom in to see single ones." : "";
+  const sum = seen.length > SINGLE_MAX ? " Bars are merged; zoom in to see individual operations." : "";
   $("shown").textContent = `${n.toLocaleString("en")} ${n === 1 ? "operation" : "operations"} from ${a} to ${b}.${sum}`;
 }
 
@@ -343,7 +343,7 @@ function drawOverview() {
     c.fillRect(g.gutter + x, 40 - height, 1, worse);
   }
   c.fillStyle = ink.soft;
-  clipText(c, "all of it", 0, 22, g.gutter - 4);
+  clipText(c, "overview", 0, 22, g.gutter - 4);
   D.anomalies.forEach((anomaly, number) => {
     c.fillStyle = number === V.anomaly ? ink.ink : ink.proof;
     c.fillRect(at(anomaly.from), 41, Math.max(at(anomaly.to) - at(anomaly.from), 3), 5);

@@ -60,7 +60,7 @@ def test_an_unexpected_run_comes_first_and_marks_its_combination(tmp_path):
         [entry(), entry(seed=77, verdict="invalid", why="key 3")],
         gate={"passed": False, "lines": []},
     )
-    assert "Not passed</span>: 2 runs: 1 valid and 1 invalid" in page
+    assert "Failed</span>: 2 runs: 1 valid and 1 invalid" in page
     assert page.index('<td class="num">77</td>') < page.index('<td class="num">1</td><td></td>')
     assert page.count('<tr data-state="surprise">') == 1
     assert '<b class="tag invalid">no</b>' in page
@@ -100,11 +100,11 @@ def test_each_kind_of_failure_is_told_once_with_its_smallest_run(tmp_path):
     lost = {"verdict": "invalid", "sign": "set-full:lost"}
     odd = {"verdict": "invalid", "sign": "mine:odd", "why": "mine: 3 is odd"}
     page = write(tmp_path, [entry(**lost), entry(**lost, seed=2, folder="runs/2"), entry(**odd), entry()])
-    failed = page[page.index("What failed") : page.index("Gate")]
+    failed = page[page.index(">Failures<") : page.index("Gate")]
     assert "acknowledged elements are missing from the final reads</b> (set-full:lost), in 2 runs." in failed
     assert failed.count('<a href="runs/1/shrunk/test_shrunk.py">') == 2
     assert "mine: 3 is odd</b> (mine:odd), in 1 run. The first: register under partition, seed 1." in failed
-    assert "What failed" not in write(tmp_path, [entry()])
+    assert ">Failures<" not in write(tmp_path, [entry()])
 
 
 def test_baseline_and_trend_are_shown(tmp_path):
@@ -128,7 +128,7 @@ def test_ten_thousand_runs_still_fit(tmp_path):
     runs = [entry(seed=n, why="because " * 20, verdict="valid" if n else "unknown") for n in range(10_000)]
     page = write(tmp_path, runs)
     assert (tmp_path / "report.html").stat().st_size < BYTES_MAX
-    assert "7,000 more runs that came out as expected are in campaign.json." in page
+    assert "7,000 more runs with the expected result are in campaign.json." in page
     assert page.count('<tr data-state="surprise">') == 1
 
 

@@ -85,4 +85,4 @@ def test_nodes_that_all_fall_silent(call: Call) -> None:
     Path("ids.py").chmod(0o755)
     run = "--env process --bin ./ids.py --workload unique-ids --nodes 2 --time-limit 10 --rate 40 --seed 1"
     called = call("test", *run.split())
-    assert (called.code, "said nothing more" in called.out) == (1, True), called
+    assert (called.code, "sent nothing after" in called.out) == (1, True), called

@@ -44,7 +44,7 @@ def test_a_fault_is_drawn_in_the_row_of_its_target(tmp_path, family):
     assert [node for node, row in picture(tmp_path).items() if "from 1.000 s to the end" in row] == ["n1"]
 
 
-@pytest.mark.parametrize(("has_it", "defect"), [(True, "before it is synced"), (False, "too few copies")])
+@pytest.mark.parametrize(("has_it", "defect"), [(True, "before it is synced"), (False, "too few replicas")])
 def test_an_unsynced_copy_is_told_from_a_missing_one(tmp_path, has_it, defect):
     run = Run()
     for node in NODES[: 1 + has_it]:
@@ -54,7 +54,7 @@ def test_an_unsynced_copy_is_told_from_a_missing_one(tmp_path, has_it, defect):
     commit = run.event(2 * S, "n0", "commit", index=1, term=1, entry_term=1)
     found = Anomaly("CommittedIsDurable", trace_indexes=[commit], data={"index": 1, "term": 1})
     lines = run.write(tmp_path, invalid("raft-invariants", found))
-    assert ("(only n0). n1 had it in the log, but had not synced it" in lines[3]) is has_it
+    assert ("(only n0). n1 had appended it but not yet synced it" in lines[3]) is has_it
     assert defect in lines[-1]
     assert ("process 20's 1st operation" in picture(tmp_path)["n1"]) is has_it
 
@@ -66,7 +66,7 @@ def test_a_retry_is_an_effect_only_of_a_fault_on_the_node_that_was_asked(tmp_pat
     write = run.does(2 * S, 3 * S, "n0", "write", 1)
     run.ops[-1].node = "n1"
     found = Anomaly("ExecutedOnce", write, [run.event(3 * S, "n1", "apply", index=2, state=7)])
-    effect = "Effect: During the pause n0 did not serve a request, so the client sent it to n1 too."
+    effect = "Effect: During the pause, n0 did not serve a request, so the client retried it on n1."
     assert (effect in run.write(tmp_path, invalid("raft-invariants", found))) is (paused == "n0")
 
 
@@ -87,14 +87,14 @@ def test_the_end_of_the_run_is_no_loss_of_the_leader(tmp_path):
     for n, node in enumerate(NODES):
         run.event((9 + n) * S, node, "killed", exit_status=-9)
     lines = run.write(tmp_path, invalid("progress", Anomaly("no-progress-after-heal", cited)))
-    assert lines[-1] == "Asked in vain: n1."
+    assert lines[-1] == "Requests to n1 did not succeed."
 
 
 def test_a_fault_long_before_the_first_use_of_a_key_is_not_blamed(tmp_path):
     run, cited = outage()
     lines = run.write(tmp_path, invalid("progress", Anomaly("dead-key", cited, data={"key": "2"})))
-    assert lines[2] == "No fault was in force then, at 5.000 s; the last one had ended 3 s before."
-    assert "reply was lost" in lines[-1]
+    assert lines[2] == "No fault was active at the time (5.000 s); the last one had ended 3 s earlier."
+    assert "response was lost" in lines[-1]
 
 
 def test_a_member_that_crashes_on_restart_is_blamed_and_not_the_election(tmp_path):
@@ -136,7 +136,7 @@ def test_wrong_final_balances_are_not_blamed_on_the_reader(tmp_path, led):
         run.event(time * S, "n0", kind)
     read = run.does(20 * S, 21 * S, "n1", "read", None, [4])
     lines = run.write(tmp_path, invalid("bank", Anomaly("lost-transfer", read)))
-    assert "any fault may be the cause: 1 kill fault" in lines[2]
+    assert "any of the faults may have caused it: 1 kill fault" in lines[2]
     assert [line for line in lines if line.startswith("Suspect")] == [
         "Suspect: n0 (went down as leader)"
     ] * led
@@ -150,7 +150,7 @@ def test_a_lost_write_is_blamed_on_the_kill_after_it_and_not_on_a_closer_one_bef
     run.fault(1, 3 * S, "start", "kill", targets=["n0"])
     read = run.does(9 * S, 10 * S, "n1", "read", None, [1])
     cause = run.write(tmp_path, invalid("set-full", Anomaly("lost", added + read)))[2]
-    assert cause.startswith("At 2.001 s, before n0 was killed (kill, from 3.0 s")
+    assert cause.startswith("This happened at 2.001 s, before n0 was killed (kill, from 3.0 s")
 
 
 @pytest.mark.parametrize(("term", "suspect", "moment"), [(1, "n1", "1.900"), (2, "n0", "2.000")])

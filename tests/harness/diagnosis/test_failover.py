@@ -34,7 +34,7 @@ def as_third_party(folder: Path) -> list[str]:
 
 
 @pytest.mark.parametrize(
-    ("successor", "words"), [({"successor": "n1"}, "though n1 took over"), ({}, "and nobody took the lead")]
+    ("successor", "words"), [({"successor": "n1"}, "though n1 took over"), ({}, "and no node took over")]
 )
 def test_lost_data_come_before_a_slow_failover(tmp_path, successor, words):
     run, fault = failed_over()
@@ -46,15 +46,14 @@ def test_lost_data_come_before_a_slow_failover(tmp_path, successor, words):
         invalid("set-full", Anomaly("lost", lost, data={"element": 7}), lost=1, stable=1),
     )
     assert lines[1] == "1 of 2 acknowledged elements is lost."
-    assert "before a majority" in lines[-2]
+    assert "before it is replicated to a majority" in lines[-2]
     assert "leader, term 2" in picture(tmp_path)["n1"]
-    assert (
-        lines[-1] == f"Also: no client was served for 21 s after the leader was gone (allowed: 5 s), {words}."
-    )
+    assert lines[-1] == f"Also: no client was served for 21 s after the leader failed (limit: 5 s), {words}."
 
 
 @pytest.mark.parametrize(
-    ("outcome", "defect"), [("ok", "acknowledged before a majority"), ("info", "dirty read")]
+    ("outcome", "defect"),
+    [("ok", "acknowledged before it is replicated to a majority"), ("info", "dirty read")],
 )
 @pytest.mark.parametrize("read_s", [38, 41], ids=["before its election is reported", "after it"])
 def test_a_new_leader_is_not_blamed_for_a_write_that_never_left_the_old_one(
@@ -107,7 +106,7 @@ def test_an_unsynced_loss_also_explains_conflicting_responses(tmp_path, synced_m
     assert ("Suspect: n2" in lines) == blamed
 
 
-@pytest.mark.parametrize(("recovers", "extent"), [(False, "19 s, up to the end of the run"), (True, "18 s")])
+@pytest.mark.parametrize(("recovers", "extent"), [(False, "19 s until the end of the run"), (True, "18 s")])
 def test_an_outage_is_told_whole_and_blamed_on_the_fault_that_lasted(tmp_path, recovers, extent):
     run = Run()
     run.event(MS, "n2", "role", role="leader", term=1)
@@ -130,8 +129,8 @@ def test_an_outage_is_told_whole_and_blamed_on_the_fault_that_lasted(tmp_path, r
     }
     lines = run.write(tmp_path, invalid("progress", Anomaly("quorum-unavailable", vain, data=data)))
     assert lines[1].startswith(f"The cluster served no writes for {extent}, though n0 and n1")
-    assert lines[2].startswith("Since 2.000 s, when n2 (leader) was killed")
-    assert lines[3].startswith("No member was leader from 2.000 s on; n1 stayed")
+    assert lines[2].startswith("The outage began at 2.000 s, when n2 (leader) was killed")
+    assert lines[3].startswith("There was no leader after 2.000 s; n1 remained")
 
 
 @pytest.mark.parametrize("sign", ["usage", None])
@@ -152,9 +151,9 @@ def test_a_node_that_reports_no_start_is_up_after_its_restart(tmp_path, sign):
     ("without", "words"),
     [
         (["valid"], "the run does not fail."),
-        (["unknown"], "this failure is not seen, but the verdict is unknown."),
-        (["invalid"], "this failure goes away, but the run fails in another way."),
-        ([], "this failure is not seen."),
+        (["unknown"], "this failure does not occur, but the verdict is unknown."),
+        (["invalid"], "this failure goes away, but the run fails in a different way."),
+        ([], "this failure does not occur."),
     ],
 )
 def test_the_run_without_the_fault_is_said_to_pass_only_if_it_was_valid(tmp_path, without, words):
@@ -163,7 +162,7 @@ def test_the_run_without_the_fault_is_said_to_pass_only_if_it_was_valid(tmp_path
     lines = run.write(
         tmp_path, invalid("mine", Anomaly("odd", run.does(2 * S, 3 * S, "n2", "read", None, 1)))
     )
-    assert any(line.endswith(f"Without it, {words}") for line in lines)
+    assert any(line.endswith(f"Without this fault, {words}") for line in lines)
 
 
 def test_a_valid_run_of_a_third_party_system_states_its_longest_failover(tmp_path):

@@ -21,7 +21,7 @@ from tests.harness.report.reader import Text
 S = 1_000_000_000
 MS = S // 1000
 NODES = ["n0", "n1", "n2"]
-UNTESTED = " Whether the failure needs it was not tested."
+UNTESTED = " The failure may not depend on this fault; that was not tested."
 CUT = {"targets": ["n0"], "detail": {"groups": [["n0"], ["n1", "n2"]]}}
 
 
@@ -79,9 +79,10 @@ def test_a_silence_began_with_the_fault_before_it_and_not_with_the_last_one(tmp_
     found = Anomaly("no-progress-after-heal", [heal, *vain], explanation="none succeeded")
     first = run.write(tmp_path, invalid("progress", found, invoked_since_heal=110))
     assert first[1:] == [
-        "None of the last 110 operations succeeded, though every fault was healed.",
-        "Since 1.000 s, when n0 was cut off from n1 and n2 (partition, 1.0\u20133.0 s)." + UNTESTED,
-        "Asked in vain: n2.",
+        "None of the last 110 operations succeeded, although every fault had been healed.",
+        "The outage began at 1.000 s, when n0 was cut off from n1 and n2 (partition, 1.0\u20133.0 s)."
+        + UNTESTED,
+        "Requests to n2 did not succeed.",
     ]
     # the picture shows how it came to that, and calls nobody a follower whose role nobody told
     text = " ".join(Text(run_report(tmp_path).read_text("utf-8")).text)
@@ -108,17 +109,21 @@ def test_what_some_members_still_have_is_missing_and_not_lost(tmp_path, had):
     who = "n0 and n2 did not have it" if had else "no member had it"
     assert first[1:] == [
         f"1 of 2 acknowledged elements is {'missing on some members' if had else 'lost'}.",
-        "While n0 (leader) was cut off from n1 and n2 (partition, 1.0\u20134.0 s)." + UNTESTED,
+        "This happened while n0 (leader) was cut off from n1 and n2 (partition, 1.0\u20134.0 s)." + UNTESTED,
         "Effect: During the partition n1 became leader of term 2 in place of n0.",
         f"It was acknowledged by n0 (leader of term 1), and n1 became leader at 3.000 s; in the end {who}.",
         "Suspect: n0 (leader of term 1)",
-        "Likely defect: A write is acknowledged before a majority of the members has it.",
+        "Likely defect: A write is acknowledged before it is replicated to a majority of the nodes.",
     ]
 
 
 @pytest.mark.parametrize(
     ("start", "stop", "said"),
-    [(1, 3, "While n0 was"), (1, 2, "At 2.500 s, after n0 was"), (3, 4, "No fault was in force then")],
+    [
+        (1, 3, "This happened while n0 was"),
+        (1, 2, "This happened at 2.500 s, after n0 was"),
+        (3, 4, "No fault was active at the time"),
+    ],
 )
 def test_a_fault_is_told_as_before_or_during_and_never_where_it_began_later(tmp_path, start, stop, said):
     run = Run()
@@ -146,7 +151,10 @@ def test_of_a_cycle_the_leader_that_missed_something_is_the_suspect(tmp_path):
     )
     assert first[-2:] == [
         "Suspect: n0 (leader of term 1)",
-        "Likely defect: A leader that was replaced still answers: it does not make sure that a majority follows it.",
+        (
+            "Likely defect: A deposed leader keeps serving requests, because it does not confirm that a "
+            "majority still follows it."
+        ),
     ]
     text = Text(run_report(tmp_path).read_text("utf-8")).text
     assert {"append 3 5", "r 3 = nothing"} <= set(text)
@@ -176,7 +184,7 @@ def test_a_checker_that_judged_nobody_is_not_named_as_a_judge(tmp_path):
     results = [Result("valid", "catch-up", why="nobody was judged: too short"), Result("valid", "register")]
     judged = {"verdict": "valid", "seed": 1, "results": results}
     (tmp_path / "results.json").write_bytes(msgspec.json.encode(judged))
-    assert "were judged by register, and" in " ".join(Text(run_report(tmp_path).read_text("utf-8")).text)
+    assert "checked by register;" in " ".join(Text(run_report(tmp_path).read_text("utf-8")).text)
 
 
 @pytest.mark.parametrize(
@@ -200,7 +208,7 @@ def test_faults_that_missed_their_aim_are_told_in_one_line(tmp_path):
     found = Anomaly("nonlinearizable", run.does(5 * S, 6 * S, "n2", "read", None, 1))
     warnings = [line for line in run.write(tmp_path, invalid("linearizability", found)) if "warning" in line]
     assert warnings == [
-        "warning: faults 0, 1 and 2 were aimed at the leader and drew any node: no leader known"
+        "warning: faults 0, 1 and 2 were aimed at the leader but hit a random node instead: no leader known"
     ]
     (tmp_path / "run.yaml").write_text(yaml.safe_dump({"nodes": 3, "seed": 1, "system": "gossip"}))
     assert "warning" not in "".join(run_headline(tmp_path)), "nobody leads there"
@@ -213,7 +221,8 @@ def test_what_a_checker_did_not_explain_is_not_said_to_be_of_the_first_kind(tmp_
     rest = [Anomaly("nonlinearizable", [], data={"kind": "no possible order"})] * 3
     first = run.write(tmp_path, invalid("linearizability", stale, *rest, keys=9))
     assert first[1] == (
-        "Answers on 4 of 9 keys cannot be right; the first: a read returned a value that had already been replaced."
+        "Responses on 4 of 9 keys are not linearizable; in the first case, a read returned a value that had "
+        "already been overwritten."
     )
     assert "3 more like this" in Text(run_report(tmp_path).read_text("utf-8")).text
 
@@ -226,7 +235,7 @@ def test_a_removal_that_did_not_last_came_about_when_it_was_removed(tmp_path):
     run.fault(0, 3 * S, "stop")
     read = run.does(20 * S, 20 * S + MS, "n1", "read", None, [7])
     told = run.write(tmp_path, invalid("crdt", Anomaly("resurrected-element", [*added, *removed, *read])))
-    assert "While n0 was cut off from n1 and n2 (partition, 1.0\u20133.0 s)." + UNTESTED in told
+    assert "This happened while n0 was cut off from n1 and n2 (partition, 1.0\u20133.0 s)." + UNTESTED in told
 
 
 def test_a_valid_run_shows_what_its_checkers_noticed(tmp_path):
@@ -241,7 +250,7 @@ def test_a_valid_run_shows_what_its_checkers_noticed(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("received", "place"), [(180, "n0 said nothing more from 1.200 s on"), (1, "Asked in")]
+    ("received", "place"), [(180, "n0 sent nothing after 1.200 s"), (1, "did not succeed")]
 )
 def test_of_a_silence_the_node_that_said_nothing_more_is_the_place(tmp_path, received, place):
     run = Run()
@@ -253,7 +262,7 @@ def test_of_a_silence_the_node_that_said_nothing_more_is_the_place(tmp_path, rec
     vain = run.does(5 * S, 6 * S, "n2", "read", None, type_="info")
     found = Anomaly("no-progress-after-heal", [heal, *vain])
     first = run.write(tmp_path, invalid("progress", found, found))
-    assert first[2].startswith("Since 1.000 s, when n0")
+    assert first[2].startswith("The outage began at 1.000 s, when n0")
     assert first[3].startswith(place)
     assert ("Suspect: n0" in first) is (received > 1)
 
@@ -269,7 +278,7 @@ def test_who_no_longer_knows_its_term_is_named(tmp_path, term, forgot):
     elected = run.event(3 * S, "n1", "role", role="leader", term=1)
     found = Anomaly("ElectionSafety", trace_indexes=[3, elected], explanation="two leaders in one term")
     first = run.write(tmp_path, invalid("raft-invariants", found))
-    assert first[1] == "Two members became leader in one term; clients saw no wrong answer."
+    assert first[1] == "Two nodes became leader in the same term; clients saw no incorrect response."
     assert ("n0, n1 and n2 had been in terms up to 15" in first[3]) is forgot
 
 
@@ -280,11 +289,11 @@ def test_what_took_effect_twice_is_told_of_who_took_it(tmp_path):
     read = run.does(3 * S, 4 * S, "n1", "txn", [["r", 3, None]], [["r", 3, [5, 5]]])
     found = Anomaly("duplicate-elements", [*append, *read], data={"key": 3, "txns": [append, read]})
     promised, *told = run.write(tmp_path, invalid("list-append", found, model="snapshot-isolation"))
-    assert promised.startswith("Promised: Snapshot isolation: a transaction reads from one state")
+    assert promised.startswith("Guarantee: Snapshot isolation: a transaction reads from a single snapshot")
     assert told == [
         "On key 3, an element appears more than once in a list.",
-        "No fault led to it: the run fails without any.",
-        "One append, asked for at n0 while n2 was leader, took effect twice.",
+        "The run fails without any faults.",
+        "An append sent to n0 while n2 was leader took effect twice.",
         "Suspect: n2 (leader of term 1)",
         "Likely defect: A request that arrives twice is executed twice.",
     ]
@@ -297,7 +306,7 @@ def test_who_answered_is_told_where_another_one_was_asked(tmp_path):
     run.ops[-1].node = "n2"
     run.write(tmp_path, invalid("linearizability", Anomaly("nonlinearizable", read, data={"op": read[1]})))
     text = Text(run_report(tmp_path).read_text("utf-8")).text
-    assert "ok, answered by n2" in text
+    assert "ok, served by n2" in text
     assert "read 1 (answered by n2)" in text
 
 
@@ -309,7 +318,7 @@ def test_what_was_only_read_is_not_called_acknowledged(tmp_path):
     found = Anomaly("lost", [*added, *read, *lacking], data={"element": 7})
     first = run.write(tmp_path, invalid("set-full", found, lost=1, stable=1))
     assert first[1] == "1 of 2 elements that were acknowledged or read is lost."
-    assert "It was read at n1; in the end no member had it." in first
+    assert "The write was read on n1; at the end of the run, no node had it." in first
 
 
 def test_a_fault_between_the_first_witness_and_the_wrong_answer_is_told_however_long_ago(tmp_path):
@@ -320,7 +329,11 @@ def test_a_fault_between_the_first_witness_and_the_wrong_answer_is_told_however_
     read = run.does(20 * S, 20 * S + MS, "n1", "read", None, 0)
     found = Anomaly("nonlinearizable", [*write, *read], data={"kind": "stale read", "op": read[1]})
     told = run.write(tmp_path, invalid("linearizability", found))
-    assert "At 20.000 s, after n0 was cut off from n1 and n2 (partition, 2.0\u20133.0 s)." + UNTESTED in told
+    assert (
+        "This happened at 20.000 s, after n0 was cut off from n1 and n2 (partition, 2.0\u20133.0 s)."
+        + UNTESTED
+        in told
+    )
 
 
 def test_a_write_that_was_refused_and_read_is_a_dirty_read(tmp_path):
@@ -332,7 +345,7 @@ def test_a_write_that_was_refused_and_read_is_a_dirty_read(tmp_path):
         tmp_path, invalid("linearizability", Anomaly("nonlinearizable", [*write, *read], data=kind))
     )
     assert told[1] == "A read returned a value whose write had failed (dirty read)."
-    assert told[3].endswith(", and n1 answered a read with 7.")
+    assert told[3].endswith(", but n1 returned 7 for a read.")
     assert told[4] == "Suspect: n0"
 
 
@@ -353,7 +366,10 @@ def test_who_voted_twice_is_suspected_and_not_who_was_elected(tmp_path):
     assert told[3:6] == [
         "n1 voted for n0 in term 1, restarted, and voted for n2 in the same term.",
         "Suspect: n1",
-        "Likely defect: A vote is forgotten in a restart: it is not on disk when it is given.",
+        (
+            "Likely defect: A node forgets its vote when it restarts, because it grants the vote before "
+            "syncing it to disk."
+        ),
     ]
     assert "vote" in " ".join(Text(run_report(tmp_path).read_text("utf-8")).text)
 
@@ -369,7 +385,7 @@ def test_a_request_that_stands_in_the_log_twice_explains_a_value_that_came_back(
     read = run.does(6 * S, 7 * S, "n2", "read", None, 1)
     found = Anomaly("nonlinearizable", [*write, *newer, *read], data={"kind": "stale read", "op": read[1]})
     told = run.write(tmp_path, invalid("linearizability", found))
-    assert told[3].startswith("n0 did not answer the write of 1, so the client sent it to n2 too")
+    assert told[3].startswith("n0 did not respond to the write of 1, so the client retried it on n2")
     assert told[4:] == [
         "Suspect: n1 (leader of term 1)",
         "Likely defect: A request that arrives twice is executed twice.",
@@ -400,7 +416,7 @@ def test_every_built_in_checker_has_a_promise_and_no_other_borrows_one():
 
 @pytest.mark.parametrize(
     ("answer", "suspect", "defect"),
-    [(None, "n1", "not told"), (0, "n0", "without raising"), (1, "n1", "ignore")],
+    [(None, "n1", "not told"), (0, "n0", "without incrementing"), (1, "n1", "ignore")],
 )
 def test_the_refutation_decides_who_is_blamed_for_a_false_death(tmp_path, answer, suspect, defect):
     run = Run()
@@ -428,10 +444,8 @@ def test_the_node_that_counted_twice_is_blamed_and_drawn_instead_of_the_reader(t
     found = Anomaly("impossible-value", read, data={"kind": "counter-overshoot"})
     lines = run.write(tmp_path, invalid("pn-counter", found))
     assert [line for line in lines if line.startswith("Suspect")] == ["Suspect: n1"] * twice
-    assert lines[2].startswith("While n0 was cut off" if twice else "No fault was in force")
-    assert (
-        "accepted add 1 as n1's update no. 1" in Text(run_report(tmp_path).read_text("utf-8")).text
-    ) is twice
+    assert lines[2].startswith("This happened while n0 was cut off" if twice else "No fault was active")
+    assert ("accepted add 1 as n1's update #1" in Text(run_report(tmp_path).read_text("utf-8")).text) is twice
 
 
 def test_a_fault_that_unfinished_shrinking_left_is_named_however_early(tmp_path):
@@ -441,5 +455,5 @@ def test_a_fault_that_unfinished_shrinking_left_is_named_however_early(tmp_path)
     found = Anomaly("nonlinearizable", run.does(20 * S, 21 * S, "n2", "read", None, 1))
     (tmp_path / "shrunk.json").write_text('{"sign": "", "tried": 9, "complete": false}')
     cause = run.write(tmp_path, invalid("linearizability", found))[2]
-    assert cause.startswith("Left after shrinking: n0 was cut off")
+    assert cause.startswith("Faults left after shrinking: n0 was cut off")
     assert "1.000\u20131.120 s" in cause

@@ -38,9 +38,9 @@ def test_both_leaders_and_the_failover_are_named() -> None:
     (result,) = annotate([lost], HISTORY, TRACE)
     (anomaly,) = result.anomalies
     assert anomaly.explanation == (
-        "element 7 is missing. When process 0's add was acknowledged, at 6.000000 s, n0 (term 1, since 0.000000 s) "
-        "led; n2 took n0 for the master; the lead went to n1 at 8.000000 s (term 2) while n0 still led; n0 went on "
-        "as leader until 12.000000 s."
+        "element 7 is missing. When process 0's add was acknowledged, at 6.000000 s, n0 (term 1, since "
+        "0.000000 s) was the leader; n2 considered n0 the master; n1 became leader at 8.000000 s (term 2) "
+        "while n0 still acted as leader; n0 remained leader until 12.000000 s."
     )
     assert anomaly.trace_indexes == [0, 1, 2, 3, 4]
     assert anomaly.data == {"leaders": ["n0", "n1"]}

@@ -96,7 +96,7 @@ def test_every_type_of_anomaly_gets_the_same_diagnosis_in_other_words(tmp_path, 
 
 def test_a_checker_that_checked_nothing_is_recognized_by_its_reason():
     results = [Result("valid", "mine", why=OTHER, reason=NOT_CHECKED), Result("valid", "set", why=OTHER)]
-    assert "judged by set, and" in judged(of_history(columnar(Run().ops), results), [])
+    assert "checked by set;" in judged(of_history(columnar(Run().ops), results), [])
 
 
 @pytest.mark.parametrize(
@@ -106,15 +106,20 @@ def test_a_checker_that_checked_nothing_is_recognized_by_its_reason():
             "CurrentTermCommit",
             "to commit entry 1 of an earlier term",
             "n1",
-            "commits entries of earlier terms",
+            "commits entries from earlier terms",
         ),
-        ("ElectionRestriction", "for n2, whose log ends with entry 0 of term 0", "n1", "whose log is older"),
-        ("state-divergence", "the state of n1 is 78", "n0 and n1", "leads to different data"),
+        (
+            "ElectionRestriction",
+            "for n2, whose log ends with entry 0 of term 0",
+            "n1",
+            "whose log is less up to date",
+        ),
+        ("state-divergence", "the state of n1 is 78", "n0 and n1", "end up in different states"),
         (
             "resurrected-element",
             "was removed at n4 (15.977 s), yet n0",
             "n4",
-            "record of a remove is dropped",
+            "tombstone is dropped",
         ),
     ],
 )
@@ -134,7 +139,7 @@ def test_results_of_the_last_release_get_a_report(tmp_path, anomaly, how, suspec
         (
             "raft-invariants",
             "ElectionRestriction",
-            "entry 0 of term 0. Its own is more up to date: it ends with entry 1",
+            "entry 0 of term 0. The voter's log is more up to date: it ends with entry 1",
         ),
         (
             "state-divergence",

@@ -34,7 +34,7 @@ def test_the_sound_build_passes_and_the_account_says_what_was_tried(call: Call) 
     assert tried["unreached"][0] == f"workloads: {', '.join(unreached)}"
     assert f"no run has tested:\n  {tried['unreached'][0]}" in called.out
     page = (newest("hunt-raft") / "report.html").read_text()
-    assert "What was tried" in page
+    assert ">Coverage<" in page
     assert unreached[0] in page
 
 

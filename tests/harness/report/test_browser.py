@@ -107,7 +107,7 @@ def test_10_000_anomalies_make_no_large_page(page, tmp_path):
     page.open(path)
     assert page.eval("document.querySelectorAll('*').length") < 20_000
     told = page.eval("document.querySelector('.alike summary').textContent")
-    assert told == "9,999 more like this, of which 199 are here"
+    assert told == "9,999 more like this, of which 199 are shown"
     quiet(page)
 
 

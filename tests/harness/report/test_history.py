@@ -67,7 +67,7 @@ def test_a_history_with_times_has_latency_and_no_word_of_runs_faults_and_nodes(t
     found = made(STALE, step=10**9, begin=99 * 10**9)
     page = report(tmp_path, found, [check(found, checker="linearizability", model="register")])
     text = " ".join(page.text)
-    assert "This was at 99.0\u2013104.0 s." in page.text
+    assert "This happened at 99.0\u2013104.0 s." in page.text
     assert "Latency, rate and availability" in text
     assert "splitbrain check h.edn" in page.text
     for word in ("fault", "Fault", "replay", "Nodes", "Seed", "this run"):
@@ -77,7 +77,7 @@ def test_a_history_with_times_has_latency_and_no_word_of_runs_faults_and_nodes(t
 def test_a_valid_history_says_what_was_judged(tmp_path):
     found = made([*STALE[:5], (2, "ok", "read", 2)])
     page = report(tmp_path, found, [check(found, checker="linearizability", model="register")])
-    assert page.h1 == "Valid: 3 operations (3 ok) were judged by linearizability, and nothing was broken."
+    assert page.h1 == "Valid: 3 operations (3 ok) checked by linearizability; no anomalies found."
 
 
 def test_what_another_nemesis_did_is_named(tmp_path):
@@ -88,7 +88,7 @@ def test_what_another_nemesis_did_is_named(tmp_path):
     ]
     found = made(lines, step=1000)
     text = report(tmp_path, found, [check(found, checker="linearizability", model="register")]).text
-    assert text[text.index("Nemesis, not drawn") + 1] == "kill and start-partition"
+    assert text[text.index("Nemesis operations (not shown)") + 1] == "kill and start-partition"
 
 
 def test_moments_of_a_history_without_times_are_op_indexes(tmp_path):
@@ -111,7 +111,7 @@ def test_faults_and_roles_are_shown_where_they_are_known(tmp_path):
     judged = msgspec.json.decode((folder / "results.json").read_bytes())
     results = msgspec.convert(judged["results"], list[Result])
     text = " ".join(report(tmp_path, found, results, trace=folder / "trace.jsonl").text)
-    assert "While n2 (leader) was cut off from all others (partition" in text
+    assert "This happened while n2 (leader) was cut off from all others (partition" in text
     assert "Nodes: roles and terms" in text
 
 

@@ -42,9 +42,9 @@ def page(tmp_path, result):
 
 def test_the_page_names_the_guilty_and_shows_where_the_stories_part(tmp_path):
     text = " ".join(Text(page(tmp_path, fork()).read_text("utf-8")).text)
-    assert "Who broke the voting rules (2)" in text
+    assert "Voting rule violations (2)" in text
     assert (
-        "n2 and n3 told different members different things, first in round 0; n0 decided A and n1 decided B"
+        "n2 and n3 sent conflicting messages to different nodes, starting in round 0; n0 decided A and n1 decided B"
         in text
     )
     assert f"splitbrain-bft/1 test 1 0 prevote {V} -1" in text
@@ -52,8 +52,8 @@ def test_the_page_names_the_guilty_and_shows_where_the_stories_part(tmp_path):
 
 def test_a_forgotten_lock_is_shown_in_both_rounds(tmp_path):
     text = " ".join(Text(page(tmp_path, forgotten()).read_text("utf-8")).text)
-    assert "binds itself" in text
-    assert "forgets that it is bound" in text
+    assert "locks on a value" in text
+    assert "ignores its lock" in text
 
 
 @pytest.mark.needs("chromium")

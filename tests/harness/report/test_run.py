@@ -37,11 +37,11 @@ def test_an_invalid_run_says_first_what_was_promised_what_broke_and_under_which_
     synthetic.make(tmp_path, "linearizability", 1000)
     page = report(tmp_path)
     assert page.h1 == (
-        "Invalid: on key 3, no order of the operations that respects real time explains what clients saw."
+        "Invalid: on key 3, no order of operations that respects real time explains what clients observed."
     )
-    first = page.text.index("Promised")
-    assert page.text[first + 1].strip().startswith("Linearizability: every operation seems to happen")
-    cause = "While n2 (leader) was cut off from all others (partition, 0.5\u20131.0 s). "
+    first = page.text.index("Guarantee")
+    assert page.text[first + 1].strip().startswith("Linearizability: every operation appears to take effect")
+    cause = "This happened while n2 (leader) was cut off from all others (partition, 0.5\u20131.0 s). "
     assert first < page.text.index(cause) < page.text.index(f"splitbrain replay {tmp_path}")
 
 
@@ -52,7 +52,7 @@ def test_a_cause_is_named_only_where_the_run_was_tried_without_it(tmp_path):
     tried = {"sign": "linearizability:nonlinearizable", "tried": 40}
     (small / "shrunk.json").write_text(json.dumps(tried))
     text = " ".join(report(tmp_path).text)
-    assert "Because of 5 faults together: n2 (leader) was cut off from all others" in text
+    assert "5 faults together caused this: n2 (leader) was cut off from all others" in text
     assert f"splitbrain replay {small}" in text
 
 
@@ -60,9 +60,9 @@ def test_a_valid_run_says_what_was_judged_and_which_faults_bit(tmp_path):
     synthetic.make(tmp_path, "valid", 1000)
     heading = report(tmp_path).h1
     assert heading.startswith("Valid: 1,000 operations (")
-    assert "judged by linearizability, and nothing was broken" in heading
+    assert "checked by linearizability; no anomalies found" in heading
     # of the five faults the clock's evidence says that nothing moved
-    assert heading.endswith("while 4 of 5 faults bit (1 kill, 1 link, 1 partition and 1 pause).")
+    assert heading.endswith(". 4 of 5 faults took effect (1 kill, 1 link, 1 partition and 1 pause).")
 
 
 def test_a_run_says_by_what_its_links_were_disturbed_and_counts_in_its_units(tmp_path):
@@ -133,8 +133,8 @@ def test_a_valid_run_without_faults_says_that_it_shows_little(tmp_path):
     history.write(tmp_path / "history.jsonl", ops)
     (tmp_path / "schedule.yaml").write_text("faults: []\n")
     page = report(tmp_path)
-    assert "no fault was planned" in page.h1
-    assert "No fault was planned in this run." in page.text
+    assert "No faults were planned, so" in page.h1
+    assert "No faults were planned for this run." in page.text
 
 
 def test_an_unknown_run_says_why(tmp_path):
@@ -162,7 +162,7 @@ def test_who_led_before_and_after_does_not_stretch_an_anomaly(tmp_path):
 def test_a_trace_anomaly_shows_its_events_in_words(tmp_path):
     synthetic.make(tmp_path, "invariant", 400)
     page = report(tmp_path)
-    assert "two members became leader in term 2" in page.h1
+    assert "two nodes became leader in term 2" in page.h1
     assert "became leader in term 1" in page.text
     assert "became leader in term 2" in page.text
     assert "became candidate in term 1" not in page.text
@@ -217,7 +217,7 @@ def test_faults_by_hand_are_named_and_played_again(tmp_path):
     fault = {"start_ms": 1, "stop_ms": 2, "family": "kill", "shape": "all", "target": "all"}
     (tmp_path / "run.yaml").write_text(yaml.safe_dump(spec | {"nemesis": [], "faults": [fault, fault]}))
     text = report(tmp_path).text
-    assert "kill:all (by hand)" in text
+    assert "kill:all (explicit schedule)" in text
     command = next(part for part in text if part.startswith("splitbrain test "))
     assert f" --schedule {shlex.quote(str(tmp_path.resolve()))}/schedule.yaml " in command
 
@@ -255,7 +255,7 @@ def test_a_cut_off_history_is_shown_up_to_the_cut(tmp_path):
     path.write_bytes(b"".join(lines[:100]) + lines[100][:20])
     (tmp_path / "results.json").unlink()
     page = report(tmp_path)
-    assert page.h1 == "Unknown: no checker judged this run."
+    assert page.h1 == "Unknown: no checker ran on this history."
     assert any("cut off or damaged after line 100" in text for text in page.text)
     assert any("results.json is missing" in text for text in page.text)
 

@@ -126,7 +126,7 @@ def test_a_run_that_ends_is_shown(browser, store) -> None:
     (folder / "runs" / "00002-going-on").mkdir()
     page = browser.text("/?part=1")
     assert "running" in page
-    assert "Under way: 00002-going-on" in page
+    assert "In progress: 00002-going-on" in page
     made, _ = run(1, seed=4242)
     with (folder / "runs.jsonl").open("ab") as journal:
         line = msgspec.json.encode(made)

@@ -56,5 +56,5 @@ def test_of_a_run_that_need_not_fail_again_the_record_is_kept(tmp_path: Path) ->
     assert not fails("set-full:lost", kept, spec)
     assert [path.name for path in kept.iterdir()] == ["older"]
     assert fails("linearizability:nonlinearizable", kept, spec)
-    assert run_headline(kept)[0].startswith("Promised: Linearizability")
+    assert run_headline(kept)[0].startswith("Guarantee: Linearizability")
     assert not (kept / "older").exists()
