@@ -86,18 +86,18 @@ def _by_all(family: str, shape: Shape, slot: Slot) -> list[Fault]:
     ]
 
 
-# Byzantine behaviour -> its description in reports; {} stands for the deceived members.
+# Byzantine behaviour -> its description in reports; {} stands for the deceived nodes.
 _LIES = {
-    "equivocate": "told {} something else than the others",
-    "withhold": "kept messages from {}",
-    "delay": "spoke late",
-    "replay": "said old messages again",
-    "corrupt": "got values wrong",
-    "censor": "passed over requests of some clients",
-    "forge": "spoke in the name of {}",
-    "amnesia": "forgot what they had said",
-    "twin": "lived twice, one of them for {}",
-    "improvise": "made up messages",
+    "equivocate": "sent conflicting messages to {} and to the other nodes",
+    "withhold": "withheld messages from {}",
+    "delay": "delayed outgoing messages",
+    "replay": "replayed old messages",
+    "corrupt": "sent corrupted values",
+    "censor": "censored some clients' requests",
+    "forge": "forged messages from {}",
+    "amnesia": "forgot recently sent messages",
+    "twin": "ran as two instances, one of which talked to {}",
+    "improvise": "fabricated messages",
 }
 
 
@@ -105,12 +105,14 @@ def _phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
     victims = detail.get("victims")
     named = listing([str(name) for name in victims] if isinstance(victims, list) else [])
     return Phrase(
-        listing(targets) or "a member", "", _LIES.get(str(detail.get("shape")), "lied").format(named)
+        listing(targets) or "a node", "", _LIES.get(str(detail.get("shape")), "misbehaved").format(named)
     )
 
 
 def _observed(evidence: dict[str, Any]) -> str:
-    return "; ".join(f"{name} lied {count(state['lies'], 'time')}" for name, state in of_nodes(evidence))
+    return "; ".join(
+        f"{name} misbehaved {count(state['lies'], 'time')}" for name, state in of_nodes(evidence)
+    )
 
 
 def _shape(name: str, doc: str, weight: int, *parameters: Parameter, by_name: bool = False) -> Shape:
@@ -123,20 +125,30 @@ _BACK = Parameter("span_ms", 1, SPAN_MS_MAX, lambda s: s.between(50, 400))
 
 FAMILY = Family(
     "byzantine",
-    "members lie",
+    "nodes behave in Byzantine ways",
     (
-        _shape("equivocate", "other values, other proposals and votes to other members", 4),
-        _shape("withhold", "nothing, or not all, to some members", 2, _SHARE),
-        _shape("delay", "everything is said late", 1, _LATE),
-        _shape("replay", "old messages and old answers, again", 2, _SHARE),
-        _shape("corrupt", "a value somewhere in a message is wrong", 2, _SHARE),
-        _shape("censor", "some clients' requests are passed over", 1),
+        _shape("equivocate", "a node sends conflicting values, proposals and votes to different nodes", 4),
+        _shape("withhold", "a node withholds some or all messages from some nodes", 2, _SHARE),
+        _shape("delay", "a node delays everything that it sends", 1, _LATE),
+        _shape("replay", "a node replays old messages and responses", 2, _SHARE),
+        _shape("corrupt", "a node corrupts a value in a message", 2, _SHARE),
+        _shape("censor", "a node ignores some clients' requests", 1),
         _shape(
-            "forge", "messages in the name of others, which signatures must stop", 1, _SHARE, by_name=True
+            "forge",
+            "a node forges messages from other nodes, which signatures must catch",
+            1,
+            _SHARE,
+            by_name=True,
         ),
-        _shape("amnesia", "a member forgets what it has said lately", 1, _BACK, by_name=True),
-        _shape("twin", "one member is two, which speak to different others", 1, by_name=True),
-        _shape("improvise", "anything that a member's key allows, to anybody", 12, _SHARE, by_name=True),
+        _shape("amnesia", "a node forgets the messages that it sent recently", 1, _BACK, by_name=True),
+        _shape("twin", "a node runs as two instances, each talking to different peers", 1, by_name=True),
+        _shape(
+            "improvise",
+            "a node sends any peer arbitrary messages that its key can sign",
+            12,
+            _SHARE,
+            by_name=True,
+        ),
     ),
     applied,
     liars=True,

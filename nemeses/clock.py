@@ -25,7 +25,7 @@ from nemeses.family import (
 from nemeses.fault import Fault
 from nemeses.port import FaultPort, NodeState
 from nemeses.targets import resolve
-from nemeses.words import Phrase, duration, listing, number, of_nodes
+from nemeses.words import Phrase, duration, listing, number, of_nodes, were
 
 MS = 1_000_000
 OFFSET_MS_MAX = 300_000
@@ -91,7 +91,8 @@ def _phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
         parts.append(f"jumped {'forward' if offset > 0 else 'back'} by {duration(abs(offset))}")
     if rate:
         parts.append(f"ran {abs(rate):,} ppm too {'fast' if rate > 0 else 'slow'}")
-    return Phrase(f"the clock of {listing(targets) or 'a node'}", "", listing(parts) or "was disturbed")
+    clocks = "clocks" if targets and were(targets) == "were" else "clock"
+    return Phrase(f"the {clocks} of {listing(targets) or 'a node'}", "", listing(parts) or "was skewed")
 
 
 def _observed(evidence: dict[str, Any]) -> str:
@@ -101,7 +102,7 @@ def _observed(evidence: dict[str, Any]) -> str:
         rate = state.get("rate_ppm", 0) - state.get("rate_ppm_before", 0)
         shifted = [f"moved by {duration(moved)}"] if moved else []
         shifted += [f"ran {rate:,} ppm faster" if rate > 0 else f"ran {-rate:,} ppm slower"] if rate else []
-        parts.append(f"{name}'s clock {' and '.join(shifted) or 'read as before'}")
+        parts.append(f"{name}'s clock {' and '.join(shifted) or 'was unchanged'}")
     return "; ".join(parts)
 
 
@@ -132,18 +133,20 @@ _TARGETS = (("one", 2), ("leader", 3), ("minority", 2), ("majority", 1), ("rando
 
 FAMILY = Family(
     "clock",
-    "clocks jump, or run at a wrong rate",
+    "clocks jump or drift",
     (
-        Shape("jump", "the wall clock is off by an offset", 3, _TARGETS, (_OFFSET,)),
-        Shape("drift", "both clocks run too fast or too slow", 3, _TARGETS, (_RATE,)),
+        Shape("jump", "the wall clock jumps by an offset", 3, _TARGETS, (_OFFSET,)),
+        Shape(
+            "drift", "the wall clock and the monotonic clock run too fast or too slow", 3, _TARGETS, (_RATE,)
+        ),
         Shape(
             "far",
-            "the wall clock of one member is ahead by hours, days, or years",
+            "one node's wall clock is ahead by hours, days or years",
             1,
             parameters=(_AHEAD,),
             borne=True,
         ),
-        Shape("strobe", "the wall clock jumps to and fro", 1, parameters=(_OFFSET,), bout=_strobe),
+        Shape("strobe", "the wall clock jumps back and forth", 1, parameters=(_OFFSET,), bout=_strobe),
     ),
     applied,
     takes=(CLOCK,),

@@ -71,11 +71,11 @@ def observed(evidence: dict[str, Any]) -> str:
     parts = []
     for name, node in of_nodes(evidence):
         if not died(node):
-            parts.append(f"{name} was {'still up' if node.get('up') else 'not up before'}")
+            parts.append(f"{name} was {'still up' if node.get('up') else 'already down'}")
             continue
         lost = node.get("lost_bytes", 0)
         ended = _ended(node.get("exit_status"))
-        parts.append(f"{name} gone{ended}" + (f", {lost:,} unsynced bytes lost" if lost else ""))
+        parts.append(f"{name} went down{ended}" + (f", {lost:,} unsynced bytes lost" if lost else ""))
     return "; ".join(parts)
 
 
@@ -83,7 +83,7 @@ def _ended(status: Any) -> str:
     """Describe an exit status; a negative one is the number of a signal."""
     if not isinstance(status, int):
         return ""
-    return f", ended by signal {-status}" if status < 0 else f", exit status {status}"
+    return f" (signal {-status})" if status < 0 else f" (exit status {status})"
 
 
 ROLLING_OF_TWO = 5
@@ -149,13 +149,13 @@ def _kill_leader(family: str) -> Callable[[Slot], Fault]:
 
 # target name -> (description, whether a majority of the nodes stays up)
 _TEXTS: dict[str, tuple[str, bool]] = {
-    "one": ("one drawn node", True),
-    "minority": ("a minority", True),
-    "majority": ("a majority", False),
-    "all": ("all at once", False),
+    "one": ("one random node", True),
+    "minority": ("a minority of the nodes", True),
+    "majority": ("a majority of the nodes", False),
+    "all": ("all nodes at once", False),
     "leader": ("the leader", True),
-    "followers": ("all but the leader", False),
-    "random": ("a drawn number of nodes", False),
+    "followers": ("all nodes except the leader", False),
+    "random": ("a random number of nodes", False),
 }
 
 
@@ -176,7 +176,7 @@ def shapes(weights: dict[str, int], family: str, percent: tuple[int, int]) -> tu
         for name, (text, leaves) in _TEXTS.items()
     ]
     if "rolling" in weights:
-        text = "one after the other"
+        text = "one node after another"
         made.append(Shape("rolling", text, weights["rolling"], bout=rolling, weight_of_two=ROLLING_OF_TWO))
     if "new-leader" in weights:
         bout = on_new_leader(_kill_leader(family))
@@ -185,7 +185,7 @@ def shapes(weights: dict[str, int], family: str, percent: tuple[int, int]) -> tu
             Shape("new-leader", text, weights["new-leader"], (("leader", 1),), succession=True, bout=bout)
         )
     if "crash-loop" in weights:
-        text = "again and again, with an immediate restart each time"
+        text = "repeatedly, with an immediate restart each time"
         targets = (("one", 2), ("minority", 2), ("majority", 1))
         made.append(Shape("crash-loop", text, weights["crash-loop"], targets, by_name=True, bout=_crash_loop))
     made.append(Shape("explicit", "the named nodes", 0))

@@ -154,39 +154,42 @@ def _mean_us(took_ns: int, syncs: int) -> int:
 
 # fault variant -> how a report describes the disk
 _DISKS = {
-    "full": "full",
-    "read-only": "read-only",
-    "failed-sync": "unable to sync",
+    "full": "a full disk",
+    "read-only": "a read-only disk",
+    "failed-sync": "a disk that failed to sync",
 }
 # fault variant -> how a report describes the damaged data
 _DATA = {
-    "bit-flip": "one bit flipped",
-    "lost-sector": "a sector lost",
-    "truncated": "the end cut off",
-    LOST: "all of it lost",
+    "bit-flip": "a flipped bit on disk",
+    "lost-sector": "a zeroed disk sector",
+    "truncated": "a truncated data file",
+    LOST: "an empty data directory",
 }
 
 
 def _phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
     shape, whose = str(detail.get("shape", "")), listing(targets) or "a node"
     if shape in _DATA:
-        return Phrase(f"the data of {whose}", "had", f"{_DATA[shape]} before a restart")
+        return Phrase(whose, "", f"restarted with {_DATA[shape]}")
     if shape == "slow":
-        return Phrase(f"syncs of {whose}", "", f"took {duration(number(detail, 'delay_us') * 1000)} longer")
-    return Phrase(f"the disk of {whose}", "was", _DISKS.get(shape, "bad"))
+        return Phrase(f"syncs on {whose}", "", f"took {duration(number(detail, 'delay_us') * 1000)} longer")
+    return Phrase(whose, "", f"had {_DISKS.get(shape, 'a faulty disk')}")
 
 
 def _observed(evidence: dict[str, Any]) -> str:
     parts = []
     for name, state in of_nodes(evidence):
-        gone = " and gave up" if state.get("exit_status") is not None and not state.get("up") else ""
+        gone = " and exited" if state.get("exit_status") is not None and not state.get("up") else ""
         if "damaged" in state:
-            what = f"{name} was started with {count(state['damaged'], 'byte')} changed or gone"
+            what = f"{name} was restarted with {count(state['damaged'], 'byte')} changed or missing"
         elif state.get("refused"):
-            what = f"{name} had {count(state['refused'], 'write')} refused"
+            what = f"{name} had {count(state['rejected'], 'write')} rejected"
         else:
             mean, before = (duration(state.get(f, 0) * 1000) for f in ("sync_us", "sync_us_before"))
-            what = f"{name} synced {count(state.get('syncs', 0), 'time')}, in {mean} where it was {before}"
+            what = (
+                f"{name} synced {count(state.get('syncs', 0), 'time')}, taking {mean} on average ({before} "
+                "before the fault)"
+            )
         parts.append(what + gone)
     return "; ".join(parts)
 
@@ -206,18 +209,18 @@ def _damaging(name: str, doc: str, weight: int) -> Shape:
 
 FAMILY = Family(
     "disk",
-    "disks are slow, refuse writes, or change what was written",
+    "disks are slow, reject writes or corrupt data",
     (
         Shape("slow", "syncs take longer", 4, (*_FEW, ("majority", 1), ("all", 1)), (_DELAY,)),
-        _refusing("full", "writes are refused: no space left", 3),
-        _refusing("read-only", "writes are refused: a read-only file system", 1),
-        _refusing("failed-sync", "syncs fail: an input/output error", 2),
+        _refusing("full", "writes fail because the disk is full", 3),
+        _refusing("read-only", "writes fail because the file system is read-only", 1),
+        _refusing("failed-sync", "syncs fail with an I/O error", 2),
         _damaging("bit-flip", "one bit of the data is flipped", 2),
-        _damaging("lost-sector", "a sector of the data is zero", 1),
-        _damaging("truncated", "the data ends early", 1),
+        _damaging("lost-sector", "one sector of the data is zeroed", 1),
+        _damaging("truncated", "the data is truncated", 1),
         Shape(
             LOST,
-            "the data is gone",
+            "all data is lost",
             2,
             (("one", 3), ("minority", 1)),
             nodes_min=3,

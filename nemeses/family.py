@@ -68,7 +68,7 @@ class Parameter(msgspec.Struct, frozen=True):
     def wrong(self, value: object) -> str:
         """Return a one-line error message if ``value`` is invalid for this parameter, else ""."""
         if self.names:
-            return "" if isinstance(value, str) and value.split() else f"{value!r}, expected names of nodes"
+            return "" if isinstance(value, str) and value.split() else f"{value!r}, expected node names"
         if self.choices:
             return "" if value in self.choices else f"{value!r}, expected one of {', '.join(self.choices)}"
         if type(value) is int and self.low <= value <= self.high:
@@ -194,7 +194,7 @@ class Family(msgspec.Struct, frozen=True):
     in_turn: bool = False
     """whether each of its faults waits until the previous one is healed, however long that takes"""
     visits: bool = False
-    """whether its faults call members as clients do (``FaultPort.visit``); only foreign systems support that"""
+    """whether its faults call nodes as clients do (``FaultPort.visit``); only third-party systems support that"""
     words: Words = Words()
     shrinking: Shrinking = Shrinking()
 

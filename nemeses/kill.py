@@ -40,7 +40,7 @@ def _phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
     if detail.get("shape") == NEVER_STARTS:
         return Phrase(whose, "", "never started")
     return (
-        Phrase(whose, "", "left")
+        Phrase(whose, "", "left the cluster")
         if detail.get("shape") == "leave"
         else Phrase(whose, were(targets), "killed")
     )
@@ -48,7 +48,7 @@ def _phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
 
 FAMILY = Family(
     "kill",
-    "processes are killed, and started again",
+    "processes are killed and restarted",
     (
         *shapes(
             {
@@ -68,7 +68,7 @@ FAMILY = Family(
         ),
         Shape(
             "leave",
-            "members say that they leave, and end",
+            "members announce that they are leaving, then exit",
             1,
             (("one", 2), ("minority", 1)),
             borne=True,

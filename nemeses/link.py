@@ -68,12 +68,12 @@ async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator
 # Report wording for each LinkRule field: (field name, template for its value, short label, unit). The unit is in
 # nanoseconds for durations, and None for probabilities (ppm).
 _RULES = (
-    ("delay_us", "{} later", "late", 1000),
-    ("jitter_us", "jitter of {}", "", 1000),
-    ("loss_ppm", "{} lost", "lost", None),
-    ("duplicate_ppm", "{} sent twice", "doubled", None),
-    ("reorder_ppm", "{} held back and overtaken", "out of order", None),
-    ("corrupt_ppm", "{} damaged on the way", "damaged", None),
+    ("delay_us", "delayed by {}", "delayed", 1000),
+    ("jitter_us", "given {} of jitter", "", 1000),
+    ("loss_ppm", "lost ({})", "lost", None),
+    ("duplicate_ppm", "duplicated ({})", "duplicated", None),
+    ("reorder_ppm", "reordered ({})", "reordered", None),
+    ("corrupt_ppm", "corrupted ({})", "corrupted", None),
 )
 
 
@@ -87,9 +87,9 @@ def _phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
             brief += [word] if word else []
     rate = rule.get("rate_bytes_s")
     if isinstance(rate, int) and rate > 0:
-        parts.append(f"let through at {rate:,} bytes a second")
+        parts.append(f"throttled to {rate:,} bytes per second")
         brief.append("throttled")
-    whose = f"messages of {listing(targets) or 'some nodes'}"
+    whose = f"messages to or from {listing(targets) or 'some nodes'}"
     if isinstance(others := detail.get(OTHERS), str):
         whose = messages(targets, others.split(), detail.get("direction"))
     return Phrase(whose, "were", listing(parts) or "disturbed", listing(brief))
@@ -115,20 +115,22 @@ _TARGETS = (("all", 3), ("leader", 2), ("minority", 1), ("one", 1))
 
 FAMILY = Family(
     "link",
-    "messages are late, lost, doubled or overtaken",
+    "messages are delayed, lost, duplicated or reordered",
     (
         Shape(
             "delay",
-            "a delay and jitter on top of the ordinary one",
+            "extra delay and jitter on top of the normal latency",
             2,
             _TARGETS,
             (_us("delay_us", 5_000, 250_000), _us("jitter_us", 0, 150_000)),
             2,
         ),
-        Shape("loss", "a share of messages is lost", 2, _TARGETS, (_ppm("loss_ppm", 50_000, 700_000),), 2),
+        Shape(
+            "loss", "a fraction of the messages is lost", 2, _TARGETS, (_ppm("loss_ppm", 50_000, 700_000),), 2
+        ),
         Shape(
             "duplication",
-            "a share of messages comes twice",
+            "a fraction of the messages is duplicated",
             1,
             _TARGETS,
             (_ppm("duplicate_ppm", 100_000, 500_000),),
@@ -136,7 +138,7 @@ FAMILY = Family(
         ),
         Shape(
             "reordering",
-            "a share of messages is held back, and overtaken",
+            "a fraction of the messages is delivered out of order",
             2,
             _TARGETS,
             (_ppm("reorder_ppm", 100_000, 500_000), _us("reorder_us_max", 20_000, 400_000)),
@@ -144,7 +146,7 @@ FAMILY = Family(
         ),
         Shape(
             "mixed",
-            "a little of everything",
+            "a mix of delay, loss, duplication and reordering",
             2,
             _TARGETS,
             (
@@ -159,7 +161,7 @@ FAMILY = Family(
         ),
         Shape(
             "corruption",
-            "a share of messages is damaged on the way, and thrown away by whoever checks them",
+            "a fraction of the messages is corrupted in transit, and dropped by receivers that verify them",
             1,
             _TARGETS,
             (_ppm("corrupt_ppm", 50_000, 500_000),),
@@ -168,7 +170,7 @@ FAMILY = Family(
         ),
         Shape(
             "throttle",
-            "so many bytes a second pass, what comes faster waits",
+            "bandwidth is limited, and excess traffic is queued",
             1,
             _TARGETS,
             (Parameter("rate_bytes_s", 1, 1 << 30, lambda s: s.between(2_000, 50_000)),),
@@ -177,7 +179,7 @@ FAMILY = Family(
         ),
         Shape(
             "between",
-            "a delay of what the named nodes and others send each other",
+            "messages between the named nodes and the nodes in `others` are delayed",
             0,
             parameters=(_us("delay_us", 50_000, 500_000), *BETWEEN),
             nodes_min=2,
@@ -186,6 +188,6 @@ FAMILY = Family(
     applied,
     takes=(TIMELY_MESSAGES,),
     needs=SPOKEN_TO,
-    words=Words(_phrase, counted("altered", "altered"), "late, lost and damaged messages", rank=80),
+    words=Words(_phrase, counted("altered", "altered"), "delayed, lost and corrupted messages", rank=80),
     shrinking=Shrinking(parts=_on_one_link, works=_works),
 )

@@ -131,7 +131,7 @@ def messages(side: Sequence[str], others: Sequence[str], direction: object) -> s
 
 
 def counted(field: str, verb: str) -> Callable[[dict[str, Any]], str]:
-    """Return a formatter for the per-link counts in ``evidence[field]``: ``12 messages refused (n0 → n1: 12)``."""
+    """Return a formatter for the per-link counts in ``evidence[field]``: ``12 messages blocked (n0 → n1: 12)``."""
 
     def say(evidence: dict[str, Any]) -> str:
         counts = mapping(evidence.get(field))

@@ -18,7 +18,7 @@ from nemeses.family import LIFE, MESSAGES, MOTION, Effect, Family, Shape, Shrink
 from nemeses.fault import Fault
 from nemeses.port import FaultPort
 from nemeses.targets import resolve
-from nemeses.words import Phrase, listing, mapping
+from nemeses.words import Phrase, listing, mapping, were
 
 PATIENCE_NS = 10_000_000_000
 """A membership change that fails is tried again for the planned length of the fault, but at least for this long"""
@@ -98,7 +98,7 @@ async def _restore_size(port: FaultPort, stream: Draws, patience_ns: int) -> lis
 def _phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
     come, go = ([str(n) for n in detail.get(way) or ()] for way in ("come", "go"))
     if come and go:
-        return Phrase(listing(go), "gave way", f"replaced by {listing(come)}", f"to {listing(come)}")
+        return Phrase(listing(go), were(go), f"replaced by {listing(come)}")
     if come:
         return Phrase(listing(come), "", "joined the cluster")
     return Phrase(listing(go or targets), "", "left the cluster")
@@ -109,7 +109,7 @@ def _observed(evidence: dict[str, Any]) -> str:
     views: dict[tuple[str, ...], list[str]] = {}
     for node, names in mapping(evidence.get("members")).items():
         views.setdefault(tuple(names), []).append(node)
-    reports = [f"{listing(nodes)} saw {listing(names)}" for names, nodes in views.items()]
+    reports = [f"{listing(nodes)} reported the members as {listing(names)}" for names, nodes in views.items()]
     return "; ".join([*map(str, evidence.get("changes") or ()), *reports])
 
 
@@ -124,11 +124,11 @@ _WHO = (("one", 1), ("leader", 2), ("follower", 1))
 
 FAMILY = Family(
     "membership",
-    "who belongs to the cluster changes while it runs",
+    "the cluster's membership changes during the run",
     (
         Shape("add", "a spare joins", 1),
         Shape("remove", "a member is removed", 2, _WHO, nodes_min=2, fewest=lambda n: n - 1),
-        Shape("replace", "a spare takes the place of a member", 4, _WHO),
+        Shape("replace", "a spare replaces a member", 4, _WHO),
         Shape("grow", "all spares join", 1, (("all", 1),)),
         Shape(
             "shrink",
@@ -138,8 +138,8 @@ FAMILY = Family(
             nodes_min=2,
             fewest=lambda _: 1,
         ),
-        Shape("turnover", "as many members as there are spares are replaced, one by one", 1, (("all", 1),)),
-        Shape("explicit", "the named nodes are the members", 0),
+        Shape("turnover", "each spare replaces a member, one by one", 1, (("all", 1),)),
+        Shape("explicit", "the membership changes to the named nodes", 0),
     ),
     applied,
     in_turn=True,

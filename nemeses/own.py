@@ -25,9 +25,9 @@ from splitbrain_loader import OwnFileError, load
 Act = Callable[[str, int], Any]
 """a user's function that is called with a member's host and port; it returns False if it had no effect"""
 SHAPES = (
-    Shape("one", "one member", 3),
-    Shape("leader", "who leads", 2, (("leader", 1),)),
-    Shape("all", "all members", 1, (("all", 1),)),
+    Shape("one", "one node", 3),
+    Shape("leader", "the leader", 2, (("leader", 1),)),
+    Shape("all", "all nodes", 1, (("all", 1),)),
 )
 
 
@@ -94,6 +94,6 @@ def _phrase(name: str, targets: list[str], _: dict[str, Any]) -> Phrase:
 
 def _observed(evidence: dict[str, Any]) -> str:
     return "; ".join(
-        f"{name} {'took it' if node.get('did') else node.get('why', 'did not take it')}"
+        f"{name} {'was affected' if node.get('did') else node.get('why', 'was not affected')}"
         for name, node in of_nodes(evidence)
     )

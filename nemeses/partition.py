@@ -216,25 +216,29 @@ def _apart(groups: Groups, _: dict[str, Any]) -> Phrase:
 
 def _deaf_or_mute(groups: Groups, detail: dict[str, Any]) -> Phrase:
     side, rest = groups
-    what = "unable to hear" if detail.get("direction") == "in" else "not heard by"
+    what = "unable to receive from" if detail.get("direction") == "in" else "unable to send to"
     return Phrase(listing(side), were(side), f"{what} {listing(rest)}")
 
 
 def _bridged(groups: Groups, _: dict[str, Any]) -> Phrase:
     a, bridge, b = groups
-    return Phrase(listing(a), were(a), f"cut off from {listing(b)}, though {listing(bridge)} reached both")
+    return Phrase(
+        listing(a), were(a), f"cut off from {listing(b)}, with {listing(bridge)} connected to both sides"
+    )
 
 
 def _in_part(groups: Groups, _: dict[str, Any]) -> Phrase:
     side, cut_off, reached = groups
     return Phrase(
-        listing(side), were(side), f"cut off from {listing(cut_off)}, though {listing(reached)} reached both"
+        listing(side),
+        were(side),
+        f"cut off from {listing(cut_off)}, with {listing(reached)} connected to both sides",
     )
 
 
 def _expelled(groups: Groups, _: dict[str, Any]) -> Phrase:
     return Phrase(
-        listing(groups[0]), were(groups[0]), f"cut off from {listing(groups[1])}, and removed by these"
+        listing(groups[0]), were(groups[0]), f"cut off from {listing(groups[1])} and removed from the cluster"
     )
 
 
@@ -263,7 +267,7 @@ def _phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
         return say(groups, detail)
     if isinstance(ring := detail.get("ring"), list):
         neighbours = f"only its neighbours on the ring {', '.join(str(n) for n in ring)}"
-        return Phrase("each member", "reached", neighbours)
+        return Phrase("each node", "reached", neighbours)
     cut_off = f"partitioned {f'({shape})' if shape else ''}".strip()
     return Phrase(listing(targets) or "links", were(targets), cut_off)
 
@@ -290,39 +294,39 @@ _SIDES = (("one", 1), ("leader", 2), ("minority", 1))
 
 FAMILY = Family(
     "partition",
-    "messages on chosen links are refused",
+    "the network drops all messages on selected links",
     (
-        Shape("halves", "the nodes in two halves, by name", 1, (("first-half", 1),), nodes_min=2),
-        Shape("random-halves", "the nodes in two drawn halves", 1, (("half", 1),), nodes_min=2),
+        Shape("halves", "the nodes are split into two halves by name", 1, (("first-half", 1),), nodes_min=2),
+        Shape("random-halves", "the nodes are split into two random halves", 1, (("half", 1),), nodes_min=2),
         Shape(
             "majority",
-            "a minority cut off from a majority",
+            "a minority is cut off from the majority",
             3,
             (("minority", 1), ("leader-minority", 2)),
             nodes_min=2,
         ),
-        Shape("majorities-ring", "every node sees another majority", 1, (("all", 1),), nodes_min=4),
-        Shape("bridge", "two halves joined by one node only", 1, (("follower", 1),), nodes_min=3),
-        Shape("isolated-node", "one node cut off", 1, (("one", 1), ("follower", 1)), nodes_min=2),
+        Shape("majorities-ring", "every node sees a different majority", 1, (("all", 1),), nodes_min=4),
+        Shape("bridge", "two halves are connected only through one node", 1, (("follower", 1),), nodes_min=3),
+        Shape("isolated-node", "one node is cut off", 1, (("one", 1), ("follower", 1)), nodes_min=2),
         Shape(
             EXPELLED,
-            "one node cut off, and removed by the others while it goes on",
+            "one node is cut off, and the others remove it while it keeps running",
             2,
             nodes_min=3,
             borne=True,
         ),
-        Shape("isolated-leader", "the leader cut off", 4, (("leader", 1),), nodes_min=2),
-        Shape("one-way", "a side that hears and is not heard, or the reverse", 2, _SIDES, (_DIRECTION,), 2),
+        Shape("isolated-leader", "the leader is cut off", 4, (("leader", 1),), nodes_min=2),
+        Shape("one-way", "one side can receive but not send, or the reverse", 2, _SIDES, (_DIRECTION,), 2),
         Shape(
             "partial",
-            "two groups cut off from each other, a third reaches both",
+            "two groups are cut off from each other, but a third can reach both",
             1,
             (("leader", 2), ("leader-minority", 1)),
             nodes_min=3,
         ),
         Shape(
             "new-leader",
-            "a leader cut off just after its election",
+            "a leader is cut off just after its election",
             3,
             (("leader", 1),),
             nodes_min=2,
@@ -331,7 +335,7 @@ FAMILY = Family(
         ),
         Shape(
             "successive-leaders",
-            "a leader cut off with a minority, and the next two as they come (Figure 8)",
+            "a leader is cut off with a minority, then each of the next two leaders (Figure 8 of the Raft paper)",
             3,
             (("leader", 1),),
             nodes_min=3,
@@ -340,7 +344,7 @@ FAMILY = Family(
         ),
         Shape(
             "every-leader",
-            "one leader after the other cut off, as the previous one comes back",
+            "each leader in turn is cut off as the previous one reconnects",
             8,
             (("leader", 1),),
             nodes_min=3,
@@ -348,12 +352,18 @@ FAMILY = Family(
             succession=True,
             bout=_every_leader,
         ),
-        Shape("explicit", "the named nodes cut off from the rest", 0, nodes_min=2),
-        Shape("between", "the named nodes cut off from others", 0, parameters=BETWEEN, nodes_min=2),
+        Shape("explicit", "the named nodes are cut off from the rest", 0, nodes_min=2),
+        Shape(
+            "between",
+            "the named nodes are cut off from the nodes in `others`",
+            0,
+            parameters=BETWEEN,
+            nodes_min=2,
+        ),
     ),
     applied,
     takes=(MESSAGES,),
     needs=SPOKEN_TO,
-    words=Words(_phrase, counted("refused", "refused"), "cuts", rank=40),
+    words=Words(_phrase, counted("refused", "blocked"), "partitions", rank=40),
     shrinking=Shrinking(pinned=_pinned, parts=on_one_link),
 )

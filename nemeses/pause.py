@@ -67,7 +67,7 @@ def _observed(evidence: dict[str, Any]) -> str:
         for name, state in of_nodes(evidence)
     ]
     successor = evidence.get("successor")
-    return "; ".join([*seen, f"{successor} took the lead"] if successor else seen)
+    return "; ".join([*seen, f"{successor} became leader"] if successor else seen)
 
 
 def _stutter(family: str, shape: Shape, slot: Slot) -> list[Fault]:
@@ -87,7 +87,7 @@ def _stutter(family: str, shape: Shape, slot: Slot) -> list[Fault]:
 
 FAMILY = Family(
     "pause",
-    "processes stand still for a while",
+    "processes are paused for a while",
     (
         *shapes(
             {"one": 2, "minority": 2, "majority": 1, "all": 1, "leader": 5, "followers": 1, "random": 1},
@@ -96,7 +96,7 @@ FAMILY = Family(
         ),
         Shape(
             "stutter",
-            "one node again and again, which hardly runs between",
+            "one node is paused repeatedly, and barely runs in between",
             4,
             percent=(60, 120),
             bout=_stutter,

@@ -65,9 +65,9 @@ class Lie(msgspec.Struct, frozen=True):
     way: str = ""
     """the name of the behaviour, such as ``equivocate`` (nemeses/byzantine.py)"""
     victims: tuple[str, ...] = ()
-    """members that the liar deceives: they get other messages than the rest"""
+    """the nodes that the Byzantine node deceives: they get different messages from the rest"""
     share_ppm: int = 1_000_000
-    """the share of lies among the liar's messages, for ways that lie only now and then"""
+    """the fraction of messages that are affected, for behaviours that affect only some"""
     span_ms: int = 0
     """for ``delay``: the longest delay of a message; for ``amnesia``: how far back the member's memory is reset"""
 
@@ -118,7 +118,7 @@ class NodeState(msgspec.Struct):
     lying: str = ""
     """the way in which the node lies (``Lie.way``), as the node itself reports; empty: it is honest"""
     lies: int = 0
-    """how many lies the node has told so far, by its own count"""
+    """how often the node has misbehaved so far, by its own count"""
     asleep: bool = False
     """whether the node is a spare, which belongs to no cluster and stays down until it is added"""
 

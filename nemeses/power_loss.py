@@ -12,7 +12,7 @@ from nemeses.words import Phrase, listing
 
 FAMILY = Family(
     "power-loss",
-    "machines lose power, and what they had not fsynced",
+    "machines lose power, along with any data that was not fsynced",
     shapes(
         {
             "one": 1,

@@ -15,7 +15,7 @@ from nemeses.words import Phrase
 NEW_LEADER, OLD_LEADER, RETRY, HAND_OVER = "new-leader", "old-leader", "retry", "hand-over"
 
 _PHRASES = {
-    NEW_LEADER: Phrase("each new leader", "was", "sent requests at once"),
+    NEW_LEADER: Phrase("each new leader", "was", "sent requests immediately"),
     OLD_LEADER: Phrase("an old leader", "was", "sent a read just after a write"),
     RETRY: Phrase("requests that had timed out", "were", "sent again"),
     HAND_OVER: Phrase("the leader", "was", "asked to transfer leadership"),
@@ -32,7 +32,7 @@ FAMILY = Family(
     "request",
     "requests arrive at critical moments (simulation only)",
     (
-        Shape(NEW_LEADER, "each new leader gets a read and a write at once", 3, _ALL, succession=True),
+        Shape(NEW_LEADER, "each new leader immediately gets a read and a write", 3, _ALL, succession=True),
         Shape(OLD_LEADER, "an old leader gets a read just after a write elsewhere", 3, _ALL, succession=True),
         Shape(RETRY, "a request that timed out arrives again later, at any node", 2, _ALL, borne=True),
         Shape(HAND_OVER, "the leader is asked to transfer leadership", 2, _ALL, succession=True, borne=True),

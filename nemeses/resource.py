@@ -90,16 +90,16 @@ def _waited_for(node: dict[str, Any]) -> bool:
 def _phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
     whose = listing(targets) or "a node"
     if detail.get("shape") == "memory":
-        left = f"left {number(detail, 'headroom_kb'):,} kB more memory than it had"
+        left = f"limited to {number(detail, 'headroom_kb'):,} kB of additional memory"
         return Phrase(whose, were(targets), left)
-    return Phrase(whose, "", f"had {number(detail, 'percent')} % of a processor")
+    return Phrase(whose, were(targets), f"limited to {number(detail, 'percent')} % of a CPU")
 
 
 def _observed(evidence: dict[str, Any]) -> str:
     if any("throttled_ns" not in state for _, state in of_nodes(evidence)):
         return deaths(evidence)
     return "; ".join(
-        f"{name} stood still for {duration(state['throttled_ns'])}"
+        f"{name} was throttled for {duration(state['throttled_ns'])}"
         + (f", {count(state['waited'], 'message')} waited" if "waited" in state else "")
         for name, state in of_nodes(evidence)
     )
@@ -109,18 +109,18 @@ _TARGETS = (("one", 2), ("leader", 3), ("minority", 1), ("majority", 1), ("all",
 
 FAMILY = Family(
     "resource",
-    "too little processor or memory",
+    "nodes run short of CPU or memory",
     (
         Shape(
             "slow-cpu",
-            "a share of a processor",
+            "a node gets only a fraction of a CPU",
             3,
             _TARGETS,
             (Parameter("percent", 1, NO_LIMIT - 1, lambda s: s.between(5, 60)),),
         ),
         Shape(
             "memory",
-            "hardly more memory than is in use",
+            "memory is limited to little more than is already in use",
             1,
             (("one", 2), ("leader", 3), ("minority", 2)),
             (Parameter("headroom_kb", 0, HEADROOM_KB_MAX, lambda s: s.between(0, 4)),),

@@ -148,11 +148,13 @@ def plan(
 
 def _plannable(name: str, shape: Shape, nodes: int, *, led: bool) -> Shape:
     if shape.weight == 0:
-        raise ValueError(f"nemesis {name!r}: for schedules written by hand, it cannot be planned")
+        raise ValueError(
+            f"nemesis {name!r} cannot be planned automatically; it is only for handwritten schedules"
+        )
     if shape.succession and not led:
-        raise ValueError(f"nemesis {name!r} waits for a new leader, and nobody leads here")
+        raise ValueError(f"nemesis {name!r} waits for a new leader, but this system has no leader")
     if nodes < shape.nodes_min:
-        raise ValueError(f"nemesis {name!r} takes {shape.nodes_min} nodes at least, not {nodes}")
+        raise ValueError(f"nemesis {name!r} needs at least {shape.nodes_min} nodes, got {nodes}")
     return shape
 
 
@@ -165,7 +167,7 @@ def _drawable(family: Family, nodes: int, *, led: bool, bears: Collection[str]) 
     ]
     if not shapes:
         fewest = min(s.nodes_min for s in family.shapes)
-        raise ValueError(f"nemesis {family.name!r} takes {fewest} nodes at least, not {nodes}")
+        raise ValueError(f"nemesis {family.name!r} needs at least {fewest} nodes, got {nodes}")
     return shapes
 
 
@@ -309,11 +311,12 @@ def _check(fault: Fault, where: str) -> None:
         isinstance(fault.target, str) or not from_start
     ):
         raise MalformedScheduleError(
-            f"{where}: kill:{NEVER_STARTS}; expected permanent: true, start_ms: 0, a list of nodes and no trigger"
+            f"{where}: kill:{NEVER_STARTS} requires permanent: true, start_ms: 0, a list of nodes and no trigger"
         )
     if fault.permanent and family.visits:
         raise MalformedScheduleError(
-            f"{where}.permanent: {family.name} heals its faults by its own code; expected permanent: false"
+            f"{where}.permanent: {family.name} heals its faults in its own code, so they cannot be "
+            "permanent; expected permanent: false"
         )
     if fault.stop_ms <= fault.start_ms:
         raise MalformedScheduleError(

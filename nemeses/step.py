@@ -119,12 +119,12 @@ def _phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
         str(detail.get("during"))
     )
     return {
-        DROP: Phrase(f"{message} of {who}", "was", "dropped"),
-        DELAY: Phrase(f"{message} of {who}", "was", "delayed"),
-        DUPLICATE: Phrase(f"{message} of {who}", "was", "duplicated"),
+        DROP: Phrase(f"{message} from {who}", "was", "dropped"),
+        DELAY: Phrase(f"{message} from {who}", "was", "delayed"),
+        DUPLICATE: Phrase(f"{message} from {who}", "was", "duplicated"),
         CRASH_ON_SEND: Phrase(who, "", f"{crashed} right after sending {message}"),
-        CRASH_ON_WRITE: Phrase(who, "", f"{crashed} {during or 'at a write'}"),
-        STALL: Phrase(f"one sync of {who}", "", "stalled"),
+        CRASH_ON_WRITE: Phrase(who, "", f"{crashed} {during or 'during a write'}"),
+        STALL: Phrase(f"one sync on {who}", "", "stalled"),
     }.get(str(detail.get("shape")), Phrase(listing(targets) or "a node", were(targets), "shut down"))
 
 
@@ -157,12 +157,12 @@ FAMILY = Family(
         ),
         Shape(
             CRASH_ON_WRITE,
-            "a node crashes at one file operation",
+            "a node crashes during one file operation",
             3,
             _WHO,
             (_DURING, _NTH_WRITE, _HOW, _DOWN),
         ),
-        Shape(STALL, "one sync takes very long", 2, _WHO, (_NTH, _DELAY)),
+        Shape(STALL, "one sync stalls for a long time", 2, _WHO, (_NTH, _DELAY)),
         Shape(SHUTDOWN, "a node shuts down gracefully", 1, (("leader", 3), ("one", 1))),
     ),
     applied,

@@ -45,13 +45,13 @@ def load(text: str | bytes) -> Any:
         # YAML takes a no-break space for a letter, so the document may parse, with other keys than its author sees.
         for number in odd[:ODD_LINES_MAX]:
             if not _is_in_text(text, number):
-                raise _error(number, "a no-break space; expected a plain space")
+                raise _error(number, "found a non-breaking space; expected a plain space")
         return yaml.load(text, StrictLoader)  # noqa: S506 (a SafeLoader's subclass)
     except (yaml.scanner.ScannerError, yaml.parser.ParserError) as e:
         for mark in filter(None, (e.problem_mark, e.context_mark)):
             line = lines[mark.line] if mark.line < len(lines) else ""
             if re.match(r"[ -]*\t", line) or line[mark.column : mark.column + 1] == "\t":
-                raise _error(mark.line, "a tab; expected spaces") from e
+                raise _error(mark.line, "found a tab; expected spaces") from e
         raise
 
 
@@ -137,7 +137,7 @@ def _mapping(loader: Any, node: yaml.MappingNode) -> dict[Any, Any]:
             continue
         key = loader.construct_object(key_node, deep=True)
         if not isinstance(key, Hashable):
-            raise yaml.constructor.ConstructorError(None, None, "a key must be a text", key_node.start_mark)
+            raise yaml.constructor.ConstructorError(None, None, "a key must be a string", key_node.start_mark)
         if key in given:
             raise yaml.constructor.ConstructorError(
                 None, None, f"the key {key!r} is given twice", key_node.start_mark

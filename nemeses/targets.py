@@ -72,16 +72,18 @@ def check(target: Target, nodes: Sequence[str] | None = None) -> None:
     """Raise ValueError if ``target`` is invalid or names a node that is not in ``nodes``."""
     if isinstance(target, str):
         if target not in NAMES:
-            raise ValueError(f"no target {target!r}, expected a list of nodes or one of {', '.join(NAMES)}")
+            raise ValueError(
+                f"unknown target {target!r}; expected a list of nodes or one of {', '.join(NAMES)}"
+            )
         return
     if not target:
-        raise ValueError("no node at all; expected the names of nodes")
+        raise ValueError("the list of nodes is empty; expected at least one node name")
     if len(dict.fromkeys(target)) < len(target):
-        raise ValueError("a node is named twice")
+        raise ValueError("a node is listed twice")
     strangers = [] if nodes is None else [name for name in target if name not in frozenset(nodes)]
     if nodes is not None and strangers:
         known = ", ".join(nodes) if len(nodes) <= NAMED_MAX else f"{nodes[0]} to {nodes[-1]}"
-        raise ValueError(f"no node {strangers[0]!r}; the nodes are {known}")
+        raise ValueError(f"unknown node {strangers[0]!r}; the nodes are {known}")
 
 
 async def resolve(target: Target, port: FaultPort, stream: Draws) -> Resolved:

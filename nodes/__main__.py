@@ -48,20 +48,27 @@ class Options(NamedTuple):
 def parse(arguments: list[str] | None) -> Options:
     """Parse the arguments. Exits with status 2 and one line on bad usage."""
     parser = Parser(prog="python -m nodes", description=__doc__)
-    parser.add_argument("system", help=f"{', '.join(sorted(SYSTEMS))}, or FILE.py with a protocol")
-    parser.add_argument("--data", required=True, metavar="DIR", help="where its log lives; {node}: its name")
-    parser.add_argument("--bug", help="a planted bug")
-    parser.add_argument("--config", default="{}", metavar="JSON", help="the system's parameters")
-    parser.add_argument("--trace", type=Path, metavar="FILE", help="state transitions, as JSON lines")
-    parser.add_argument("--seed", type=int, help="of the time-outs; default: the system's entropy")
+    parser.add_argument("system", help=f"{', '.join(sorted(SYSTEMS))}, or FILE.py that defines a protocol")
     parser.add_argument(
-        "--signing-keys", type=Path, metavar="DIR", help="of a member that signs what it says"
+        "--data",
+        required=True,
+        metavar="DIR",
+        help="directory for the node's log; {node} is replaced by its name",
     )
-    parser.add_argument("--listen", metavar="HOST:PORT", help="TCP in place of stdin and stdout")
+    parser.add_argument("--bug", help="enable a planted bug")
+    parser.add_argument("--config", default="{}", metavar="JSON", help="the system's parameters, as JSON")
+    parser.add_argument(
+        "--trace", type=Path, metavar="FILE", help="write state transitions to this file as JSON lines"
+    )
+    parser.add_argument("--seed", type=int, help="seed for randomized timeouts; default: system entropy")
+    parser.add_argument(
+        "--signing-keys", type=Path, metavar="DIR", help="key directory, for systems that sign their messages"
+    )
+    parser.add_argument("--listen", metavar="HOST:PORT", help="use TCP instead of stdin and stdout")
     parser.add_argument(
         "--power",
         action="store_true",
-        help="for harnesses: keep account of what is synced, have bad disks when told to",
+        help="for test harnesses: track what is synced, and allow disk faults to be injected",
     )
     add_arguments(parser)
     try:
@@ -96,7 +103,7 @@ def parse(arguments: list[str] | None) -> Options:
     except ValueError as e:
         parser.error(str(e))
     if tcp is not None and address is not None:
-        parser.error("--listen: not with --tcp, which has --client-port")
+        parser.error("--listen cannot be combined with --tcp; use --client-port")
     return Options(settings, address, tcp)
 
 
@@ -177,7 +184,7 @@ async def _until(done: asyncio.Future[int], channels: list[Channel]) -> int:
         for channel in channels:
             channel.close()
             if channel.dropped:
-                log(f"{channel.dropped} lines were lost: nobody read them")
+                log(f"{channel.dropped} output lines were dropped because nothing read them")
 
 
 async def _accept(

@@ -59,7 +59,9 @@ class SetDisk(msgspec.Struct, tag_field="type", tag="splitbrain_disk"):
 def set_disk(trouble: Trouble | None, body: msgspec.Raw, host: Host | None) -> dict[str, Any]:
     """Handle a ``splitbrain_disk`` request: set the disk fault if one is given, and report fault and counters."""
     if trouble is None or host is None:
-        return error(NOT_SUPPORTED, "splitbrain_disk: only a node started with --power, after its init")
+        return error(
+            NOT_SUPPORTED, "splitbrain_disk requires an initialized node that was started with --power"
+        )
     try:
         asked = msgspec.json.decode(body, type=SetDisk)
         if asked.refuses is not None:
@@ -88,7 +90,9 @@ def set_lie(settings: Settings, name: str, body: msgspec.Raw, host: Host | None)
     The reply reports the current behaviour and the number of messages tampered with.
     """
     if not settings.power or host is None:
-        return error(NOT_SUPPORTED, "splitbrain_lie: only a node started with --power, after its init")
+        return error(
+            NOT_SUPPORTED, "splitbrain_lie requires an initialized node that was started with --power"
+        )
     try:
         asked = msgspec.json.decode(body, type=SetLie)
         if asked.lie is not None:

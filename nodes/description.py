@@ -283,7 +283,7 @@ class System(msgspec.Struct, frozen=True):
         if not spares:
             return self.build(node_id, members, bug, config)
         if self.membership is None:
-            raise ValueError(f"spares: the members of system {self.name!r} cannot change")
+            raise ValueError(f"spares: system {self.name!r} does not support membership changes")
         if not self.membership.joins:
             return self.build(node_id, members, bug, config)
         return self.build(node_id, (*members, *spares), bug, {**config, **self.membership.settings(members)})

@@ -94,7 +94,7 @@ class RealFiles:
         # Writes to a deleted file succeed, but no restart would find them. The log comes here between each sync and
         # its acknowledgements. In the syncing thread, this call would have to wait for the GIL once more.
         if not os.fstat(fd).st_nlink:
-            raise FileNotFoundError(errno.ENOENT, "it was deleted while in use", str(self.path / name))
+            raise FileNotFoundError(errno.ENOENT, "the file was deleted while in use", str(self.path / name))
 
     def truncate(self, name: str, length: int) -> None:
         fd = self._files.get(name) or self._open(name, create=False)

@@ -166,11 +166,11 @@ def _load_plugin(name: str, known: Iterable[str]) -> Way:
         try:
             way = point.load()
         except Exception as e:
-            raise ValueError(f"way {name!r} to lie: {point.value} cannot be loaded: {e}") from e
+            raise ValueError(f"Byzantine behaviour {name!r}: {point.value} cannot be loaded: {e}") from e
         if not isinstance(way, Way):
-            raise ValueError(f"way {name!r} to lie: {point.value} is not a Way")  # noqa: TRY004  bad input
+            raise ValueError(f"Byzantine behaviour {name!r}: {point.value} is not a Way")  # noqa: TRY004  bad input
         return way
-    raise ValueError(f"no way {name!r} to lie; expected one of {', '.join(known)}")
+    raise ValueError(f"unknown Byzantine behaviour {name!r}; expected one of {', '.join(known)}")
 
 
 @runtime_checkable

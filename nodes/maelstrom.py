@@ -112,7 +112,7 @@ class MaelstromNode:
         if "in_reply_to" in body:
             return
         if not is_msg_id(msg_id) or not isinstance(kind, str):
-            self._log(f"ignored a request of {client} without type or msg_id")
+            self._log(f"ignored a request from {client} that has no type or msg_id")
         elif (rejected := rejection(client, body)) is not None:
             self._answer(client, msg_id, rejected)
         elif kind == "init":

@@ -37,7 +37,7 @@ def rejection(client: str, body: dict[str, Any]) -> dict[str, Any] | None:
     except (TypeError, ValueError) as e:
         return error(MALFORMED_REQUEST, f"not JSON: {e}")
     if size > BYTES_MAX:
-        return error(MALFORMED_REQUEST, f"a request of {size} bytes; expected at most {BYTES_MAX}")
+        return error(MALFORMED_REQUEST, f"the request is {size} bytes; expected at most {BYTES_MAX}")
     if is_deeper(body, NESTED_MAX):
         return error(MALFORMED_REQUEST, f"nested more than {NESTED_MAX} deep")
     return None

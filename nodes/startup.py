@@ -90,7 +90,7 @@ def open_host(
     try:
         if settings.signing_keys is not None:
             if not isinstance(core, SigningCore):
-                raise ValueError("--signing-keys: members of this system sign nothing")  # noqa: TRY301
+                raise ValueError("--signing-keys: this system does not sign its messages")  # noqa: TRY301
             core.read_keys(settings.signing_keys)
     except (OSError, ValueError) as e:
         raise CannotOpenError(str(e)) from e

@@ -380,7 +380,7 @@ class Wal:
             raise segment
         found, data = segment
         if found.version == SUMMED and (number or not SECTOR < found.more <= len(data)):
-            raise WalCorruptError(self._log(number), MORE_AT, "not a log of format 2")
+            raise WalCorruptError(self._log(number), MORE_AT, "not a valid format 2 log")
         replaced = self._replaced_summary(found, data) if found.version == SUMMED else []
         start = found.more if replaced else SECTOR
         records, marks, end = self._read_frames(self._log(number), data, found.synced, start)
@@ -451,7 +451,9 @@ class Wal:
             if decoded and type(decoded[0]) is int:
                 marks[decoded.pop(0)] = at
             if int in map(type, decoded):
-                raise WalCorruptError(name, at, "not a record of this system: a number among the records")
+                raise WalCorruptError(
+                    name, at, "not a record of this system: found a number instead of a record"
+                )
             records += decoded
             at = end
         return _Frames(records, marks, at)

@@ -55,7 +55,8 @@ class WalNewerError(WalCorruptError):
 
     def __init__(self, name: str, version: int) -> None:
         Exception.__init__(
-            self, f"{name}: of format {version}; expected {ALONE} to {VERSION}: a later version wrote it"
+            self,
+            f"{name}: format {version} was written by a later version; expected format {ALONE} to {VERSION}",
         )
         self.offset = _MAGIC_SIZE
 

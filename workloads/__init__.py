@@ -1,4 +1,4 @@
-"""Workloads: what clients do to a system, and which checkers judge it.
+"""Workloads: what clients do to a system, and which checkers verify the result.
 
 | module | what |
 |---|---|

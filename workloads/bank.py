@@ -18,8 +18,8 @@ BALANCE = 10
 """the initial balance of each account"""
 
 OPTIONS = (
-    Option("read_percent", 50, 0, 100, "reads among the operations; the rest are transfers"),
-    Option("max_transfer", 5, 1, 1_000, "the largest amount of a transfer"),
+    Option("read_percent", 50, 0, 100, "percentage of operations that are reads; the rest are transfers"),
+    Option("max_transfer", 5, 1, 1_000, "maximum amount of a transfer"),
 )
 
 

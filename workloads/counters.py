@@ -14,8 +14,8 @@ from workloads.port import Call, Workload
 from workloads.replies import field, ok
 
 OPTIONS = (
-    Option("read_percent", 30, 0, 100, "reads among the operations"),
-    Option("max_delta", 5, 1, 1_000_000, "the largest number that is added"),
+    Option("read_percent", 30, 0, 100, "percentage of operations that are reads"),
+    Option("max_delta", 5, 1, 1_000_000, "maximum increment"),
 )
 
 

@@ -6,7 +6,11 @@ from workloads.generators import Context, Gen, Spec, count, each_thread, one
 from workloads.options import Option
 
 READ_PERCENT = Option(
-    "read_percent", 10, 0, 100, "reads among the operations; each returns everything so far, so few is better"
+    "read_percent",
+    10,
+    0,
+    100,
+    "percentage of operations that are reads; keep it low, because each read returns all elements",
 )
 
 

@@ -16,14 +16,14 @@ from workloads.port import Call, Workload
 from workloads.replies import field, ok
 
 OPTIONS = (
-    Option("keys", 4, 1, 1_000, "logs in use"),
-    Option("poll_percent", 40, 0, 100, "polls among the operations"),
+    Option("keys", 4, 1, 1_000, "number of logs"),
+    Option("poll_percent", 40, 0, 100, "percentage of operations that are polls"),
     Option(
         "commit_percent",
         5,
         0,
         50,
-        "commits among them, and as many reads of what was committed; the rest sends",
+        "percentage of operations that commit offsets; as many read committed offsets, and the rest are sends",
     ),
 )
 Messages = dict[str, list[tuple[int, Any]] | None] | None

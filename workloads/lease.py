@@ -17,10 +17,16 @@ from workloads.replies import field, ok
 
 MS = 1_000_000
 OPTIONS = (
-    Option("keys", 4, 1, 10_000, "what is leased"),
-    Option("ttl_ms", 1000, 1, 3_600_000, "how long a lease is asked for", recoveries=2),
-    Option("renew_percent", 30, 0, 100, "renewals among the operations of a holder"),
-    Option("use_percent", 40, 0, 100, "uses among them; the rest release"),
+    Option("keys", 4, 1, 10_000, "number of keys to lease"),
+    Option("ttl_ms", 1000, 1, 3_600_000, "requested lease duration", recoveries=2),
+    Option("renew_percent", 30, 0, 100, "percentage of a holder's operations that renew the lease"),
+    Option(
+        "use_percent",
+        40,
+        0,
+        100,
+        "percentage of a holder's operations that use the lease; the rest release it",
+    ),
 )
 
 

@@ -18,9 +18,11 @@ from workloads.port import Call, Workload
 from workloads.replies import Micros, field, ok
 
 OPTIONS = (
-    Option("key_count", 8, 1, 10_000, "keys in use at a time"),
-    Option("max_txn_length", 4, 1, 100, "most micro-operations of a transaction; it has one at least"),
-    Option("max_writes_per_key", 32, 0, 1_000_000, "appends until a key is replaced; 0: never"),
+    Option("key_count", 8, 1, 10_000, "number of keys in use at a time"),
+    Option("max_txn_length", 4, 1, 100, "maximum number of micro-operations per transaction"),
+    Option(
+        "max_writes_per_key", 32, 0, 1_000_000, "number of appends before a key is replaced; 0 means never"
+    ),
 )
 
 

@@ -20,10 +20,8 @@ from workloads.options import Option, resolve
 from workloads.port import Call, Workload
 from workloads.replies import field, ok
 
-USES = Option(
-    "use_percent", 40, 0, 90, "what only the holder may do, of the operations of one that has a token"
-)
-KEY_S = "seconds until other keys take their place, as who got no answer may hold one for ever; 0: never"
+USES = Option("use_percent", 40, 0, 90, "percentage of a token holder's operations that use the token")
+KEY_S = "seconds before keys are replaced, because a client that got no response may hold one forever; 0 means never"
 
 
 class RequestNames(msgspec.Struct, frozen=True):
@@ -47,7 +45,11 @@ LOCK = RequestNames(
     "release",
     "use",
     "token",
-    (Option("keys", 4, 1, 10_000, "locks in use at a time"), Option("key_s", 3, 0, 86_400, KEY_S), USES),
+    (
+        Option("keys", 4, 1, 10_000, "number of locks in use at a time"),
+        Option("key_s", 3, 0, 86_400, KEY_S),
+        USES,
+    ),
     tokens=False,
 )
 ELECTION = RequestNames(
@@ -56,7 +58,11 @@ ELECTION = RequestNames(
     "resign",
     "lead",
     "term",
-    (Option("keys", 1, 1, 10_000, "offices in use at a time"), Option("key_s", 0, 0, 86_400, KEY_S), USES),
+    (
+        Option("keys", 1, 1, 10_000, "number of elections in use at a time"),
+        Option("key_s", 0, 0, 86_400, KEY_S),
+        USES,
+    ),
     tokens=True,
 )
 

@@ -17,7 +17,7 @@ from workloads.options import Option, resolve
 from workloads.port import Call, Workload
 from workloads.replies import Micros, field, ok
 
-OPTIONS = (Option("group_size", 3, 2, 20, "keys that are read together"),)
+OPTIONS = (Option("group_size", 3, 2, 20, "number of keys that are read together"),)
 
 
 class Forks(msgspec.Struct, frozen=True):

@@ -17,7 +17,7 @@ from workloads.options import Option, resolve
 from workloads.port import Call, Workload
 from workloads.replies import field, ok
 
-OPTIONS = (Option("remove_percent", 1, 0, 100, "removals of members among the operations"),)
+OPTIONS = (Option("remove_percent", 1, 0, 100, "percentage of operations that remove a member"),)
 
 
 class Member(msgspec.Struct):

@@ -39,7 +39,7 @@ def resolve(workload: str, options: Sequence[Option], given: Mapping[str, Any]) 
             near = get_close_matches(str(name), names, n=1, cutoff=0.5)
             hint = f"did you mean {near[0]!r}? " if near else ""
             raise OptionError(
-                f"workload {workload!r} has no option {name!r}; {hint}it has: {', '.join(names) or 'none'}"
+                f"workload {workload!r} has no option {name!r}; {hint}available options: {', '.join(names) or 'none'}"
             )
     return {o.name: _value(workload, o, given.get(o.name, o.default)) for o in options}
 

@@ -24,20 +24,34 @@ from workloads.replies import Elements, field, ok
 
 OPTIONS = (
     Option(
-        "read_percent", 15, 0, 100, "reads among the operations; each returns everything that is in the set"
+        "read_percent", 15, 0, 100, "percentage of operations that are reads; each read returns the whole set"
     ),
-    Option("remove_percent", 35, 0, 100, "removes among the operations"),
+    Option("remove_percent", 35, 0, 100, "percentage of operations that are removes"),
     Option(
-        "again_percent", 10, 0, 100, "adds of removed elements among the operations; the rest add new ones"
+        "again_percent",
+        10,
+        0,
+        100,
+        "percentage of operations that re-add a removed element; the rest add new elements",
     ),
 )
 NAMED = "or-sets"
 NAMED_OPTIONS = (
-    Option("sets", 6, 1, 1000, "how many sets there are"),
-    Option("read_percent", 10, 0, 100, "reads among the operations; each returns one set"),
-    Option("remove_percent", 65, 0, 100, "removes among the operations, while there are elements to remove"),
+    Option("sets", 6, 1, 1000, "number of sets"),
+    Option("read_percent", 10, 0, 100, "percentage of operations that are reads; each read returns one set"),
     Option(
-        "again_percent", 10, 0, 100, "adds of removed elements among the operations; the rest add new ones"
+        "remove_percent",
+        65,
+        0,
+        100,
+        "percentage of operations that are removes, as long as there are elements to remove",
+    ),
+    Option(
+        "again_percent",
+        10,
+        0,
+        100,
+        "percentage of operations that re-add a removed element; the rest add new elements",
     ),
 )
 REMEMBERED = 32

@@ -71,10 +71,13 @@ def from_file(name: str) -> Workload:
         return found
     if not callable(namespace.get("request")) or not namespace.get("requests"):
         hint = (
-            f"; a checker alone is named by --checker {name}, or under checkers" if judges_only(name) else ""
+            f"; to use only a checker, pass --checker {name} or list it under checkers"
+            if judges_only(name)
+            else ""
         )
         raise OwnFileError(
-            f"{name}: expected requests, a set of types, and a function request(number, random), or a WORKLOAD{hint}"
+            f"{name}: expected either a WORKLOAD, or both requests (a set of request types) and a function "
+            f"request(number, random){hint}"
         )
     judges = (*([name] if _has_checker(name) else []), *namespace.get("checkers", ()))
     first = tuple(namespace.get("setup", ()))
@@ -118,6 +121,6 @@ def _next_request(name: str, request: Request, ctx: Context, number: int) -> Spe
 
 def _spec(name: str, body: Any) -> Spec:
     if not isinstance(body, Mapping) or "type" not in body:
-        raise OwnFileError(f"{name}: expected a request, as in {{'type': 'read', 'key': 3}}, got {body!r}")
+        raise OwnFileError(f"{name}: expected a request such as {{'type': 'read', 'key': 3}}, got {body!r}")
     fields = {field: value for field, value in body.items() if field not in ("type", "key")}
     return str(body["type"]), body.get("key"), _value(fields)

@@ -16,7 +16,7 @@ from workloads.port import Call, CallError, Workload
 from workloads.replies import field, ok
 
 OPTIONS = (
-    Option("dequeue_percent", 50, 1, 99, "messages taken out, of all operations; the rest put one in"),
+    Option("dequeue_percent", 50, 1, 99, "percentage of operations that are dequeues; the rest are enqueues"),
 )
 NOTHING_THERE = 20
 EMPTY_TIMES = 3

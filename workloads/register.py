@@ -19,10 +19,12 @@ from workloads.replies import field, ok
 
 KEY_DOES_NOT_EXIST = 20
 OPTIONS = (
-    Option("keys", 8, 1, 10_000, "keys in use at a time"),
-    Option("ops_per_key", 500, 0, 1_000_000, "operations until a key retires and a new one comes; 0: never"),
-    Option("read_percent", 50, 0, 100, "reads among the operations"),
-    Option("cas_percent", 20, 0, 100, "compare-and-sets among them; the rest are writes"),
+    Option("keys", 8, 1, 10_000, "number of keys in use at a time"),
+    Option("ops_per_key", 500, 0, 1_000_000, "number of operations before a key is replaced; 0 means never"),
+    Option("read_percent", 50, 0, 100, "percentage of operations that are reads"),
+    Option(
+        "cas_percent", 20, 0, 100, "percentage of operations that are compare-and-sets; the rest are writes"
+    ),
 )
 
 

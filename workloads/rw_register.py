@@ -14,9 +14,11 @@ from workloads.options import Option, resolve
 from workloads.port import Workload
 
 OPTIONS = (
-    Option("key_count", 8, 1, 10_000, "keys in use at a time"),
-    Option("max_txn_length", 4, 1, 100, "most micro-operations of a transaction; it has one at least"),
-    Option("max_writes_per_key", 32, 0, 1_000_000, "writes until a key is replaced; 0: never"),
+    Option("key_count", 8, 1, 10_000, "number of keys in use at a time"),
+    Option("max_txn_length", 4, 1, 100, "maximum number of micro-operations per transaction"),
+    Option(
+        "max_writes_per_key", 32, 0, 1_000_000, "number of writes before a key is replaced; 0 means never"
+    ),
 )
 
 

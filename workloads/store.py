@@ -20,7 +20,7 @@ from workloads.replies import ok
 
 OPTIONS = (
     *register.OPTIONS,
-    Option("delete_percent", 10, 0, 100, "deletes, in the place of that share of the operations"),
+    Option("delete_percent", 10, 0, 100, "percentage of operations that are replaced by deletes"),
 )
 NAMES = {"read": "get", "write": "put", "cas": "cas"}
 """operation of the register workload -> its name in this workload"""

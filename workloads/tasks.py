@@ -39,20 +39,34 @@ LIST_AFTER, GIVE_UP_AFTER = 10, 80
 """In the final phase, the numbers of consecutive empty claims after which a worker lists the tasks, and gives up."""
 LEASE_MS_MAX = 3_600_000
 OPTIONS = (
-    Option("backlog", 50, 1, 10_000, "tasks that are not finished, at most"),
-    Option("after", 2, 0, RECENT, "tasks that one depends on, at most"),
-    Option("lease_ms", 500, 10, LEASE_MS_MAX, "how long a task is given out for", recoveries=2),
-    Option("wait_ms", 100, 0, 60_000, "how long every other claim waits for a task"),
-    Option("die_percent", 10, 0, 50, "workers that die with their task"),
-    Option("freeze_percent", 15, 0, 50, "workers that come back late"),
-    Option("renewals", 2, 0, 100, "renewals of a lease, at most"),
-    Option("fail_percent", 12, 0, 50, "tasks that their worker fails, for another one to try"),
-    Option("release_percent", 12, 0, 50, "tasks that their worker gives back"),
+    Option("backlog", 50, 1, 10_000, "maximum number of unfinished tasks"),
+    Option("after", 2, 0, RECENT, "maximum number of dependencies per task"),
+    Option("lease_ms", 500, 10, LEASE_MS_MAX, "duration of a task's lease", recoveries=2),
+    Option("wait_ms", 100, 0, 60_000, "how long every second claim waits for a task"),
+    Option("die_percent", 10, 0, 50, "percentage of workers that die while holding a task"),
+    Option("freeze_percent", 15, 0, 50, "percentage of workers that freeze and come back late"),
+    Option("renewals", 2, 0, 100, "maximum number of renewals per lease"),
     Option(
-        "list_percent", 15, 0, 50, "lists of tasks, among what idle workers ask; 0: none, in the end neither"
+        "fail_percent",
+        12,
+        0,
+        50,
+        "percentage of tasks that their worker fails, so that another worker retries them",
+    ),
+    Option("release_percent", 12, 0, 50, "percentage of tasks that their worker releases"),
+    Option(
+        "list_percent",
+        15,
+        0,
+        50,
+        "percentage of idle workers' requests that list the tasks; 0 also disables the final listing",
     ),
     Option(
-        "change_percent", 0, 0, 50, f"changes of the plan, among idle workers' requests: {', '.join(CHANGES)}"
+        "change_percent",
+        0,
+        0,
+        50,
+        f"percentage of idle workers' requests that change the plan: {', '.join(CHANGES)}",
     ),
 )
 

@@ -65,7 +65,7 @@ class Fault(msgspec.Struct):
 
     @property
     def outcome(self) -> str:
-        """Return ``bite`` as a report words it, such as ``took effect``."""
+        """Return ``bite`` in the report's wording, such as ``took effect``."""
         return _OUTCOMES.get(self.bite, self.bite)
 
     @property

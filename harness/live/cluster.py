@@ -249,17 +249,21 @@ class LiveCluster(LiveRuntime):
         """Return why the node failed to start, or None if it answered ``init_ok``."""
         if answer.done() and not isinstance(answer.exception(), CallTimeoutError):
             reply = answer.result()
-            return None if reply.get("type") == "init_ok" else f"refused init: {reply.get('text') or reply}"
+            return None if reply.get("type") == "init_ok" else f"rejected init: {reply.get('text') or reply}"
         if garbage.done():
             line = garbage.result()
-            printed = f"printed {line[:60]!r} in place of a message ({parse_error(line)})"
-            expected = "src, dest and body" if line[:1] == b"{" else "a line of JSON, and logs on stderr"
+            printed = f"printed {line[:60]!r} instead of a message ({parse_error(line)})"
+            expected = (
+                "src, dest and body"
+                if line[:1] == b"{"
+                else "one JSON message per line on stdout, and logs on stderr"
+            )
             return f"{printed}; expected {expected}"
         if state.exited.is_set():
             words = state.member.last_words()
             last = f"last line on stderr: {words}" if words else "nothing on stderr"
-            return f"exited at once with status {state.member.exit_status}; {last}"
-        return f"did not answer init within {self._init_timeout_s:g} s"
+            return f"exited immediately with status {state.member.exit_status}; {last}"
+        return f"did not respond to init within {self._init_timeout_s:g} s"
 
     async def _control(self, state: MemberState, body: dict[str, Any], seconds: float) -> dict[str, Any]:
         """Send a control request from the harness to a node and return the reply. Raises CallTimeoutError."""
@@ -405,7 +409,8 @@ class LiveCluster(LiveRuntime):
         """Kill the node and discard what it has not synced (nodes/power.py)."""
         if "power-loss" not in self.capabilities:
             raise UsageError(
-                f"power-loss of {node}: it keeps no account of what it synced, and a kill loses nothing"
+                f"cannot inject power-loss on {node}: the node does not track what it has synced, so a kill "
+                "would lose nothing"
             )
         state = self._states[node]
         await self.refresh()
@@ -418,7 +423,7 @@ class LiveCluster(LiveRuntime):
                     state.losing_power = False
                 member = state.member
                 if not isinstance(member, Breakable):
-                    raise UsageError(f"{node}: its data is out of reach in this environment")
+                    raise UsageError(f"{node}: its data is not accessible in this environment")
                 ended_ns = time.monotonic_ns()
                 lost = await member.lose_power(self._power[node])
                 state.lost_bytes += lost
@@ -504,9 +509,7 @@ class LiveCluster(LiveRuntime):
 
     async def visit(self, node: str, act: Callable[[str, int], Any]) -> Any:
         del act
-        raise UsageError(
-            f"{node}: only members of other people's systems can be visited by a fault of one's own"
-        )
+        raise UsageError(f"{node}: custom faults can only act on nodes of third-party systems")
 
     async def lie(self, node: str, lie: Lie) -> None:
         await self._states[node].byzantine.tell(lie)

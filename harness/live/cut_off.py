@@ -31,7 +31,7 @@ def cut_off_when(is_over: Callable[[], bool]) -> Iterator[None]:
 
 def _check() -> None:
     if any(is_over() for is_over in _conditions.get()):
-        raise CutOffError("the time was over before the run ended")
+        raise CutOffError("the time limit was reached before the run finished")
 
 
 async def watch() -> None:

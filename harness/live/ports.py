@@ -11,7 +11,7 @@ before its server listens."""
 
 
 def free_ports(count: int) -> list[int]:
-    """Find ports on which nobody listens at the moment."""
+    """Find ports that are currently free."""
     found: list[int] = []
     for port in secrets.SystemRandom().sample(CANDIDATES, len(CANDIDATES)):
         if len(found) == count:

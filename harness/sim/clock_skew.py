@@ -32,7 +32,7 @@ class SimClock:
 
     def set(self, time: int, offset_ns: int, rate_ppm: int) -> None:
         """Set the wall clock's offset, and the rate of both clocks from now on. The monotonic clock never jumps."""
-        assert rate_ppm > -MILLION, "a monotonic clock does not stand still"
+        assert rate_ppm > -MILLION, "a monotonic clock must keep advancing"
         self._local, self._since = self.monotonic(time), time
         self.offset_ns, self.rate_ppm = offset_ns, rate_ppm
 

@@ -66,7 +66,7 @@ class World:
         heap = self._heap
         while not main.done:
             if not heap:
-                raise RuntimeError(f"deadlock at {self.time} ns: nothing is left to happen")
+                raise RuntimeError(f"deadlock at {self.time} ns: no events are pending")
             self.time, sequence, call, a, b = heappop(heap)
             self.steps += 1
             self.hash = (self.hash * HASH_FACTOR ^ self.time ^ sequence) & MASK

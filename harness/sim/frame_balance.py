@@ -28,10 +28,10 @@ def balance(world: World, nodes: Mapping[str, SimNode]) -> str:
             inbound[dst] += link.delivered
             went += link.delivered + link.refused + link.lost - link.doubled + flying.get((name, dst), 0)
         if went != node.sent:
-            return f"{name} sent {node.sent} frames, and its links account for {went}"
+            return f"{name} sent {node.sent} frames, but its links account for {went}"
     for name, node in nodes.items():
         if node.received != inbound[name]:
-            return f"{name} received {node.received} frames, and links delivered {inbound[name]} to it"
+            return f"{name} received {node.received} frames, but the links delivered {inbound[name]} to it"
     return ""
 
 

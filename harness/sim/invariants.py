@@ -73,11 +73,11 @@ def _violation(invariant: Callable[..., object], *given: object) -> str | None:
     except AssertionError as e:
         return str(e).partition("\n")[0]  # pytest adds lines with memory addresses
     except Exception as e:  # noqa: BLE001  state that an invariant cannot even read does not satisfy it
-        return f"it raised {type(e).__name__}: {e}"
+        return f"the invariant raised {type(e).__name__}: {e}"
     if result is None or result is True:
         return None
     if isinstance(result, str):
         return result or None
     if isinstance(result, GeneratorType | CoroutineType):  # is true, although its body has not run
-        return f"it returned a {type(result).__name__}; expected a bool, a message or None"
+        return f"the invariant returned a {type(result).__name__}; expected a bool, a message or None"
     return None if result else ""

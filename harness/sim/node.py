@@ -124,7 +124,7 @@ class SimNode:
         self._liar: Liar | None = None
         """The Byzantine wrapper around the core; None until this process is made Byzantine."""
         self._lies = 0
-        """how many lies the node's earlier incarnations told"""
+        """how often the node's earlier incarnations misbehaved"""
         self._core: Core | None = None
         self._held: list[Send | Reply] = []
         """messages and replies that are sent only once a write is durable"""
@@ -161,7 +161,7 @@ class SimNode:
         """Start or restart the node: recover its log and pass it to a new state machine. A corrupt log crashes
         the node.
         """
-        assert self._core is None, f"{self.name} is up"
+        assert self._core is None, f"{self.name} is already running"
         self.incarnation += 1
         self.exit_status = None
         self._memory_left = self._headroom or 0

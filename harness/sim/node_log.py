@@ -31,7 +31,7 @@ class DiskLatency(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     def __post_init__(self) -> None:
         if not 0 <= self.min_us <= self.max_us or self.slow_us < 0:
-            raise ValueError("expected 0 <= min_us <= max_us and slow_us of at least 0")
+            raise ValueError("expected 0 <= min_us <= max_us and slow_us >= 0")
         if not 0 <= self.slow_ppm <= 1_000_000:
             raise ValueError(f"slow_ppm is {self.slow_ppm}, expected 0 to 1000000")
 

@@ -35,7 +35,7 @@ def snapshot(core: object) -> dict[str, str]:
             seen.append(value)
             items = list(value.items() if isinstance(value, dict) else enumerate(value))
             if len(items) > ITEMS_MAX:
-                found[path] = f"{len(items)} items, the last {_text(items[-1][1])}"
+                found[path] = f"{len(items)} items, ending with {_text(items[-1][1])}"
             else:
                 pending += ((f"{path}[{key!r}]", item, DEPTH_MAX - _is_opaque(item)) for key, item in items)
         elif _is_opaque(value):

@@ -1,4 +1,4 @@
-"""Sends the requests at critical moments (nemeses/request.py). It sees who leads, and what clients are told."""
+"""Sends requests at critical moments (nemeses/request.py), based on leader changes and responses to clients."""
 
 from __future__ import annotations
 

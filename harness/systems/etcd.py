@@ -91,7 +91,7 @@ class EtcdClient:
                 key = code(body["key"])
                 was = {"key": key, "target": "VALUE", "result": "EQUAL", "value": code(body["from"])}
                 if not await self._put_if([was], [{"key": key, "value": code(body["to"])}]):
-                    raise RefusedError(PRECONDITION_FAILED, "another value")
+                    raise RefusedError(PRECONDITION_FAILED, "the current value is not the expected one")
                 return {}
             case "txn":
                 return {"txn": await self._txn(body["txn"])}
@@ -104,7 +104,7 @@ class EtcdClient:
             case "add_member" | "remove_member" | "promote_member" as kind:
                 return await self._change(kind, body["member"])
             case other:
-                raise RefusedError(NOT_SUPPORTED, f"{other!r} is not served")
+                raise RefusedError(NOT_SUPPORTED, f"{other!r} is not supported")
 
     async def call(self, path: str, body: dict[str, Any]) -> dict[str, Any]:
         try:
@@ -136,7 +136,7 @@ class EtcdClient:
         else:
             members = await self._members()
             if name not in members:
-                raise RefusedError(PRECONDITION_FAILED, f"{name} is no member")
+                raise RefusedError(PRECONDITION_FAILED, f"{name} is not a member")
             path, request_body = kind.removesuffix("_member"), {"ID": members[name][0]}
         try:
             await self.call(f"cluster/member/{path}", request_body)
@@ -175,7 +175,7 @@ class EtcdClient:
             ]
             if await self._put_if(compare, [{"key": code(k), "value": code(v)} for k, v in after.items()]):
                 return done
-        raise RefusedError(TXN_CONFLICT, f"others were faster {ATTEMPTS} times")
+        raise RefusedError(TXN_CONFLICT, f"the transaction conflicted with others {ATTEMPTS} times")
 
     async def close(self) -> None:
         self._http.close()
@@ -210,9 +210,9 @@ class Etcd(Adapter):
     packages = ("etcd-server",)
     membership = Membership(replace="", promote="promote_member", joins=True)
     settings: Mapping[str, str] = {
-        "serializable": "true: reads may be stale",
-        "heartbeat_ms": "of the leader; 100",
-        "election_ms": "without a leader, until an election; 1000",
+        "serializable": "if true, reads are served locally and may be stale",
+        "heartbeat_ms": "the leader's heartbeat interval (default: 100)",
+        "election_ms": "the election timeout (default: 1000)",
     }
 
     def check(self, config: Mapping[str, Any]) -> None:

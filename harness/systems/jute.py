@@ -34,7 +34,7 @@ class ZooError(Exception):
     """An error reply."""
 
     def __init__(self, code: int) -> None:
-        super().__init__(f"ZooKeeper's error {code}")
+        super().__init__(f"ZooKeeper error {code}")
         self.code = code
 
 
@@ -67,10 +67,10 @@ class Session:
                     made.abort()
                     raise
         except (OSError, EOFError, TimeoutError) as e:
-            raise RefusedError(UNSERVED, f"no session at {host}:{port}: {e}") from e
+            raise RefusedError(UNSERVED, f"cannot open a session at {host}:{port}: {e}") from e
         if granted <= 0:
             made.abort()
-            raise RefusedError(UNSERVED, f"{host}:{port} grants no session")
+            raise RefusedError(UNSERVED, f"{host}:{port} did not grant a session")
         return made
 
     async def get(self, path: str) -> tuple[bytes, int]:

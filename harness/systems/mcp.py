@@ -49,7 +49,7 @@ class Agent:
     def invoke(self, op: dict[str, Any]) -> Any:
         if not self._initialized:
             if not select.select([self._connection], [], [], START_S)[0]:
-                raise RefusedError(UNAVAILABLE, "its MCP server is still starting")
+                raise RefusedError(UNAVAILABLE, "the MCP server is still starting")
             if why := rejection(self._read_response(0)):
                 raise ConnectionError(why)
             self._send({"method": "notifications/initialized"})
@@ -111,7 +111,7 @@ class Agent:
                 self._send(
                     {"id": message["id"], **({"result": {}} if message["method"] == "ping" else unknown)}
                 )
-        raise EOFError("the MCP server has ended")
+        raise EOFError("the MCP server has exited")
 
     def close(self) -> None:
         self._connection.shutdown(socket.SHUT_RDWR)
@@ -126,9 +126,9 @@ def client_file(namespace: Mapping[str, Any]) -> dict[str, Any]:
     """
     server, invoke = namespace["server"], namespace.get("invoke")
     if not isinstance(server, str):
-        raise ValueError(f"server: expected the command of an MCP server as text, got {server!r}")  # noqa: TRY004
+        raise ValueError(f"server: expected the command of an MCP server as a string, got {server!r}")  # noqa: TRY004
     if not callable(invoke):
-        raise ValueError(f"invoke: expected a function of a request and of call, got {invoke!r}")  # noqa: TRY004
+        raise ValueError(f"invoke: expected a function invoke(op, call), got {invoke!r}")  # noqa: TRY004
 
     def command(place: Place) -> list[str]:
         program = Path(__file__).with_name("mcp_host.py")

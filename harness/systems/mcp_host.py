@@ -54,7 +54,7 @@ def check_server_starts(command: list[str], folder: str) -> None:
         sys.exit(1)  # the server's own error message is in the log
     response = _response(answer)
     if response is None:
-        sys.exit(f"expected an answer to initialize, got {answer[:200]!r}")
+        sys.exit(f"expected a response to initialize, got {answer[:200]!r}")
     if why := rejection(response):
         sys.exit(why)
 

@@ -97,7 +97,7 @@ def _hook(hook: str, release: int) -> Form:
     def meant(value: Any, _uses: Uses) -> bool:
         return tuple(parameter.name for parameter in _parameters(value))[: len(names)] == names
 
-    return Form(release, f"a function {hook}({', '.join(names)}) that blocks", fits, meant)
+    return Form(release, f"a blocking function {hook}({', '.join(names)})", fits, meant)
 
 
 def _are_exceptions(value: Any) -> bool:
@@ -119,14 +119,14 @@ FORMS = {
     **{hook: _hook(hook, 1) for hook in ("setup", "ready", "leads")},
     "settings": Form(
         1,
-        "a mapping of names to what they do",
+        "a mapping of setting names to descriptions",
         lambda value: isinstance(value, Mapping),
         lambda _, uses: "config" in uses.attributes,
     ),
     **{hook: _hook(hook, 2) for hook in ("clock", "repair")},
-    "unsure": Form(2, "exceptions, as in (pymysql.MySQLError,)", _are_exceptions),
+    "unsure": Form(2, "exception classes, such as (pymysql.MySQLError,)", _are_exceptions),
     "packages": Form(2, "a list of Debian packages", _are_names),
-    "files": Form(2, "a mapping of paths in the image to paths here", _are_paths),
+    "files": Form(2, "a mapping of paths in the image to local paths", _are_paths),
     "helpers": Form(
         2,
         "a number of nodes",
@@ -164,9 +164,10 @@ def settings_of(file: UserFile) -> dict[str, Any]:
             del found[name]
         elif is_read and name not in file.declared and form.release > known and not form.meant(value, uses):
             how = (
-                f'{DECLARATIONS} = {{"{name}": {name}}} makes it one, and None in its place ends this warning'
+                f'declare {DECLARATIONS} = {{"{name}": {name}}} to make it one, '
+                "or use None as the value to silence this warning"
             )
-            _warn(file, f"{name} is not taken as a setting, because the file uses it itself; {how}")
+            _warn(file, f"{name} is not treated as a setting, because the file uses it itself; {how}")
             del found[name]
     _warn_of_typos(file, uses)
     return found

@@ -1,4 +1,4 @@
-"""The interface of an adapter: how to start a member of a foreign system, send it requests, and learn who leads."""
+"""The adapter interface: how to start a node of a third-party system, send it requests, and find the leader."""
 
 from __future__ import annotations
 
@@ -173,8 +173,8 @@ class Adapter:
             raise ValueError(f"expected a mapping, got {config!r}")  # noqa: TRY004 (one kind of refusal)
         for key in config:
             if key not in self.settings:
-                known = ", ".join(self.settings) or "nothing"
-                raise ValueError(f"{self.name} has no setting {key!r}; it knows {known}")
+                known = ", ".join(self.settings) or "none"
+                raise ValueError(f"{self.name} has no setting {key!r}; available settings: {known}")
 
     def runs(self, *, inside: bool, image: str) -> None:
         """Raise ValueError if members cannot run in the chosen environment.
@@ -184,7 +184,8 @@ class Adapter:
         """
         if inside and not (image or self.image or self.packages):
             raise ValueError(
-                f"system: {self.name} names no image and no packages to make one of; expected --image NAME"
+                f"system: {self.name} specifies neither an image nor packages to build one from; expected "
+                "--image NAME"
             )
 
     def command(self, place: Place) -> list[str]:

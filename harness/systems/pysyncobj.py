@@ -26,8 +26,8 @@ class PySyncObj(Adapter):
     name = "pysyncobj"
     requests = frozenset({"read", "write", "cas", "txn"})
     settings: Mapping[str, str] = {
-        "python": f"the interpreter that has the library; or the variable {VARIABLE}",
-        "local_reads": "true: reads of what the member has, which may be stale, and not through the log",
+        "python": f"a Python interpreter that has the library installed (default: the value of {VARIABLE})",
+        "local_reads": "if true, reads bypass the log and may be stale",
     }
 
     def check(self, config: Mapping[str, Any]) -> None:
@@ -36,9 +36,12 @@ class PySyncObj(Adapter):
             raise ValueError(f"local_reads: expected true or false, got {config['local_reads']!r}")
         python = _python(config)
         if not python:
-            raise ValueError(f"pysyncobj: name an interpreter that has it: python in config, or {VARIABLE}")
+            raise ValueError(
+                f"pysyncobj: no interpreter given; set python in config, or {VARIABLE}, to one that has the "
+                "library installed"
+            )
         if not os.access(python, os.X_OK):
-            raise ValueError(f"pysyncobj: {python}: not an interpreter")
+            raise ValueError(f"pysyncobj: {python}: not executable")
 
     def runs(self, *, inside: bool, image: str) -> None:
         """Accept any environment. No image is required, since one can be built from ``files``."""
@@ -66,7 +69,7 @@ class PySyncObj(Adapter):
         python = Path(_python(config))
         found = sorted(python.parent.parent.glob("lib/python3*/*-packages/pysyncobj"))
         if not found:
-            raise ValueError(f"pysyncobj: no library beside {python}")
+            raise ValueError(f"pysyncobj: the library is not installed for {python}")
         return {f"{CONTAINER_PATH}/{NODE.name}": NODE, f"{CONTAINER_PATH}/pysyncobj": found[-1]}
 
     def port(self) -> int:

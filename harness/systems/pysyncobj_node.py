@@ -55,7 +55,7 @@ class Dict(ReplDict):  # type: ignore[misc]  # the library has no types
         if kind == "read":
             return {"value": self.rawData()[key]}
         if self.rawData()[key] != body["from"]:
-            return {"type": "error", "code": 22, "text": "another value"}
+            return {"type": "error", "code": 22, "text": "the current value is not the expected one"}
         self.rawData()[key] = body["to"]
         return {}
 
@@ -110,7 +110,7 @@ class Node:
             return result
         if reason in REFUSED:
             return {"type": "error", "code": 11, "text": REFUSED[reason]}
-        return {"type": "error", "code": 13, "text": f"PySyncObj's reason {reason}"}
+        return {"type": "error", "code": 13, "text": f"PySyncObj failure code {reason}"}
 
 
 class Server(socketserver.ThreadingTCPServer):

@@ -60,7 +60,7 @@ class RedisClient:
     async def request(self, body: dict[str, Any]) -> dict[str, Any]:
         make = COMMANDS.get((body["type"], "key" in body))
         if make is None:
-            raise RefusedError(NOT_SUPPORTED, f"{body['type']!r} is not served")
+            raise RefusedError(NOT_SUPPORTED, f"{body['type']!r} is not supported")
         server = self.servers[await self.master()]
         commands, read = make(body)
         try:
@@ -71,7 +71,7 @@ class RedisClient:
                 raise RefusedError(UNSERVED, str(e)) from e
             raise UnknownError(str(e)) from e
         if replies[0][0] != b"master":
-            raise RefusedError(UNSERVED, "no master")
+            raise RefusedError(UNSERVED, "the server is not the master")
         return read(replies[1:])
 
     async def master(self) -> str:
@@ -81,7 +81,7 @@ class RedisClient:
         except (RespError, OSError, EOFError) as e:
             raise RefusedError(UNSERVED, f"sentinel: {e}") from e
         if not found or found[0].decode() not in self.servers:
-            raise RefusedError(UNSERVED, "sentinel knows no master")
+            raise RefusedError(UNSERVED, "the sentinel does not know of a master")
         return str(found[0].decode())
 
     async def speed_up_discovery(self) -> None:
@@ -123,7 +123,7 @@ def _read(body: dict[str, Any]) -> tuple[Commands, Read]:
 def _cas(body: dict[str, Any]) -> tuple[Commands, Read]:
     def read(replies: list[Any]) -> dict[str, Any]:
         if not replies[0]:
-            raise RefusedError(PRECONDITION_FAILED, "another value")
+            raise RefusedError(PRECONDITION_FAILED, "the current value is not the expected one")
         return {}
 
     return [("EVAL", CAS, 1, text(body["key"]), text(body["from"]), text(body["to"]))], read
@@ -197,9 +197,9 @@ class Redis(Adapter):
     programs = ("redis-server",)
     packages = ("redis-server",)
     settings: Mapping[str, str] = {
-        "down_after_ms": "without an answer, until a sentinel takes a server for dead; 1000",
-        "failover_ms": "that a failover may take, and until the next; 3000",
-        "appendfsync": "when what was acknowledged is synced: always, everysec or no; always",
+        "down_after_ms": "how long a server may be unresponsive before a sentinel considers it down (default: 1000)",
+        "failover_ms": "how long a failover may take, and the wait before the next one (default: 3000)",
+        "appendfsync": "when acknowledged writes are synced: always, everysec or no (default: always)",
     }
 
     def check(self, config: Mapping[str, Any]) -> None:

@@ -31,7 +31,7 @@ class Resp:
         """
         replies = await self._exchange([("MULTI",), *commands, ("EXEC",)])
         if isinstance(replies[0], RespError):
-            raise UnknownError(f"no transaction was begun: {replies[0]}")
+            raise UnknownError(f"MULTI failed: {replies[0]}")
         found: list[Any] = _raise_on_error(replies)[-1]
         return _raise_on_error(found)
 
@@ -78,4 +78,4 @@ async def _reply(reader: asyncio.StreamReader) -> Any:
         return (await reader.readexactly(size + 2))[:-2]
     if kind == b"*":
         return [await _reply(reader) for _ in range(size)]
-    raise ValueError(f"not a reply of Redis: {line[:40]!r}")
+    raise ValueError(f"invalid Redis reply: {line[:40]!r}")

@@ -165,11 +165,11 @@ def _is_own(client: Any, name: str) -> bool:
 def reply(kind: str, result: Any) -> dict[str, Any]:
     """Make the fields of a reply from the result of a client's ``invoke``. Raises RefusedError, TypeError."""
     if result is False:
-        raise RefusedError(PRECONDITION_FAILED if kind == "cas" else UNAVAILABLE, f"{kind} was refused")
+        raise RefusedError(PRECONDITION_FAILED if kind == "cas" else UNAVAILABLE, f"{kind} was rejected")
     if isinstance(result, dict):
         return result
     if kind in REPLY_FIELDS and (kind in NULLABLE_REPLIES or not (result is None or result is True)):
         return {REPLY_FIELDS[kind]: sorted(result) if isinstance(result, set) else result}
     if result is None or result is True:
         return {}
-    raise TypeError(f"invoke returned {result!r} for {kind}; expected a mapping, True, False or nothing")
+    raise TypeError(f"invoke returned {result!r} for {kind}; expected a mapping, True, False or None")

@@ -45,21 +45,21 @@ class ClientFileAdapter(Adapter):
             )
         hooks = {hook: namespace[hook] for hook in HOOKS if hook in namespace}
         if any(inspect.iscoroutinefunction(getattr(made, part)) for part in CLIENT_METHODS):
-            raise ValueError(
-                "class Client is asynchronous; expected functions that block, or a whole ADAPTER"
-            )
+            raise ValueError("class Client is asynchronous; expected blocking methods, or a full ADAPTER")
         self._make: Callable[[], Any] = made
         self._hooks: Mapping[str, Callable[..., Any]] = hooks
         self._hook_keywords = {hook: hook_keywords(hook, function) for hook, function in hooks.items()}
         port = namespace.get("port")
         if not isinstance(port, int):
             raise ValueError(  # noqa: TRY004  callers catch only ValueError
-                f"port: expected the number of the port that clients dial, got {port!r}"
+                f"port: expected the port number that clients connect to, got {port!r}"
             )
         self._port = port
         self._command = namespace.get("command")
         if self._command is not None and not callable(self._command) and not isinstance(self._command, list):
-            raise ValueError("command: expected a list of words, or a function of the place that gives one")
+            raise ValueError(
+                "command: expected a list of arguments, or a function command(place) that returns one"
+            )
         self.image = str(namespace.get("image", ""))
         wanted: Iterable[str] = namespace.get("requests", REQUESTS)
         self.requests = frozenset(wanted)
@@ -70,7 +70,7 @@ class ClientFileAdapter(Adapter):
         self.helpers = namespace.get("helpers", 0)
         self.max_clusters = most = namespace.get("max_clusters")
         if most is not None and (type(most) is not int or most < 1):
-            raise ValueError(f"max_clusters: expected a number above 0, got {most!r}")
+            raise ValueError(f"max_clusters: expected a positive integer, got {most!r}")
         unsure = namespace.get("unsure", ())
         self._unsure = tuple(unsure) if isinstance(unsure, list | tuple) else (unsure,)
         self.settings = namespace.get("settings", {})
@@ -78,16 +78,17 @@ class ClientFileAdapter(Adapter):
     def runs(self, *, inside: bool, image: str) -> None:
         if not inside and self._command is None:
             raise ValueError(
-                f"system: {self.name} has no command; expected one, or --env docker with its image"
+                f"system: {self.name} has no command; define one, or use --env docker with an image"
             )
         if inside and not (image or self.image):
             if not (self.packages or self._files):
                 raise ValueError(
-                    f"system: {self.name} names no image, packages or files to make one of; expected --image NAME"
+                    f"system: {self.name} specifies no image, and no packages or files to build one from; "
+                    "expected --image NAME"
                 )
             if self._command is None:
                 raise ValueError(
-                    f"system: {self.name} has no command; an image made of packages and files has none"
+                    f"system: {self.name} has no command; an image built from packages and files needs one"
                 )
 
     def command(self, place: Place) -> list[str]:

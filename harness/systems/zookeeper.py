@@ -103,7 +103,7 @@ class ZooClient:
     async def request(self, body: dict[str, Any]) -> dict[str, Any]:
         serve = SERVED.get(body["type"])
         if serve is None:
-            raise RefusedError(NOT_SUPPORTED, f"{body['type']!r} is not served")
+            raise RefusedError(NOT_SUPPORTED, f"{body['type']!r} is not supported")
         idle = self._idle[body["type"]]
         while idle and idle[-1].over:
             idle.pop().abort()
@@ -148,7 +148,7 @@ class ZooClient:
         key = path(body["key"])
         data, version = await session.get(key)
         if msgspec.json.decode(data) != body["from"]:
-            raise RefusedError(PRECONDITION_FAILED, "another value")
+            raise RefusedError(PRECONDITION_FAILED, "the current value is not the expected one")
         await session.set(key, msgspec.json.encode(body["to"]), version)
         return {}
 
@@ -188,8 +188,8 @@ class ZooKeeper(Adapter):
     faults = frozenset({"partition", "link", "kill", "pause", "power-loss"})
     """Clock faults are excluded: under libfaketime 0.9.10, ZooKeeper never elects a leader."""
     settings: Mapping[str, str] = {
-        "reads": "ordered: behind a write through a quorum; sync: behind a sync; local: as they are, maybe stale",
-        "tick_ms": "ZooKeeper's tickTime, of which its time-outs are multiples; 500",
+        "reads": "ordered (after a quorum write), sync (after a sync) or local (may be stale)",
+        "tick_ms": "ZooKeeper's tickTime, the base unit of its timeouts (default: 500)",
     }
 
     def check(self, config: Mapping[str, Any]) -> None:
@@ -203,7 +203,7 @@ class ZooKeeper(Adapter):
         del image
         jar = Path(JARS.rpartition(":")[2])
         if not inside and not jar.exists():
-            raise ValueError(f"system: zookeeper needs {jar}, of Debian's package zookeeper")
+            raise ValueError(f"system: zookeeper needs {jar} from the Debian package zookeeper")
 
     def command(self, place: Place) -> list[str]:
         members = list(enumerate(place.addresses.items(), 1))

@@ -80,24 +80,24 @@ UNPROVED = ("accountability", "unproved")
 BUGS: dict[str, Bug] = {
     bug.name: bug
     for bug in (
-        Bug("short-quorum", 32, "2f equal votes are taken for a quorum",
+        Bug("short-quorum", 32, "2f matching votes are treated as a quorum",
             _member(QuorumOf2f), (UNCERTIFIED, FORK), "byzantine", client_symptom=True),
-        Bug("lock-ignored", 33, "a member that is locked prevotes any valid proposal",
+        Bug("lock-ignored", 33, "a locked node prevotes for any valid proposal",
             _member(LockIgnored), (FORGETS,), "byzantine", client_symptom=True),
-        Bug("stale-unlock", 34, "a lock yields to a quorum of prevotes that is older than it",
+        Bug("stale-unlock", 34, "a lock is released by a quorum of prevotes from an earlier round",
             _member(UnlocksOnStaleProof), (FORGETS,), "byzantine", client_symptom=True),
-        Bug("hidden-lock", 35, "a member keeps to itself the quorum of prevotes on which it is locked",
+        Bug("hidden-lock", 35, "a node does not share the quorum of prevotes on which it is locked",
             _member(HidesItsLock), (("bft-progress", "too-many-rounds"),), "byzantine", client_symptom=False),
-        Bug("votes-counted-twice", 36, "a vote that comes again counts again",
+        Bug("votes-counted-twice", 36, "a duplicate vote is counted again",
             _member(CountsVotesTwice), (UNCERTIFIED,), "byzantine",
             client_symptom=False),
         Bug("unchecked-signatures", 37, "signatures are not verified",
             ChecksNoSignatures, (("accountability", "forged"),), "byzantine", client_symptom=False),
-        Bug("unproved-valid-round", 38, "a proposal's valid round is believed without its quorum of prevotes",
+        Bug("unproved-valid-round", 38, "a proposal's valid round is accepted without its quorum of prevotes",
             _member(BelievesValidRounds), (UNPROVED,), "byzantine", client_symptom=True),
-        Bug("accuses-across-rounds", 39, "votes of different rounds are held for the proof of a lie",
+        Bug("accuses-across-rounds", 39, "votes from different rounds are treated as proof of equivocation",
             Accuser, (("accountability", "framed"),), "byzantine", client_symptom=False),
-        Bug("unverified-state", 40, "parts of a snapshot are taken over without a look at their digests",
+        Bug("unverified-state", 40, "snapshot chunks are accepted without verifying their digests",
             _member(TakesAnyState), (("state-divergence", "state-divergence"),), "byzantine", client_symptom=False),
     )
 }  # fmt: skip

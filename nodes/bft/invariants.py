@@ -121,9 +121,9 @@ class _Process:
                 top = record.height
             elif type(record) is Decided:
                 decided, top = record.certificate, top + 1
-                assert decided.height == top, f"its new log lacks the decision of height {top}"
+                assert decided.height == top, f"the node's new log lacks the decision of height {top}"
                 assert value_of(decided.batch, decided.state) == decided.value, (
-                    f"its new log lacks batch {top}"
+                    f"the node's new log lacks batch {top}"
                 )
             else:
                 said = record.statement if type(record) is Spoke else record.certificate
@@ -132,18 +132,18 @@ class _Process:
             if height > top:
                 assert all((Spoke, height, claim) in kept for claim in at.logged) and (
                     at.lock is None or (Locked, height, _claim(at.lock)) in kept
-                ), f"its new log ends at height {top}, and lacks its votes or lock of height {height}"
+                ), f"the node's new log ends at height {top} and lacks its votes or lock for height {height}"
 
     def _certified(self, proof: Certificate, kind: str) -> None:
         signers = self.at(proof.height).heard.get(_claim(proof), set()).intersection(proof.signatures)
         assert proof.kind == kind and len(signers) >= self.quorum, (
-            f"it takes the {_name(proof)} of {len(signers)} nodes for a quorum of {kind}s"
+            f"the node treats the {_name(proof)} from {len(signers)} nodes as a quorum of {kind}s"
         )
 
     def _speak(self, said: Statement) -> None:
         """A node signs its statements in order, one for each step, and each by its rule in the paper."""
         at, place = self.at(said.height), (said.round, ORDER[said.kind])
-        assert place > at.last, f"it signs a {_name(said)}, but was past that step"
+        assert place > at.last, f"the node signs a {_name(said)} although it is already past that step"
         at.last, at.logged[_claim(said)] = place, UNSYNCED
         self.unsynced.append((at, _claim(said)))
         if said.round:
@@ -151,25 +151,28 @@ class _Process:
         if said.value is None:
             voters = self._voters(at, PREVOTE, said.round) if said.kind == PRECOMMIT else self.quorum
             assert voters >= self.quorum or self._passed(at, said.round), (
-                f"it signs a {_name(said)} after only {voters} prevotes"
+                f"the node signs a {_name(said)} after only {voters} prevotes"
             )
         elif said.kind == PRECOMMIT:  # line 36
             assert at.lock is not None and (at.lock.round, at.lock.value) == (said.round, said.value), (
-                f"it signs a {_name(said)}, and has logged no such lock"
+                f"the node signs a {_name(said)} without having logged that lock"
             )
         else:  # lines 14 to 33
             proposer = self.members[(said.height + said.round) % len(self.members)]
             proposed = at.heard.get((PROPOSAL, said.round, said.value, said.valid_round), ())
             assert said.by == proposer if said.kind == PROPOSAL else proposer in proposed, (
-                f"it signs a {_name(said)}, which {proposer} did not propose"
+                f"the node signs a {_name(said)}, which {proposer} did not propose"
             )
             assert said.valid_round >= at.locked_round, (
-                f"it signs a {_name(said)} citing round {said.valid_round}, despite a lock in {at.locked_round}"
+                f"the node signs a {_name(said)} citing round {said.valid_round}, despite a lock in round "
+                f"{at.locked_round}"
             )
             assert said.valid_round == NO_ROUND or any(
                 claim[:3] == (PREVOTE, said.valid_round, said.value) and len(by) >= self.quorum
                 for claim, by in at.heard.items()
-            ), f"it signs a {_name(said)} without a quorum of prevotes in valid round {said.valid_round}"
+            ), (
+                f"the node signs a {_name(said)} without a quorum of prevotes in valid round {said.valid_round}"
+            )
 
     @staticmethod
     def _voters(at: _Height, kind: str, round_: int) -> int:
@@ -184,7 +187,7 @@ class _Process:
         at = self.at(height)
         assert any(claim[1] >= round_ and not token for claim, token in at.logged.items()) or self._passed(
             at, round_ - 1
-        ), f"it enters round {round_} of height {height}, but no quorum has ended the one before"
+        ), f"the node enters round {round_} of height {height}, but no quorum has finished the previous round"
 
     def send(self, effect: Send) -> None:
         """A statement leaves only once it is durable, and a certificate only if it is whole."""
@@ -193,13 +196,15 @@ class _Process:
         if type(said) is Statement and said.by == self.core.id:
             token = self.at(said.height).logged.get(_claim(said), UNSYNCED)
             assert token <= self.stored or token <= (effect.after or 0), (
-                f"it sends its {_name(said)} before that is durable"
+                f"the node sends its {_name(said)} before logging it durably"
             )
         elif type(message) is Certificate and message is not self.sent:
             self.sent = message
-            assert len(message.signatures) >= self.quorum, f"it sends a {_name(message)} without a quorum"
+            assert len(message.signatures) >= self.quorum, (
+                f"the node sends a {_name(message)} without a quorum"
+            )
             assert value_of(message.batch, message.state) == message.value, (
-                f"it sends the {_name(message)} with another batch"
+                f"the node sends the {_name(message)} with a batch that does not match it"
             )
 
     def settle(self) -> None:
@@ -208,14 +213,15 @@ class _Process:
         at, valid = self.at(core.height), core.valid
         state = (core.height, core.round, core.locked_round, NO_ROUND if valid is None else valid.round)
         assert core.locked_round == at.locked_round, (
-            f"at height {core.height} its locked round is {core.locked_round}, but {at.locked_round} in its log"
+            f"at height {core.height}, the node's locked round is {core.locked_round}, but its log says "
+            f"{at.locked_round}"
         )
         assert (core.round, ORDER.get(core.step, 0)) >= at.last, (
-            f"it is back before a vote in round {at.last[0]}"
+            f"the node has gone back to a step before its vote in round {at.last[0]}"
         )
         for (round_, kind), said in core.tally.agreed.items():
             assert said.value not in core.values or (kind == PREVOTE and round_ <= state[3]), (
-                f"it does not act on a quorum's {_name(said)}"
+                f"the node does not act on a quorum's {_name(said)}"
             )
         if state == before:
             return
@@ -223,12 +229,16 @@ class _Process:
         if state[0] != before[0]:
             self.heights = {height: kept for height, kept in self.heights.items() if height >= core.height}
         else:
-            assert state[1] >= before[1] and state[3] >= before[3], "its round or valid round goes back"
-        assert state[3] >= state[2], f"its valid round {state[3]} is older than its lock of round {state[2]}"
+            assert state[1] >= before[1] and state[3] >= before[3], (
+                "the node's round or valid round decreases"
+            )
+        assert state[3] >= state[2], (
+            f"the node's valid round {state[3]} is older than its locked round {state[2]}"
+        )
         if core.round:
             self._reached(core.height, core.round)
         if valid is not None:
-            assert valid.height == core.height, f"its valid value is of height {valid.height}"
+            assert valid.height == core.height, f"the node's valid value belongs to height {valid.height}"
             self._certified(valid, PREVOTE)
 
 
@@ -298,10 +308,12 @@ class Execution:
             elif type(effect) is Reply:
                 self._answer(effect)
             elif type(effect) is Trace and effect.kind == "restored":
-                assert effect.data["height"] > height, f"it goes back from height {height} to a snapshot"
+                assert effect.data["height"] > height, (
+                    f"the node goes back from height {height} to a snapshot that is not newer"
+                )
                 height, loaded = effect.data["height"], True
         assert ledger.height == height, (
-            f"it has decided height {height}, but its ledger is at {ledger.height}"
+            f"the node has decided height {height}, but its ledger is at {ledger.height}"
         )
         if loaded or height != before:
             self._heights[node] = height
@@ -310,12 +322,12 @@ class Execution:
     def _vote(self, core: Any, said: Statement) -> None:
         if said.kind != PROPOSAL and said.value is not None and said.value not in self._valid:
             assert said.value in core.values, (
-                f"it signs a {_name(said)}, a value that it does not hold as valid"
+                f"the node signs a {_name(said)}, but does not consider that value valid"
             )
             self._validate(core, said, *core.values[said.value])
 
     def _decide(self, core: Any, height: int, decided: Certificate) -> None:
-        assert decided.height == height, f"it decides height {decided.height} after {height - 1}"
+        assert decided.height == height, f"the node decides height {decided.height} after {height - 1}"
         if height != self._top + 1:
             return  # "bft-agreement" compares it with the first decision
         # The record omits a batch that the log has already.
@@ -335,20 +347,20 @@ class Execution:
         """valid(v) of the paper, for the height after ``_top``."""
         if said.value in self._valid:
             return
-        what, last = f"it accepts a {_name(said)}", dict[str, int]()
-        assert value_of(batch, state) == said.value, f"{what} with another batch"
+        what, last = f"the node accepts a {_name(said)}", dict[str, int]()
+        assert value_of(batch, state) == said.value, f"{what} with a batch that does not match it"
         for command in batch:
             before = last.get(command.client, self._last.get(command.client))
             assert before is None or before < command.msg_id, (
-                f"{what} with {command.identity} after number {before}"
+                f"{what} that contains request {command.identity} after request number {before}"
             )
             assert core.ledger.machine.refuse(command.body) is None, (
-                f"{what} with malformed {command.identity}"
+                f"{what} that contains the malformed request {command.identity}"
             )
             last[command.client] = command.msg_id
         executed, most = sum(not command.refused for command in batch), core.config.batch_max
-        assert executed <= most, f"{what} with {executed} requests"
-        assert executed in (most, len(batch)), f"{what} that refuses requests, but is not full"
+        assert executed <= most, f"{what} with too many requests ({executed})"
+        assert executed in (most, len(batch)), f"{what} that rejects requests although its batch is not full"
         known = self._snapshot is None or state in ("", self._snapshot)
         assert known, f"{what} that certifies a snapshot that no honest node has"
         self._valid.add(str(said.value))
@@ -364,11 +376,13 @@ class Execution:
             self._states.pop(height - REMEMBERED, None)
         theirs, their_snapshot = self._states.get(height, (None, snapshot))
         assert checksum == theirs or None in (checksum, theirs), (
-            f"its state at height {height} is not the one that honest nodes had there"
+            f"the node's state at height {height} differs from that of the other honest nodes"
         )
         # A node that has loaded a snapshot knows that it will be certified.
         if not ledger.certified or ledger.certified[-1].proof.height <= height:
-            assert snapshot == their_snapshot, f"at height {height} it has another snapshot than others had"
+            assert snapshot == their_snapshot, (
+                f"the node's snapshot at height {height} differs from that of the other nodes"
+            )
 
     def _answer(self, reply: Reply) -> None:
         """Clients wait for f+1 equal answers, which would hide one wrong answer."""
@@ -376,14 +390,22 @@ class Execution:
         if code in (kernel.TIMEOUT, kernel.MALFORMED_REQUEST, kernel.NOT_SUPPORTED):
             return
         name, passed = f"{reply.client}:{reply.msg_id}", self._last.get(reply.client)
-        assert passed is not None and passed >= reply.msg_id, f"it answers {name}, which is not decided"
+        assert passed is not None and passed >= reply.msg_id, (
+            f"the node responds to request {name}, which has not been decided"
+        )
         if code in (kernel.TEMPORARILY_UNAVAILABLE, kernel.ABORT):
-            assert request not in self._answers, f"it denies that {name} was executed"
+            assert request not in self._answers, (
+                f"the node reports that request {name} was not executed, but it was"
+            )
         elif request in self._answers:
             first = self._answers[request] = self._answers[request] or reply.body
-            assert first == reply.body, f"it answers {name} differently from an earlier honest answer"
+            assert first == reply.body, (
+                f"the node's response to request {name} differs from an earlier honest response"
+            )
         else:
-            assert len(self._answers) >= REMEMBERED, f"it answers {name}, which was not executed"
+            assert len(self._answers) >= REMEMBERED, (
+                f"the node responds to request {name}, which was not executed"
+            )
 
 
 class Responses:
@@ -405,6 +427,6 @@ class Responses:
                 what = type(m).__name__.lower()
                 response = effect.to, what, m.height, getattr(m, "number", 0)
                 assert response not in self._sent[node], (
-                    f"it sends {effect.to} the same {what} of height {m.height} twice in one tick"
+                    f"the node sends {effect.to} the same {what} of height {m.height} twice in one tick"
                 )
                 self._sent[node].add(response)

@@ -77,10 +77,13 @@ class Member:
         """
         public, private = self._keys.read(folder)
         if public.chain != self._public.chain or sorted(public.members) != sorted(self._members):
-            text = f"keys of {', '.join(public.members)} in {public.chain}; expected {', '.join(self._members)} in "
+            text = (
+                f"found keys for {', '.join(public.members)} in {public.chain}; expected "
+                f"{', '.join(self._members)} in "
+            )
             raise ValueError(f"{folder}: {text}{self._public.chain}")
         if self._ed25519.public_key(private) != public.members[self._id]:
-            raise ValueError(f"{folder}: its private key is not the one of {self._id}")
+            raise ValueError(f"{folder}: the private key does not belong to {self._id}")
         self._public, self._private = public, private
 
     def sign_link(self, handshake: bytes) -> bytes:

@@ -128,22 +128,25 @@ def member(
 BUGS: dict[str, Bug] = {
     bug.name: bug
     for bug in (
-        Bug("death-without-incarnation", 24, "a dead member's incarnation is not kept, so old news revive it",
+        Bug("death-without-incarnation", 24, "a dead member's incarnation is not kept, so stale gossip revives it",
             member("Revives", ForgetsIncarnations), (("membership", "back-from-the-dead"),), "kill, partition",
             client_symptom=False),
-        Bug("silent-accusers", 25, "members are not told what is held against them, and cannot refute it",
+        Bug("silent-accusers", 25, "members are not told that they are suspected or declared dead, so they cannot "
+"refute it",
             member("Silent", SilentAccusers), (("membership", "live-seen-dead"),), "kill", client_symptom=False),
-        Bug("refutes-in-vain", 26, "a refutation has no greater incarnation than the accusation",
+        Bug("refutes-in-vain", 26, "a refutation does not use a higher incarnation than the accusation",
             member("InVain", RefutesInVain), (("membership", "live-seen-dead"),), "pause", client_symptom=False),
         Bug("no-local-health", 27, "a slow member blames others for its own slowness",
             NeverDoubtsItself, (("membership", "false-positive"),), "resource",
             client_symptom=False),
-        Bug("answers-out-of-order", 28, "what was asked for is taken in any order, and what lies between is lost",
+        Bug("answers-out-of-order", 28, "requested updates are accepted out of order, so the updates in the gaps "
+"are lost",
             TrustsAnswers, (("crdt", "missing-update"),), "link", client_symptom=True),
-        Bug("early-collection", 29, "tombstones are dropped before every member has them, and nobody repairs it",
+        Bug("early-collection", 29, "tombstones are dropped before every member has them, and the damage is never "
+"repaired",
             member("Early", replica=CollectsEarlyReplica), (("crdt", "resurrected-element"),), "partition",
             client_symptom=True),
-        Bug("counts-twice", 30, "what a doubled message counts is added twice",
+        Bug("counts-twice", 30, "the increment in a duplicated message is applied twice",
             AddsAgain, (("pn-counter", "impossible-value"),), "link", client_symptom=True),
         Bug("wall-clock", 31, "writes are ordered by the wall clock alone",
             WallClock, (("sessions", "read-your-writes"),), "clock", client_symptom=True),

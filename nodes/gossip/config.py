@@ -73,10 +73,11 @@ class GossipConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     def __post_init__(self) -> None:
         if self.probe_timeout_ms >= self.probe_interval_ms:
             raise ValueError(
-                f"probe_timeout_ms is {self.probe_timeout_ms}, probe_interval_ms {self.probe_interval_ms}: less"
+                f"probe_timeout_ms ({self.probe_timeout_ms}) must be less than probe_interval_ms "
+                f"({self.probe_interval_ms})"
             )
         if sum(len(name.encode()) + len(text.encode()) for name, text in self.tags.items()) > 512:
-            raise ValueError("tags: more than 512 bytes")
+            raise ValueError("tags: the total size must not exceed 512 bytes")
 
 
 def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:

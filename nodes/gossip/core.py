@@ -145,7 +145,7 @@ class Gossip:
     # --- startup and timers -------------------------------------------------------------------------------
 
     def _on_start(self, event: kernel.Start) -> None:
-        assert event.choices is not None, "gossip needs random choices"
+        assert event.choices is not None, "gossip needs a source of randomness"
         config = self.config
         self.choices = event.choices
         self.detector = Detector(self.membership, config, self.out, self.choices, self._ping)

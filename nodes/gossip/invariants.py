@@ -153,9 +153,10 @@ class _Node:
                     self._check_new(record, request)
                     made.add(record)
             elif type(record) is Born:
-                _require((record.origin, 1) not in made.updates, "it took a writer id that was used before")
+                _require((record.origin, 1) not in made.updates, "the node reuses a writer ID")
                 _require(
-                    record.young or len(self._core.members.names) == 1, "it starts empty and does not wait"
+                    record.young or len(self._core.members.names) == 1,
+                    "the node starts empty but does not wait for its initial sync",
                 )
             self._add(record)
         if new:
@@ -170,10 +171,16 @@ class _Node:
             cluster.intact &= not any(logged.left.values())
             return
         dot, before = record.dot, logged.have.get(record.origin, 0)
-        _require(dot in cluster.made.updates, "it logs {}, which its writer has not made or has lost", dot)
+        _require(
+            dot in cluster.made.updates,
+            "the node logs update {}, which its writer never made or has lost",
+            dot,
+        )
         original, at = cluster.made.updates[dot]
         _require(
-            _content(record) == _content(original), "it logs {} with other contents than its writer", dot
+            _content(record) == _content(original),
+            "the node logs update {} with contents that differ from its writer's",
+            dot,
         )
         self._touched[at] = record
         for deleted in logged.add(record):
@@ -184,37 +191,51 @@ class _Node:
 
     def _check_obsolete(self, dot: Dot, have: Have | None) -> None:
         holds = self._cluster.made.is_obsolete(dot, have)
-        _require(holds, "it lacks the value of {}, and has no update that overwrites it", dot)
+        _require(holds, "the node has neither the value of update {} nor an update that overwrites it", dot)
 
     def _check_new(self, update: Update, request: dict[str, Any]) -> None:
         """Check an update that the node has made for a client."""
         dot, seen = update.dot, self._logged.slot(place(update)).values()
-        _require(dot not in self._cluster.made.updates, "it uses the id {} a second time", dot)
+        _require(dot not in self._cluster.made.updates, "the node reuses update ID {}", dot)
         over: Have = {}
         for old in seen:
             merge(over, (*old.over, old.dot))
             _require(
-                update.stamp > old.stamp, "{} has no later timestamp than {}, which it saw", dot, old.dot
+                update.stamp > old.stamp,
+                "the timestamp of update {} is not later than that of update {}, which its writer had seen",
+                dot,
+                old.dot,
             )
-        _require(dict(update.over) == over, "{} does not overwrite exactly what its writer has seen", dot)
+        _require(
+            dict(update.over) == over, "update {} does not overwrite exactly what its writer has seen", dot
+        )
         if update.f == "count":
             total = request["delta"] + sum(old.value for old in seen)
-            _require(update.value == total, "{} is not its writer's previous total plus the delta", dot)
+            _require(
+                update.value == total,
+                "the value of update {} is not its writer's previous total plus the delta",
+                dot,
+            )
 
     def _check_state(self) -> None:
         """Check that the state in memory is what the log describes."""
         logged, replica = self._logged, self._replica
         log = replica.log
-        _require(log.have == logged.have, "its version vector is not that of its log")
-        _require(replica.origin == logged.origin, "its writer id is not that of its log")
-        _require(replica.young == logged.young, "its log disagrees on whether it awaits its initial sync")
+        _require(log.have == logged.have, "the node's version vector does not match its log")
+        _require(replica.origin == logged.origin, "the node's writer ID does not match its log")
+        _require(
+            replica.young == logged.young,
+            "the node and its log disagree on whether the initial sync is pending",
+        )
         if not self._touched and self._standing not in (-1, log.standing):
-            raise AssertionError("its values changed, and it logged nothing")
+            raise AssertionError("the node's values changed, but it logged nothing")
         for at, update in self._touched.items():
             held = {rival.dot for rival in replica.data.rivals(update)}
             if wrong := sorted(held ^ logged.slot(at).keys()):
                 verb = "holds" if wrong[0] in held else "lacks"
-                raise AssertionError(f"it {verb} the value of {text(wrong[0])}, contrary to its log")
+                raise AssertionError(
+                    f"the node {verb} the value of update {text(wrong[0])}, contrary to its log"
+                )
         self._touched.clear()
         self._standing = log.standing
         if self._absent and log.complete:
@@ -227,8 +248,13 @@ class _Node:
         for record in _applied(records):
             new.add(record)
         for part in ("origin", "young", "have", "live"):
-            _require(getattr(old, part) == getattr(new, part), f"compaction changes `{part}` in its log")
-        _require(old.left.items() <= new.left.items(), "compaction changes who has left or joined in its log")
+            _require(
+                getattr(old, part) == getattr(new, part), f"compaction changes `{part}` in the node's log"
+            )
+        _require(
+            old.left.items() <= new.left.items(),
+            "compaction changes the log's record of which members have left or joined",
+        )
 
     # --- durability ---------------------------------------------------------------------------------------
 
@@ -246,43 +272,54 @@ class _Node:
         if isinstance(message, Ping | Ack | News | Missing):
             for update in message.updates:
                 if update.origin == origin and update.seq > stored.get(origin, 0):
-                    raise AssertionError(f"it sends its update {text(update.dot)} before that is durable")
+                    raise AssertionError(
+                        f"the node sends its update {text(update.dot)} before logging it durably"
+                    )
         if isinstance(message, Compare | Missing):
             _require(
-                covers(stored, message.have.items()), "it reports updates as stored that are not durable"
+                covers(stored, message.have.items()),
+                "the node reports updates as stored before they are durable",
             )
         elif isinstance(message, Ping | Ack) and stored != self._logged.have:
-            _require(message.held != self._replica.log.checksum, "its checksum covers what is not durable")
+            _require(
+                message.held != self._replica.log.checksum,
+                "the node's checksum covers updates that are not durable",
+            )
 
     # --- clients ------------------------------------------------------------------------------------------
 
     def _check_reply(self, request: dict[str, Any], reply: Reply, *, updated: bool) -> None:
         kind, key, logged = request["type"], request.get("key"), self._logged
         if reply.body["type"] == "error" and reply.body["code"] != KEY_DOES_NOT_EXIST:
-            _require(not updated, "it rejects a request that it has executed")
+            _require(not updated, "the node rejects a request that it has executed")
             return
-        _require(not (logged.young and kind in NEED_DATA), f"it serves `{kind}` before its initial sync")
+        _require(
+            not (logged.young and kind in NEED_DATA), f"the node serves `{kind}` before its initial sync"
+        )
         is_durable = not self._unstored or self._unstored[-1][0] <= (reply.after or 0)
-        _require(is_durable, f"it responds to `{kind}` before its updates are durable")
+        _require(is_durable, f"the node responds to `{kind}` before its updates are durable")
         if kind == "read":
             self._check_read(key, request.get("crdt"), reply.body)
         elif kind == "remove":
             _require(
-                not logged.slot(("or-set", key, canonical(request["element"]))), "a remove leaves a value"
+                not logged.slot(("or-set", key, canonical(request["element"]))),
+                "the element is still present after a remove",
             )
         else:
-            _require(updated, f"it acknowledges `{kind}` that it has not logged")
+            _require(updated, f"the node acknowledges `{kind}` without logging it")
 
     def _check_read(self, key: Any, crdt: str | None, reply: dict[str, Any]) -> None:
         logged = self._logged
         if key is None and crdt is None:
             crdt = "pn-counter" if logged.holds("pn-counter", None) else "or-set"
-            _require(_same(reply["messages"], logged.read("messages", None)), "a read contradicts its log")
+            _require(
+                _same(reply["messages"], logged.read("messages", None)), "a read contradicts the node's log"
+            )
         crdt = crdt or next((kind for kind in READ_FIRST if logged.holds(kind, key)), "lww-register")
         if crdt == "lww-register" and not logged.holds(crdt, key):
-            _require("value" not in reply, "a read returns a value for a key that holds none")
+            _require("value" not in reply, "a read returns a value for a key that has no value")
         else:
-            _require(_same(reply.get("value"), logged.read(crdt, key)), "a read contradicts its log")
+            _require(_same(reply.get("value"), logged.read(crdt, key)), "a read contradicts the node's log")
 
     # --- repair and garbage collection --------------------------------------------------------------------
 
@@ -291,7 +328,9 @@ class _Node:
         logged = self._logged
         named = sum(last - first + 1 for report in reports for _, first, last in report.replaced)
         is_whole = len(reports) >= WAITING_MAX or named == sum(logged.have.values()) - len(logged.live)
-        _require(is_whole, "its full list of replaced updates is not the list of those without a value")
+        _require(
+            is_whole, "the node's full list of replaced updates does not match the updates that have no value"
+        )
 
     def _traced(self, trace: Trace, event: Any, now: Now) -> None:
         if trace.kind == "member":
@@ -303,7 +342,9 @@ class _Node:
                 if member == self._core.id and origin != self._logged.origin:
                     continue
                 if self._cluster.stored.get(member, {}).get(origin, 0) < int(seq):
-                    raise AssertionError(f"it collects {trace.data['id']}, which {member} has not stored")
+                    raise AssertionError(
+                        f"the node garbage-collects {trace.data['id']}, which {member} has not stored"
+                    )
 
     # --- initial sync -------------------------------------------------------------------------------------
 
@@ -319,7 +360,7 @@ class _Node:
         young = {members.me, *offers}
         silent = sum(name not in young and not members.has_left(name) for name in members.names)
         is_new = len(young) > min(silent, ASKED_MAX)
-        _require(is_new, "it ends its initial sync without a peer's data or a majority of empty nodes")
+        _require(is_new, "the node ends its initial sync without a peer's data or a majority of empty nodes")
 
 
 class _View:
@@ -343,20 +384,24 @@ class _View:
         if member == self._core.id:
             announced[member] = max(incarnation, announced.get(member, 0))
         elif state != "left" and incarnation > announced.get(member, 0):
-            raise AssertionError(f"it holds {member} {state} in incarnation {incarnation}, which never was")
+            raise AssertionError(
+                f"the node considers {member} {state} in incarnation {incarnation}, which {member} never announced"
+            )
         if type(event) is Start:
             return
         if before is not None and (incarnation, RANK[state]) < (before[0], RANK[before[1]]):
             raise AssertionError(
-                f"its view of {member} goes back from {before[1]} ({before[0]}) to {state} ({incarnation})"
+                f"the node's view of {member} goes back from {before[1]} ({before[0]}) to {state} ({incarnation})"
             )
         if type(event) is Timer and state == "suspect":
-            _require(member in self.unanswered.values(), f"it suspects {member} without an unanswered probe")
+            _require(
+                member in self.unanswered.values(), f"the node suspects {member} without an unanswered probe"
+            )
         elif type(event) is Timer and state == "dead":
             config = self._core.config
             due = now.monotonic_ns - config.suspicion_mult * config.probe_interval_ms * MS
             is_due = before is not None and before[:2] == (incarnation, "suspect") and before[2] <= due
-            _require(is_due, f"it declares {member} dead before a suspicion has run out")
+            _require(is_due, f"the node declares {member} dead before the suspicion timeout has expired")
 
     def check_period(self, timer: str, effects: Sequence[Effect]) -> None:
         """Check that a periodic task does its work and is scheduled again."""
@@ -371,13 +416,13 @@ class _View:
                 if timer == PROBE and type(message) is Ping and message.seq:
                     self.unanswered = {message.seq: effect.to}
         if not again:
-            raise AssertionError(f"it does not set its timer `{timer}` again")
+            raise AssertionError(f"the node does not restart its `{timer}` timer")
         if sent is None:
             for name in core.members.near:
                 state = core.members.of(name)[1]
                 if name != core.id and (state in GONE) == (timer == RECONNECT):
                     raise AssertionError(
-                        f"at its timer `{timer}` it contacts nobody, though {name} is {state}"
+                        f"the node contacts no peer when its `{timer}` timer fires, although {name} is {state}"
                     )
 
 

@@ -68,7 +68,7 @@ class RaftConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     def __post_init__(self) -> None:
         if self.election_ms_min > self.election_ms_max:
             raise ValueError(
-                f"election_ms_min is {self.election_ms_min}, election_ms_max {self.election_ms_max}: less"
+                f"election_ms_min ({self.election_ms_min}) must not exceed election_ms_max ({self.election_ms_max})"
             )
 
 

@@ -227,7 +227,7 @@ class RaftState:
             if "election" not in node.timers and not core.lacks_state and core._may_stand():
                 raise ViolationError("TimerRuns", f"{name} may stand for election, but has no election timer")
         elif "heartbeat" not in node.timers:
-            raise ViolationError("TimerRuns", f"{name} leads without a heartbeat timer")
+            raise ViolationError("TimerRuns", f"{name} is the leader, but has no heartbeat timer")
         node.role, node.last_index = core.role, core.log.last_index
 
     # --- 3.3 terms ------------------------------------------------------------------------------------------
@@ -302,19 +302,21 @@ class RaftState:
         granted = answer is not None and answer.granted
         what = f"{src} a {kind.__name__} for term {m.term}"
         if granted and not worthy:
-            raise ViolationError("VoteDeserved", f"{core.id} gives {what}, against its own log, term or vote")
+            raise ViolationError(
+                "VoteDeserved", f"{core.id} grants {what}, although its own log, term or vote forbids that"
+            )
         if free and worthy and not granted:
             raise ViolationError(
-                "VoteDeserved", f"{core.id} hears no leader, and denies {what} without reason"
+                "VoteDeserved", f"{core.id} has not heard from a leader, but denies {what} without reason"
             )
         if free and m.term <= node.term and (answer is None or answer.term != core.term):
-            raise ViolationError("StaleRejected", f"{core.id} denies {what} without telling its own term")
+            raise ViolationError("StaleRejected", f"{core.id} denies {what} without reporting its own term")
         if free and kind is Vote and m.term > core.term:
             raise ViolationError(
                 "TermAdopted", f"{core.id} stays in term {core.term}, though it denies {what}"
             )
         if kind is PreVote and (core.term, core.vote) != (node.term, node.vote):
-            raise ViolationError("VoteKept", f"{core.id} changes its term or vote when asked to give {what}")
+            raise ViolationError("VoteKept", f"{core.id} changes its term or vote when asked to grant {what}")
 
     def _sent_vote(self, node: Node, send: Send, events: Sequence[Any]) -> None:
         m: Any = send.message
@@ -325,14 +327,12 @@ class RaftState:
         kind = RequestVote if type(m) is Vote else RequestPreVote
         requests = [request for request in requests if type(request) is kind and request.term == term]
         if not requests:
-            why = (
-                f"{node.core.id} gives {send.to} a {type(m).__name__} for term {term} that it did not ask for"
-            )
+            why = f"{node.core.id} grants {send.to} an unrequested {type(m).__name__} for term {term}"
             raise ViolationError("VoteDeserved", why)
         if type(m) is Vote:
             self._promised(node, send, (term, send.to))
         if not any(getattr(request, "asked", False) for request in requests):
-            self._unbound(node, f"gives {send.to} a {type(m).__name__}")
+            self._unbound(node, f"grants {send.to} a {type(m).__name__}")
         self._votes.setdefault((type(m), send.to, term), set()).add(node.core.id)
 
     def _sent_request_vote(self, node: Node, send: Send, events: Sequence[Any]) -> None:
@@ -341,7 +341,10 @@ class RaftState:
         self._promised(node, send, (m.term, core.id))
         if m.asked:
             if not any(type(e) is Receive and e.message == TakeOver(m.term - 1) for e in events):
-                why = f"{core.id} takes over in term {m.term} without an order from the leader of the term before"
+                why = (
+                    f"{core.id} takes over in term {m.term} without a transfer request from the previous "
+                    "term's leader"
+                )
                 raise ViolationError("LeaseRespected", why)
             return
         self._unbound(node, "stands for election")
@@ -357,14 +360,17 @@ class RaftState:
             (PreVote, core.term + 1, core.pre_votes),
         ):
             if counted and (wrong := counted - self._given(core, kind, term)):
-                why = f"{core.id} counts a {kind.__name__} for term {term} that {min(wrong)} did not give"
+                why = f"{core.id} counts a {kind.__name__} for term {term} that {min(wrong)} did not grant"
                 raise ViolationError("VotesGiven", why)
 
     def _has_majority(self, core: Raft, kind: type, term: int) -> None:
         voters = core.members.voters
         given = sorted(self._given(core, kind, term).intersection(voters))
         if 2 * len(given) <= len(voters):
-            why = f"{core.id} goes ahead with a {kind.__name__} for term {term} from {given} of {sorted(voters)}"
+            why = (
+                f"{core.id} acts as if it had won the {kind.__name__} for term {term}, but only {given} of "
+                f"{sorted(voters)} granted it"
+            )
             raise ViolationError("VotesGiven", why)
 
     def _elected(self, core: Raft) -> Reign:
@@ -398,14 +404,20 @@ class RaftState:
                 or index > other.last_index
                 or (index >= log.start and index >= other.start and log[index].term != other[index].term)
             ):
-                why = f"{core.id} acknowledges entry {index} in term {m.term}, but does not have that of {leader.id}"
+                why = (
+                    f"{core.id} acknowledges entry {index} in term {m.term}, but its entry does not match "
+                    f"{leader.id}'s"
+                )
                 raise ViolationError("MatchIsTrue", why)
 
     def _counted_copies(self, core: Raft, reign: Reign) -> None:
         """Check that a leader counts only the copies that were reported to it in its own term."""
         for peer, progress in core.followers.items():
             if progress.match > reign.acknowledged.get(peer, 0):
-                why = f"{core.id} counts entry {progress.match} on {peer}, which has not acknowledged it"
+                why = (
+                    f"{core.id} counts entry {progress.match} as replicated on {peer}, which has not "
+                    "acknowledged it"
+                )
                 raise ViolationError("MatchIsTrue", f"{why} in term {core.term}")
         if core._own_match() > reign.stored:
             why = f"{core.id} counts its own copy of entry {core._own_match()}, which it has not stored"
@@ -420,7 +432,7 @@ class RaftState:
             and commit > max(node.commit, self._matched.get((core.id, core.term), 0))
             and (len(events) == 1 or core.term == node.term)
         ):
-            why = f"{core.id} commits entry {commit} without having matched it with the log of its leader"
+            why = f"{core.id} commits entry {commit} without having matched it against its leader's log"
             raise ViolationError("CommitIsMatched", why)
         self._commit = max(self._commit, commit)
         if core.machine is not node.machine:
@@ -438,7 +450,8 @@ class RaftState:
         summary = core.machine.figures, core.sessions.now
         if _remember(self._summaries, commit, summary) != summary:
             raise ViolationError(
-                "SameState", f"{core.id} has another state at index {commit} than a node before it"
+                "SameState",
+                f"{core.id}'s state at index {commit} differs from the state that another node had there",
             )
         node.commit, node.machine = commit, core.machine
 
@@ -511,7 +524,10 @@ class RaftState:
             before, after = sorted(node.members.voters), sorted(core.members.voters)
             uncommitted = sum(entry.members is not None for entry in core.log.slice(core.commit + 1))
             if len({*before} ^ {*after}) > 1 or uncommitted > 1:
-                why = f"{core.id} goes from {before} to {after} with {uncommitted} uncommitted configurations"
+                why = (
+                    f"{core.id} changes the voters from {before} to {after} with {uncommitted} uncommitted "
+                    "configurations"
+                )
                 raise ViolationError("OneChange", why)
             reign.confirm(core, node.members)
         node.members = core.members
@@ -524,7 +540,7 @@ class RaftState:
             why = f"{core.id} uses the (voters, learners) {_names(members)}, but its log has {_names(latest)}"
             raise ViolationError("LatestMembers", why)
         if core.quorum != len(members.voters) // 2 + 1:
-            why = f"{core.id} takes {core.quorum} for a majority of {sorted(members.voters)}"
+            why = f"{core.id} treats {core.quorum} nodes as a majority of {sorted(members.voters)}"
             raise ViolationError("LatestMembers", why)
 
     # --- 5.1 snapshots --------------------------------------------------------------------------------------
@@ -547,12 +563,13 @@ class RaftState:
         state = crc32(_encode((core.machine.figures, core.machine.tables, sessions.now, live)))
         if _remember(self._states, at, state) != state:
             why = (
-                f"{core.id} has other data or sessions at index {at} than the node that made a snapshot there"
+                f"{core.id}'s data or sessions at index {at} differ from those of the node that took a "
+                "snapshot there"
             )
             raise ViolationError("SameState", why)
         members = _names(core.configurations.at(at)[1])
         if members[0] and (known := _remember(self._configurations, at, members)) != members:
-            why = f"{core.id} has the (voters, learners) {members} at index {at}, where a node had {known}"
+            why = f"{core.id} has the (voters, learners) {members} at index {at}, where another node had {known}"
             raise ViolationError("LatestMembers", why)
 
     # --- 6.3 and 6.4 responses, reads and leases ------------------------------------------------------------
@@ -578,7 +595,7 @@ class RaftState:
             if type(beat) is Heartbeat and beat.round == m.round and beat.term == m.term:
                 break
         else:
-            why = f"{core.id} confirms round {m.round} of term {m.term}, but got no such heartbeat"
+            why = f"{core.id} confirms round {m.round} of term {m.term}, but received no such heartbeat"
             raise ViolationError("ReadConfirmed", why)
         if send.after is None and core.edition >= 1 and len(events) == 1:
             node.bound_ns = core.now_ns + core.config.election_ms_min * MS
@@ -632,7 +649,7 @@ class RaftState:
         if not core._is_read(body):
             session = core.sessions.get(client)
             if session is None or session[0] < msg_id or (session[0] == msg_id and session[1] != reply):
-                why = f"{core.id} gives {client}:{msg_id} a response that its session does not have"
+                why = f"{core.id} gives {client}:{msg_id} a response that is not recorded in the client's session"
                 raise ViolationError("SessionKept", why)
             return
         what = f"{core.id} serves the read {client}:{msg_id}"

@@ -38,7 +38,9 @@ def fitting(client: str, reply: dict[str, Any], code: int) -> dict[str, Any]:
         size = max(size, len(_json((client, reply))))
     if size <= REPLY_BYTES_MAX:
         return reply
-    return kernel.error(code, f"a response of {size} bytes; a follower can pass on at most {REPLY_BYTES_MAX}")
+    return kernel.error(
+        code, f"the response is {size} bytes, but a follower can forward at most {REPLY_BYTES_MAX}"
+    )
 
 
 class Forwarding(msgspec.Struct, gc=False):

@@ -75,11 +75,11 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m nodes.tcp.ask", description=__doc__)
     parser.add_argument("system", choices=sorted(SYSTEMS))
     parser.add_argument(
-        "addresses", nargs="+", type=address, metavar="HOST:PORT", help="the members' client addresses"
+        "addresses", nargs="+", type=address, metavar="HOST:PORT", help="the nodes' client addresses"
     )
     parser.add_argument("body", metavar="BODY", help='\'{"type": "read", "key": "x"}\'')
     parser.add_argument(
-        "--signing-keys", metavar="DIR", help="the clients' key folder, if the members use generated keys"
+        "--signing-keys", metavar="DIR", help="the clients' key directory, if the nodes use generated keys"
     )
     parser.add_argument("--timeout-s", type=float, default=5.0)
     given = parser.parse_args()
@@ -102,7 +102,7 @@ def main() -> int:
     except TimeoutError:
         answer = None
     if answer is None:
-        sys.stderr.write(f"{parser.prog}: no answer that enough members agree on\n")
+        sys.stderr.write(f"{parser.prog}: not enough nodes agreed on a response\n")
         return 1
     sys.stdout.write(_encode(answer).decode() + "\n")
     return 0

@@ -76,7 +76,7 @@ class Connection(ReadingProtocol):
         for line in self._lines.feed(data):
             if line is None:
                 self.answer(
-                    self.name, None, error(MALFORMED_REQUEST, f"a line of more than {LINE_MAX} bytes")
+                    self.name, None, error(MALFORMED_REQUEST, f"the line is longer than {LINE_MAX} bytes")
                 )
                 self.close()
                 return
@@ -135,13 +135,13 @@ class Connection(ReadingProtocol):
             if "body" in body and "type" not in body:
                 src, body = body.get("src"), body["body"]
                 if not isinstance(src, str) or not isinstance(body, dict):
-                    raise TypeError("expected src: a string, and body: an object")  # noqa: TRY301
+                    raise TypeError("expected src to be a string and body to be an object")  # noqa: TRY301
                 client = src
             msg_id = body.pop("msg_id", None)
             if "in_reply_to" in body:
                 return
             if not is_msg_id(msg_id) or not isinstance(body.get("type"), str):
-                raise TypeError("expected type: a string, and msg_id: an integer of 64 bits")  # noqa: TRY301
+                raise TypeError("expected type to be a string and msg_id to be a 64-bit integer")  # noqa: TRY301
         except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError, TypeError) as e:
             if line.strip():
                 known = msg_id if type(msg_id) is int else None

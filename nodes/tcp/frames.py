@@ -46,7 +46,7 @@ class FrameParser:
             while size - at >= 4:
                 (length,) = LENGTH.unpack_from(data, at)
                 if length > self.limit:
-                    raise FrameError(f"a frame of {length} bytes; at most {self.limit} are taken")
+                    raise FrameError(f"a frame of {length} bytes exceeds the limit of {self.limit}")
                 end = at + 4 + length
                 if end > size:
                     self._missing = end - size

@@ -38,7 +38,9 @@ class GuardedConnection(Connection):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
-        self._deadline = asyncio.get_running_loop().call_later(HANDSHAKE_S, self._refuse, "no proof in time")
+        self._deadline = asyncio.get_running_loop().call_later(
+            HANDSHAKE_S, self._refuse, "authentication timed out"
+        )
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._deadline.cancel()
@@ -52,7 +54,7 @@ class GuardedConnection(Connection):
         except RefusedError as e:
             self._refuse(str(e))
         except FrameError:
-            self._refuse("this port serves clients that prove the cluster's key")
+            self._refuse("this port serves only clients that authenticate with the cluster's key")
 
     def _hello(self, body: bytes) -> None:
         self._transport.write(frame(self._acceptor.challenge(body)))
@@ -69,7 +71,7 @@ class GuardedConnection(Connection):
     def _frame(self, body: bytes) -> None:
         lines = self._opener.open_next(body)
         if lines is None:
-            raise RefusedError("a frame was altered, dropped, repeated or reordered on its way")
+            raise RefusedError("a frame was altered, dropped, repeated or reordered in transit")
         super().data_received(lines)
 
     def _write(self, data: bytes) -> None:

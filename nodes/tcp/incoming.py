@@ -65,7 +65,9 @@ class Incoming(ReadingProtocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast("asyncio.Transport", transport)
-        self._deadline = asyncio.get_running_loop().call_later(HANDSHAKE_S, self._refuse, "no proof in time")
+        self._deadline = asyncio.get_running_loop().call_later(
+            HANDSHAKE_S, self._refuse, "authentication timed out"
+        )
         self._inbound.strangers.add(self)
 
     def data_received(self, data: bytes) -> None:
@@ -84,7 +86,11 @@ class Incoming(ReadingProtocol):
             del self._inbound.links[self._src]
         if self._step == self._proof and not self._src:
             self._step = self._nothing
-            self._tell_refusal(str(exc) if exc else "it hung up in the handshake: its key may be another")
+            self._tell_refusal(
+                str(exc)
+                if exc
+                else "the peer closed the connection during the handshake; it may have a different key"
+            )
 
     def abort(self) -> None:
         self._step = self._nothing
@@ -99,7 +105,7 @@ class Incoming(ReadingProtocol):
         certificate = self._transport.get_extra_info("peercert")
         if self._transport.get_extra_info("sslcontext") is not None and src not in names(certificate):
             raise RefusedError(
-                f"its certificate is not one of {src}: it names {', '.join(names(certificate))}"
+                f"the peer's certificate was issued to {', '.join(names(certificate))}, not to {src}"
             )
         self._src = src
         self.authenticated = True
@@ -128,7 +134,7 @@ class Incoming(ReadingProtocol):
             try:
                 self._receiver.received(self._src, payload)
             except UNDECODABLE as e:
-                self._hang_up(f"not a message: {e}")
+                self._hang_up(f"invalid message: {e}")
         elif opener.replayed == replayed:
             counters.forged_frames += 1
             self._forged_in_a_row += 1

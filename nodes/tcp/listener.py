@@ -76,7 +76,7 @@ class Listener:
     def open(self, host: str, port: int) -> int:
         """Listen on all addresses of ``host``, and return the port. Raises OSError."""
         found = socket.getaddrinfo(host or None, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
-        unavailable = OSError(f"{host}: no address")
+        unavailable = OSError(f"{host}: no usable address")
         for family, _, _, _, address in dict.fromkeys(found):
             try:
                 server = socket.create_server(

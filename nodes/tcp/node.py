@@ -117,7 +117,7 @@ class Node:
                 self.log.warning("unsigned_links_accepted", peers=unsigned)
             if self._settings.signing_keys is None:
                 self.log.warning(
-                    "keys_not_secret", reason="without --signing-keys anybody can sign as any member"
+                    "keys_not_secret", reason="without --signing-keys, anyone can sign as any node"
                 )
         self._listen()
         self._tls = config.tls.context(ssl.Purpose.SERVER_AUTH) if config.tls is not None else None
@@ -264,7 +264,7 @@ class Node:
             known = self.config.peers.get(peer)
             reported = self._host.address(peer) if known is None else ""
             if known is None and not reported:
-                raise ValueError("nobody has said where it is reached")
+                raise ValueError("the peer's address is unknown")
             return known or address(reported)
 
         link = Outgoing(peer, reached, self._dialler(peer), self._tls, self.metrics.link(peer), self.log)
@@ -342,7 +342,7 @@ class Node:
             self._under_way[client, msg_id] = connection
             self._host.perform(Reply(client, msg_id, {"type": "init_ok"}, after=self._host.issued or None))
         else:
-            text = f"init: this is {self.config.node} of {', '.join(self.config.members)}"
+            text = f"init: this node is {self.config.node}, in a cluster of {', '.join(self.config.members)}"
             connection.answer(client, msg_id, error(MALFORMED_REQUEST, text))
 
     def _clock(self, client: str, msg_id: int, body: dict[str, Any], connection: Connection) -> None:

@@ -150,7 +150,7 @@ class Outgoing:
 
     def _trouble(self, error: Exception) -> None:
         """Log a connection error, suppressing consecutive duplicates."""
-        reason = str(error) or "no answer in time"
+        reason = str(error) or "timed out"
         refused = isinstance(error, RefusedError | ssl.SSLError)
         self._counters.refusals += refused
         if reason != self._last_trouble:
@@ -207,7 +207,7 @@ class _Wire(asyncio.Protocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         if not self.ready.done():
-            self._fail(exc or ConnectionResetError("it hung up in the handshake"))
+            self._fail(exc or ConnectionResetError("the peer closed the connection during the handshake"))
         self._link.lost(self)
         if not self.ended.done():
             self.ended.set_result(None)

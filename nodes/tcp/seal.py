@@ -100,7 +100,7 @@ def _link_key(key: bytes, exchange: Exchange, share: bytes) -> bytes:
     try:
         return blake2b(exchange.secret(share), key=key).digest()
     except ValueError as e:
-        raise RefusedError("not a share of a key exchange") from e
+        raise RefusedError("invalid public key in the key exchange") from e
 
 
 def derive(secret: bytes) -> bytes:
@@ -168,15 +168,17 @@ class Acceptor:
         """Answer a Hello. Raises RefusedError."""
         hello = _step(body, Hello)
         if hello.version != VERSION:
-            raise RefusedError(f"it speaks version {hello.version} of this protocol, expected {VERSION}")
+            raise RefusedError(f"the peer uses protocol version {hello.version}, expected {VERSION}")
         if hello.cluster != self._cluster:
-            raise RefusedError(f"it belongs to cluster {hello.cluster!r}, this is {self._cluster!r}")
+            raise RefusedError(
+                f"the peer belongs to cluster {hello.cluster!r}, but this is cluster {self._cluster!r}"
+            )
         if hello.dst != self._node:
-            raise RefusedError(f"it dialled {hello.dst!r}, this is {self._node!r}")
+            raise RefusedError(f"the peer dialled {hello.dst!r}, but this node is {self._node!r}")
         if hello.src == self._node or not (self._members is None or hello.src in self._members):
-            raise RefusedError(f"{hello.src!r} is no other member of this cluster")
+            raise RefusedError(f"{hello.src!r} is not a peer in this cluster")
         if len(hello.nonce) != NONCE_BYTES:
-            raise RefusedError(f"a nonce of {len(hello.nonce)} bytes")
+            raise RefusedError(f"the nonce has {len(hello.nonce)} bytes, expected {NONCE_BYTES}")
         self._hello = hello
         self._exchange = Exchange() if self._identity is not None else None
         share = self._exchange.share if self._exchange is not None else None
@@ -191,7 +193,7 @@ class Acceptor:
         assert hello is not None, "a proof before its challenge"
         if not compare_digest(proof.tag, _tag(self._key, "dialler", hello, self._nonce)):
             raise RefusedError(
-                f"wrong key: who calls itself {hello.src} does not hold the key of this cluster"
+                f"wrong key: the peer that claims to be {hello.src} does not hold the key of this cluster"
             )
         key = self._identify(hello, proof)
         return hello.src, Opener(_tag(key, "session", hello, self._nonce, 32), replays=replays)
@@ -204,12 +206,14 @@ class Acceptor:
             if hello.src in self._unsigned:
                 return self._key
             raise RefusedError(
-                f"no signature of {hello.src}; if it runs an earlier release, name it in --unsigned-peers"
+                f"{hello.src} did not sign the handshake; if it runs an earlier release, list it in --unsigned-peers"
             )
         if not self._identity.is_link_of(
             hello.src, proof.signature, _signed(hello, self._challenge, proof.share)
         ):
-            raise RefusedError(f"wrong signature: the dialler does not hold the signing key of {hello.src}")
+            raise RefusedError(
+                f"wrong signature: the connecting peer does not hold the signing key of {hello.src}"
+            )
         self.signed = True
         return _link_key(self._key, self._exchange, proof.share)
 
@@ -229,9 +233,9 @@ def _step(body: bytes, kind: type[S]) -> S:
     try:
         step = _decode(body)
     except UNDECODABLE as e:
-        raise RefusedError(f"not a handshake: {body[:40]!r}") from e
+        raise RefusedError(f"invalid handshake: {body[:40]!r}") from e
     if not isinstance(step, kind):
-        raise RefusedError(f"{type(step).__name__} in place of {kind.__name__}")
+        raise RefusedError(f"expected {kind.__name__} in the handshake, got {type(step).__name__}")
     return step
 
 

@@ -68,7 +68,7 @@ class TcpConfig(msgspec.Struct, frozen=True):
     own: Address | None
     """the address at which other nodes dial this one; None if this node does not know it"""
     guarded: bool
-    """whether clients must prove the cluster's key"""
+    """whether clients must authenticate with the cluster's key"""
     unsigned_peers: tuple[str, ...] = ()
     """peers that may dial without proving their signing keys"""
 
@@ -91,7 +91,7 @@ def port(text: str) -> int:
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    tcp = parser.add_argument_group("over TCP")
+    tcp = parser.add_argument_group("TCP options")
     tcp.add_argument("--tcp", action="store_true", help="talk to peers and serve clients over TCP")
     tcp.add_argument("--node", metavar="NAME", help="this node's name")
     tcp.add_argument("--peers", metavar="n0=HOST:PORT,...", help="peer addresses; may include this node")
@@ -101,30 +101,49 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="the initial members; other nodes are spares; default: all",
     )
     tcp.add_argument(
-        "--bind", default="127.0.0.1", metavar="HOST", help="where to listen; 0.0.0.0: everywhere"
+        "--bind",
+        default="127.0.0.1",
+        metavar="HOST",
+        help="address to listen on; 0.0.0.0 means all interfaces",
     )
-    tcp.add_argument("--peer-port", type=port, help="for peers; default: the port of this node in --peers")
-    tcp.add_argument("--client-port", type=port, default=0, help="for clients; 0: any")
-    tcp.add_argument("--guarded", action="store_true", help="serve only clients that prove the cluster's key")
-    tcp.add_argument("--metrics-port", type=port, help="for /metrics and /healthz; 0: any; default: none")
+    tcp.add_argument("--peer-port", type=port, help="port for peers; default: this node's port in --peers")
+    tcp.add_argument("--client-port", type=port, default=0, help="port for clients; 0 picks a free port")
     tcp.add_argument(
-        "--ports-file", type=Path, metavar="FILE", help="where to write which ports it listens on"
+        "--guarded", action="store_true", help="serve only clients that authenticate with the cluster's key"
     )
     tcp.add_argument(
-        "--cluster", default="splitbrain", metavar="ID", help="reject peers with another cluster ID"
+        "--metrics-port",
+        type=port,
+        help="port for /metrics and /healthz; 0 picks a free port; default: disabled",
     )
-    tcp.add_argument("--key-file", type=Path, metavar="FILE", help=f"the secret; or in {KEY_VARIABLE}")
-    tcp.add_argument("--tls-cert", type=Path, metavar="FILE", help="mutual TLS on the links")
+    tcp.add_argument(
+        "--ports-file",
+        type=Path,
+        metavar="FILE",
+        help="write the ports that the node listens on to this file",
+    )
+    tcp.add_argument(
+        "--cluster", default="splitbrain", metavar="ID", help="reject peers with a different cluster ID"
+    )
+    tcp.add_argument(
+        "--key-file",
+        type=Path,
+        metavar="FILE",
+        help=f"file with the cluster's shared secret; or set {KEY_VARIABLE}",
+    )
+    tcp.add_argument("--tls-cert", type=Path, metavar="FILE", help="certificate for mutual TLS between peers")
     tcp.add_argument("--tls-key", type=Path, metavar="FILE")
     tcp.add_argument("--tls-ca", type=Path, metavar="FILE")
     tcp.add_argument(
         "--unsigned-peers",
         metavar="n0,n1,...",
-        help="Tendermint: peers of an earlier release, which do not sign links",
+        help="Tendermint: peers that run an earlier release and do not sign their handshakes",
     )
-    tcp.add_argument("--drain-s", type=float, default=2.0, help="longest time to finish after SIGTERM")
     tcp.add_argument(
-        "--replays", action="store_true", help="for harnesses: deliver replayed frames as messages"
+        "--drain-s", type=float, default=2.0, help="seconds allowed for finishing requests after SIGTERM"
+    )
+    tcp.add_argument(
+        "--replays", action="store_true", help="for test harnesses: deliver replayed frames as messages"
     )
     tcp.add_argument(
         "--profile", type=Path, metavar="FILE", help="write a sampling profile (nodes/sampling.py)"
@@ -160,15 +179,15 @@ def config_of(given: argparse.Namespace, environment: Mapping[str, str]) -> TcpC
     if not given.tcp:
         return None
     if not given.node:
-        raise ValueError("--tcp: who is this? expected --node NAME")
+        raise ValueError("--tcp requires --node NAME")
     book = address_book(given.peers or "")
     own = book.pop(given.node, None)
     peer_port = given.peer_port if given.peer_port is not None else own and own[1]
     if peer_port is None:
-        raise ValueError(f"--peers: {given.node} is not in it; expected it there, or --peer-port")
+        raise ValueError(f"--peers does not list {given.node}; add it there, or pass --peer-port")
     absent = sorted(peer for peer, address in book.items() if not address[1])
     if absent:
-        raise ValueError(f"--peers: {', '.join(absent)}: port 0 cannot be dialled")
+        raise ValueError(f"--peers: {', '.join(absent)}: cannot connect to port 0")
     known = tuple(sorted((given.node, *book)))
     members = tuple(sorted(filter(None, (given.members or "").split(",")))) or known
     strangers = sorted(set(members) - set(known))
@@ -184,7 +203,7 @@ def config_of(given: argparse.Namespace, environment: Mapping[str, str]) -> TcpC
     secret = _secret(given, environment, tls)
     if given.guarded and not secret:
         raise ValueError(
-            f"--guarded: expected the secret that clients prove, in {KEY_VARIABLE} or --key-file"
+            f"--guarded requires a secret for authenticating clients, in {KEY_VARIABLE} or --key-file"
         )
     return TcpConfig(
         node=given.node,
@@ -228,7 +247,7 @@ def address_book(text: str) -> dict[str, Address]:
         except ValueError as e:
             raise ValueError(f"--peers: expected NAME=HOST:PORT, got {entry!r}") from e
         if name in book:
-            raise ValueError(f"--peers: {name} is in it twice")
+            raise ValueError(f"--peers: {name} is listed twice")
         book[name] = reached
     return book
 
@@ -238,7 +257,7 @@ def _tls(given: argparse.Namespace) -> Tls | None:
     if not any(files):
         return None
     if not all(files):
-        raise ValueError("--tls-cert, --tls-key and --tls-ca go together")
+        raise ValueError("--tls-cert, --tls-key and --tls-ca must be given together")
     return Tls(*files)
 
 
@@ -252,6 +271,6 @@ def _secret(given: argparse.Namespace, environment: Mapping[str, str], tls: Tls 
         secret = environment.get(KEY_VARIABLE, "").encode()
     if not secret and tls is None:
         raise ValueError(
-            f"links need a secret that all members share: in {KEY_VARIABLE}, or --key-file, or mutual TLS"
+            f"peer connections need a shared secret (in {KEY_VARIABLE} or --key-file) or mutual TLS"
         )
     return bytes(secret)

@@ -58,7 +58,7 @@ class Status(ReadingProtocol):
     def _answer(self) -> Page:
         words = self._data.partition(b"\n")[0].decode("latin-1").split()
         if len(words) != 3:
-            return plain(400, "not a request of HTTP")
+            return plain(400, "not an HTTP request")
         method, target, _ = words
         page = self._pages.get(target.partition("?")[0])
         if page is None:

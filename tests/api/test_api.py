@@ -65,7 +65,7 @@ def test_an_invariant_that_yields_does_not_pass_unchecked(tmp_path):
 
     result = splitbrain.run(invariants=[yields], store=tmp_path, nodes=1, time_limit=0.1, quiet=0)
     assert not result
-    assert "it returned a generator" in result.anomalies[0].explanation
+    assert "the invariant returned a generator" in result.anomalies[0].explanation
 
 
 @pytest.mark.parametrize(

@@ -236,7 +236,7 @@ def test_without_a_fleet_or_its_key_a_call_says_what_to_do(tmp_path, folder):
     for environment, said in [
         ({}, "`splitbrain fleet up` starts one"),
         ({"SPLITBRAIN_FLEET": "127.0.0.1:1"}, "no member of the fleet serves at 127.0.0.1:1"),
-        ({"SPLITBRAIN_FLEET": address}, "clients that prove the cluster's key"),
+        ({"SPLITBRAIN_FLEET": address}, "clients that authenticate with the cluster's key"),
         ({"SPLITBRAIN_FLEET": address, "SPLITBRAIN_KEY_FILE": str(tmp_path / "key")}, "wrong key"),
     ]:
         agent = Agent(tmp_path, **environment)

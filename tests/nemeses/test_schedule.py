@@ -162,11 +162,11 @@ def test_no_nemesis_no_faults() -> None:
 @pytest.mark.parametrize(
     ("name", "nodes", "message"),
     [
-        ("partition", 1, "takes 2 nodes at least, not 1"),
-        ("link", 1, "takes 2 nodes at least, not 1"),
-        ("partition:bridge", 2, "takes 3 nodes at least, not 2"),
-        ("partition:majorities-ring", 3, "takes 4 nodes at least, not 3"),
-        ("kill:explicit", 5, "for schedules written by hand"),
+        ("partition", 1, "needs at least 2 nodes, got 1"),
+        ("link", 1, "needs at least 2 nodes, got 1"),
+        ("partition:bridge", 2, "needs at least 3 nodes, got 2"),
+        ("partition:majorities-ring", 3, "needs at least 4 nodes, got 3"),
+        ("kill:explicit", 5, "only for handwritten schedules"),
         ("partitoin", 5, "unknown nemesis 'partitoin': did you mean 'partition'"),
         ("kill:leadr", 5, "unknown nemesis 'kill:leadr': did you mean 'kill:leader'"),
         ("zzz", 5, "expected one of partition, link, kill"),
@@ -253,8 +253,8 @@ def test_round_trip_through_a_file(tmp_path: Path) -> None:
         ({"stop_ms": 10}, r"faults\[0\].stop_ms: 10 is not after start_ms 10"),
         ({"family": "lonk"}, r"faults\[0\].family: unknown nemesis 'lonk': did you mean 'link'"),
         ({"shape": "los"}, r"faults\[0\].shape: unknown nemesis 'link:los': did you mean 'link:loss'"),
-        ({"target": "everyone"}, r"faults\[0\].target: no target 'everyone'"),
-        ({"target": []}, r"faults\[0\].target: no node at all"),
+        ({"target": "everyone"}, r"faults\[0\].target: unknown target 'everyone'"),
+        ({"target": []}, r"faults\[0\].target: the list of nodes is empty"),
         ({"parameters": {}}, r"faults\[0\].parameters: loss_ppm is missing"),
         (
             {"parameters": {"loss_ppm": 5, "x": 1}},

@@ -86,12 +86,12 @@ def test_minority_is_what_the_system_withstands() -> None:
 def test_bad_targets() -> None:
     check(("n1",), ("n0", "n1"))
     with pytest.raises(
-        ValueError, match="no target 'leeder', expected a list of nodes or one of one, leader"
+        ValueError, match="unknown target 'leeder'; expected a list of nodes or one of one, leader"
     ):
         check("leeder")
-    with pytest.raises(ValueError, match="no node 'n9'; the nodes are n0, n1"):
+    with pytest.raises(ValueError, match="unknown node 'n9'; the nodes are n0, n1"):
         check(("n9",), ("n0", "n1"))
-    with pytest.raises(ValueError, match="named twice"):
+    with pytest.raises(ValueError, match="listed twice"):
         check(("n1", "n1"))
-    with pytest.raises(ValueError, match="no node at all"):
+    with pytest.raises(ValueError, match="the list of nodes is empty"):
         check(())

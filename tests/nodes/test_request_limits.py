@@ -25,7 +25,7 @@ ROOM = BYTES_MAX - len('["c1",{"value":""}]')
         ([[]] * 1000, nested(5000), "nested more than 200 deep"),
         ((1 << 64) - 1, 1 << 64, "an integer does not fit in 64 bits"),
         (-(1 << 63), -(1 << 63) - 1, "an integer does not fit in 64 bits"),
-        ("v" * ROOM, "v" * (ROOM + 1), "a request of 8388609 bytes; expected at most 8388608"),
+        ("v" * ROOM, "v" * (ROOM + 1), "the request is 8388609 bytes; expected at most 8388608"),
         ("\0" * (ROOM // 6), "\0" * (ROOM // 6 + 1), "expected at most 8388608"),
         ("\U0001f600", "\ud83d", "not JSON"),
     ],

@@ -446,7 +446,7 @@ def test_a_log_of_a_later_version_is_left_alone() -> None:
     later = struct.pack("<8sI", b"splitwal", 4)
     files = Memory({"wal": later + struct.pack("<I", zlib.crc32(later)) + content[16:]})
     with pytest.raises(
-        WalCorruptError, match=r"^wal: of format 4; expected 1 to 3: a later version wrote it$"
+        WalCorruptError, match=r"^wal: format 4 was written by a later version; expected format 1 to 3$"
     ):
         Wal(files, Records).recover()
     assert files.calls == []
@@ -455,7 +455,7 @@ def test_a_log_of_a_later_version_is_left_alone() -> None:
 def test_a_last_segment_of_a_later_version_is_not_taken_for_a_torn_one() -> None:
     content, _ = image(SYNCED, [])
     files = Memory({"wal": content, "wal.1": header(4, SECTOR).ljust(SECTOR, b"\0")})
-    with pytest.raises(WalCorruptError, match=r"^wal\.1: of format 4"):
+    with pytest.raises(WalCorruptError, match=r"^wal\.1: format 4"):
         Wal(files, Records).recover()
     assert files.list() == ["wal", "wal.1"]
 
@@ -470,5 +470,5 @@ def test_a_log_of_format_2_whose_snapshot_ends_beyond_the_file_is_corrupt() -> N
     """What is appended to it would count as a part of the snapshot."""
     content, end = image(SYNCED[:1], [])
     fields = header(2, end) + marker(end + 3)
-    with pytest.raises(WalCorruptError, match="not a log of format 2"):
+    with pytest.raises(WalCorruptError, match="not a valid format 2 log"):
         recover(fields + content[len(fields) :])

@@ -77,7 +77,7 @@ def _of_context() -> tuple[str | None, Certificates | None]:
         text = (folder / "contexts" / "meta" / number / "meta.json").read_bytes()
         endpoint = msgspec.json.decode(text, type=_Meta).endpoints["docker"]
     except FileNotFoundError as e:
-        raise UsageError(f"docker: context: there is no context {name!r}; see: docker context ls") from e
+        raise UsageError(f"docker: context: unknown context {name!r}; see: docker context ls") from e
     except (OSError, msgspec.MsgspecError, KeyError) as e:
         raise UsageError(f"docker: context {name!r}: {one_line(str(e))}") from e
     held = folder / "contexts" / "tls" / number / "docker"

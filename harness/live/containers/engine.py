@@ -83,9 +83,9 @@ class Engine:
                 leaving.callback(self.client.close)
                 self.client.ping()
             except TROUBLE as e:
-                place = url or os.environ.get("DOCKER_HOST") or "its usual place"
+                place = url or os.environ.get("DOCKER_HOST") or "the default socket"
                 why = (forward and forward.trouble()) or one_line(_root(e)) or one_line(e)
-                raise UsageError(f"docker: no engine answers at {place}: {why}") from e
+                raise UsageError(f"docker: cannot reach the engine at {place}: {why}") from e
             self._leaving = leaving.pop_all()
         self.url = url
         self.here = is_here(url)
@@ -187,7 +187,7 @@ def make_network(client: Any, name: str, marks: dict[str, str]) -> tuple[Any, st
             last = e
         else:
             return made, prefix
-    raise UsageError(f"docker: no free subnet below 198.18.0.0/15: {one_line(last)}")
+    raise UsageError(f"docker: no free subnet in 198.18.0.0/15: {one_line(last)}")
 
 
 def _root(error: BaseException) -> BaseException:

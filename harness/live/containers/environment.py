@@ -75,9 +75,11 @@ def check(subject: Subject) -> None:
         raise UsageError(f"bin: {spec.bin}: a binary cannot run in containers; expected env: process")
     nodes = len(spec.node_names())
     if nodes > NODES_MAX:
-        raise UsageError(f"nodes: {nodes} containers; at most {NODES_MAX} are taken")
+        raise UsageError(f"nodes: {nodes} containers are too many; the limit is {NODES_MAX}")
     if spec.options.get("latency") and spec.options.get("link_faults") == "netem":
-        raise UsageError("options.link_faults: an ordinary latency is drawn by proxies, not by netem")
+        raise UsageError(
+            "options.link_faults: netem cannot be combined with options.latency, which needs proxies"
+        )
     host = Engine()
     host.close()
     if not host.here:
@@ -150,7 +152,7 @@ class Containers:
         finally:
             here.close()
         if why_not:
-            raise UsageError(f"options.link_faults: netem cannot be had on this machine: {why_not}")
+            raise UsageError(f"options.link_faults: netem is not available on this machine: {why_not}")
         return True
 
     def close(self) -> None:
@@ -223,8 +225,7 @@ class Containers:
         entered = namespaces(name, container)
         if entered is None:
             raise RemoteError(
-                "its process is not to be seen on this machine, and links: inside needs it; "
-                "try --option links=gateway"
+                "its process is not visible on this machine, which links=inside requires; try --option links=gateway"
             )
         return entered
 

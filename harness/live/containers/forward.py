@@ -69,7 +69,7 @@ class Forward:
             if self._process.poll() is not None or time.monotonic() > deadline:
                 self._end()
                 raise UsageError(
-                    f"docker: no way to the engine at {url}: {last_line(self._log) or 'no answer'}"
+                    f"docker: cannot reach the engine at {url}: {last_line(self._log) or 'no response'}"
                 )
             time.sleep(POLL_S)
         self._thread = threading.Thread(target=self._keep, daemon=True, name="splitbrain-forward")
@@ -83,7 +83,7 @@ class Forward:
     def trouble(self) -> str:
         """Return an error message based on ssh's last log line, or "" if it logged nothing."""
         said = last_line(self._log)
-        return f"{self._socket} there cannot be opened: {said}" if said else ""
+        return f"cannot open {self._socket} on the remote host: {said}" if said else ""
 
     def _begun(self) -> subprocess.Popen[bytes]:
         with self._log.open("ab") as log:
@@ -92,7 +92,7 @@ class Forward:
                     self._command, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=log
                 )
             except OSError as e:
-                raise UsageError(f"docker: an engine behind ssh:// needs ssh: {e.strerror}") from e
+                raise UsageError(f"docker: cannot run ssh, which an ssh:// engine needs: {e.strerror}") from e
 
     def _keep(self) -> None:
         while True:

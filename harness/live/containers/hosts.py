@@ -43,7 +43,7 @@ def check(spec: RunSpec) -> None:
     """Raise UsageError for options that a remote Docker engine does not support."""
     for name, value in (("links", "gateway"), ("link_faults", "netem")):
         if spec.options.get(name) == value:
-            raise UsageError(f"options.{name}: {value} needs an engine of this machine")
+            raise UsageError(f"options.{name}: {value} needs a local Docker engine")
 
 
 class ContainerHosts:
@@ -97,9 +97,9 @@ class ContainerHosts:
         while True:
             try:
                 count = len(self._host.client.api.containers(quiet=True, filters=running))
-                why = "" if count == len(self._names) else "has lost containers of the run"
+                why = "" if count == len(self._names) else "has lost some of the run's containers"
             except TROUBLE:
-                why = "does not answer any more"
+                why = "has stopped responding"
             if not why or time.monotonic() > deadline:
                 return why and f"docker: the engine at {self._host.url} {why}"
             time.sleep(PAUSE_S)
@@ -136,6 +136,6 @@ async def opened(
         try:
             found = await asyncio.to_thread(ContainerHosts(subject.spec, folder, subject.streams, host).open)
         except (*TROUBLE, OSError, EOFError) as e:
-            raise UsageError(f"docker: {one_line(e) or 'no answer'}") from e
+            raise UsageError(f"docker: {one_line(e) or 'no response'}") from e
         async with clustered(subject, folder, able, hear, found) as cluster:
             yield cluster

@@ -45,8 +45,8 @@ def ensure(client: docker.DockerClient, base: str = BASE) -> str:
     try:
         found = client.images.get(base)
     except docker.errors.ImageNotFound as e:
-        hint = "make it with compose/base-image.sh, or name another with options.base_image"
-        raise UsageError(f"docker: no image {base!r}; {hint}") from e
+        hint = "build it with compose/base-image.sh, or choose another image with options.base_image"
+        raise UsageError(f"docker: image {base!r} not found; {hint}") from e
     tag = f"{NAME}:{digest(found.id, DOCKERFILE)}"
     try:
         client.images.get(tag)
@@ -66,4 +66,4 @@ def _build(client: docker.DockerClient, base: str, tag: str) -> None:
             (context / "Dockerfile").write_text(DOCKERFILE)
             client.images.build(path=name, tag=tag, buildargs={"BASE_IMAGE": base}, rm=True, forcerm=True)
         except (*TROUBLE, OSError, ValueError) as e:
-            raise UsageError(f"docker: the node image cannot be built on {base!r}: {one_line(e)}") from e
+            raise UsageError(f"docker: cannot build the node image from {base!r}: {one_line(e)}") from e

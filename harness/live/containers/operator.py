@@ -32,9 +32,11 @@ def change(play: Play, cluster: str, *, come: str | None = None, go: str | None 
     system = play.system(cluster)
     ways = SYSTEMS[system].membership
     if ways is None:
-        raise UsageError(f"cluster: the members of {system} cannot change")
+        raise UsageError(f"cluster: {system} does not support membership changes")
     if go is not None and go not in [node.name for node in nodes]:
-        raise UsageError(f"cluster: no node {go!r}; there are {', '.join(node.name for node in nodes)}")
+        raise UsageError(
+            f"cluster: unknown node {go!r}; the nodes are {', '.join(node.name for node in nodes)}"
+        )
     if come is not None:
         come = _started(play, cluster, come)
     if come is not None and go is not None and ways.replace:
@@ -51,15 +53,19 @@ def change(play: Play, cluster: str, *, come: str | None = None, go: str | None 
 def _started(play: Play, cluster: str, node: str) -> str:
     free = play.free(cluster)
     if not free or (node and node not in free):
-        hint = f"free are {', '.join(free)}" if free else "all that a cluster of this size keeps are taken"
-        raise UsageError(f"cluster: no node can be started as {node or 'a new one'}: {hint}")
+        hint = (
+            f"the available names are {', '.join(free)}"
+            if free
+            else "all node names reserved for a cluster of this size are in use"
+        )
+        raise UsageError(f"cluster: cannot start {node or 'a new node'}: {hint}")
     name = node or free[0]
     play.join(cluster, name)
     deadline = time.monotonic() + READY_S
     while next(one for one in look(play, cluster) if one.name == name).health is None:
         if time.monotonic() > deadline:
             play.end(cluster, name)
-            raise UsageError(f"cluster: {name} did not answer within {READY_S:g} s, and was removed")
+            raise UsageError(f"cluster: {name} did not respond within {READY_S:g} s and was removed")
         time.sleep(POLL_S)
     return name
 
@@ -78,7 +84,7 @@ def _ask(nodes: Sequence[PlayNode], body: dict[str, Any]) -> None:
     """Send a request to each node in turn until one succeeds. Raises UsageError on rejection or timeout."""
     client = f"c-{os.urandom(6).hex()}"
     line = msgspec.json.encode({"src": client, "dest": "", "body": {**body, "msg_id": 1}})
-    said, deadline = "nobody answers", time.monotonic() + READY_S
+    said, deadline = "no node responded", time.monotonic() + READY_S
     while time.monotonic() < deadline:
         for node in nodes:
             reply = _answer(node, line)
@@ -88,9 +94,9 @@ def _ask(nodes: Sequence[PlayNode], body: dict[str, Any]) -> None:
                 return
             said = str(reply.get("text", reply))
             if reply.get("code") in DEFINITE - RETRIED:
-                raise UsageError(f"cluster: {node.name} refuses {body['type']}: {said}")
+                raise UsageError(f"cluster: {node.name} rejected {body['type']}: {said}")
         time.sleep(POLL_S)
-    raise UsageError(f"cluster: {body['type']} was not done within {READY_S:g} s: {said}")
+    raise UsageError(f"cluster: {body['type']} did not complete within {READY_S:g} s: {said}")
 
 
 def _answer(node: PlayNode, line: bytes) -> dict[str, Any] | None:

@@ -135,7 +135,7 @@ def look(play: Play, name: str) -> list[PlayNode]:
     """List the nodes with their health. Raises UsageError if there is no such cluster."""
     found = play.nodes(name)
     if not found:
-        raise UsageError(f"cluster: there is no cluster {name!r}; splitbrain cluster up makes one")
+        raise UsageError(f"cluster: no cluster is named {name!r}; create one with splitbrain cluster up")
     with ThreadPoolExecutor(len(found)) as pool:
         for node, health in zip(found, pool.map(play.health, found), strict=True):
             node.health = health
@@ -152,13 +152,15 @@ def await_ready(play: Play, name: str, *, led: bool) -> list[PlayNode]:
         found = look(play, name)
         ended = [node.name for node in found if node.state == "exited"]
         if ended:
-            raise UsageError(f"cluster: {', '.join(ended)} ended at once; splitbrain cluster down removes it")
+            raise UsageError(
+                f"cluster: {', '.join(ended)} exited immediately; remove the cluster with splitbrain cluster down"
+            )
         said = [node.health for node in found if node.health is not None]
         if len(said) == len(found) and (not led or any(health.leads for health in said)):
             return found
         if time.monotonic() > deadline:
-            what = "leader" if led else "answer of all"
-            raise UsageError(f"cluster: no {what} within {READY_S:g} s; see: splitbrain cluster status")
+            what = "no leader was elected" if led else "not all nodes responded"
+            raise UsageError(f"cluster: {what} within {READY_S:g} s; see: splitbrain cluster status")
         time.sleep(POLL_S)
 
 
@@ -224,7 +226,7 @@ class DockerPlay:
             engine.sweep(self._client)
             if self._containers(wanted.name):
                 raise UsageError(
-                    f"cluster: {wanted.name!r} is up already; splitbrain cluster down removes it"
+                    f"cluster: {wanted.name!r} is already running; remove it with splitbrain cluster down"
                 )
             image = ensure(self._client, wanted.base)
             try:
@@ -398,7 +400,9 @@ class ProcessPlay:
     def up(self, wanted: Wanted) -> None:
         folder = self._root / wanted.name
         if any(node.up for node in self._running(wanted.name)):
-            raise UsageError(f"cluster: {wanted.name!r} is up already; splitbrain cluster down removes it")
+            raise UsageError(
+                f"cluster: {wanted.name!r} is already running; remove it with splitbrain cluster down"
+            )
         shutil.rmtree(folder, ignore_errors=True)
         folder.mkdir(parents=True, mode=0o700)
         ports = free_ports(3 * len(wanted.book()))
@@ -438,7 +442,7 @@ class ProcessPlay:
             return msgspec.json.decode((self._root / name / PLAN_FILE).read_bytes(), type=Plan)
         except (OSError, msgspec.MsgspecError) as e:
             raise UsageError(
-                f"cluster: {name!r} was made by an earlier version: its members cannot change"
+                f"cluster: {name!r} was created by an earlier version, so its membership cannot be changed"
             ) from e
 
     def system(self, name: str) -> str:

@@ -5,7 +5,7 @@
 | disk | damages the data of a node that is down, and undoes the damage |
 | power | discards what a node has not synced |
 | resources | limits processor time and memory |
-| faketime | sets the wall clocks of foreign programs |
+| faketime | sets the wall clocks of third-party programs |
 | sleep_fix | works around broken sleep calls in libfaketime 0.9.10 |
 | lazyfs | simulates power loss for third-party systems by mounting their data folders over FUSE |
 | mount | the process that serves a member's folder over FUSE, for `lazyfs` |

@@ -41,7 +41,7 @@ def damage(remote: Remote, folder: str, damage: Damage) -> int:
     try:
         return int(answer.text.split()[-1])
     except (ValueError, IndexError) as e:
-        raise RemoteError(f"{remote.name}: damage to {folder}: {answer.last_line}") from e
+        raise RemoteError(f"{remote.name}: cannot corrupt the data in {folder}: {answer.last_line}") from e
 
 
 def _loss(place: str, aside: str) -> str:

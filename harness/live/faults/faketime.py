@@ -71,7 +71,7 @@ def refusal(binary: str) -> str:
     if library() is None:
         return MISSING
     if not binary:
-        return "name the programs whose clocks are to be set: write programs = [...] in the client file or adapter"
+        return "list the programs whose clocks should be changed: set programs = [...] in the client file or adapter"
     try:
         path = Path(shutil.which(binary) or binary).absolute()
         why, is_python = _inspected(binary, path, path.stat().st_mtime_ns)
@@ -89,10 +89,13 @@ def _inspected(binary: str, path: Path, _modified_ns: int) -> tuple[str, bool]:
         head, whole = file.read(HEAD_BYTES), mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ)
     with whole:
         if head.startswith(ELF) and not any(loader in head for loader in LOADERS):
-            return f"{binary} is statically linked: it loads no libfaketime", False
+            return f"{binary} is statically linked, so it does not load libfaketime", False
         # Go's build-info marker can be far into the file (at 21 MB in etcd), so search the whole file.
         if whole.find(GO) >= 0:
-            return f"{binary} is written in Go: it asks the kernel for the time, not the C library", False
+            return (
+                f"{binary} is written in Go, so it reads the time from the kernel and bypasses libfaketime",
+                False,
+            )
     script = head.partition(b"\n")[0] if head.startswith(b"#!") else b""
     return "", "python" in Path(binary).name or b"python" in script
 
@@ -100,7 +103,10 @@ def _inspected(binary: str, path: Path, _modified_ns: int) -> tuple[str, bool]:
 def _python_refusal() -> str:
     """Return an error message if libfaketime would break Python's ``time.sleep`` on this machine, or else ""."""
     if _breaks_sleep(library()) and not sleep_fix.compiled():
-        return "this libfaketime makes Python's time.sleep fail; install a C compiler (cc), or a later libfaketime"
+        return (
+            "this version of libfaketime breaks Python's time.sleep; install a C compiler (cc) or a newer "
+            "libfaketime"
+        )
     return ""
 
 

@@ -38,7 +38,7 @@ PACKAGES = str(Path(harness.__file__).absolute().parent.parent)
 def missing() -> str:
     """Return why FUSE cannot be used on this machine, or "" if it can."""
     if not os.access(DEVICE, os.R_OK | os.W_OK):
-        return f"{DEVICE} cannot be opened"
+        return f"cannot open {DEVICE}"
     if shutil.which("fusermount3") is None:
         return "fusermount3 is not on the PATH (Debian: fuse3)"
     if find_spec("mfusepy") is None:
@@ -126,8 +126,8 @@ class Lossy:
         said, _, rest = line.partition(" ")
         if said != word:
             log = (self._folder.parent / "mount.log").read_text(errors="replace").split("\n")
-            words = next((text.strip() for text in reversed(log) if text.strip()), "nothing was said")
-            raise StartError(f"node {self._name}: its folder cannot be mounted over FUSE: {words}")
+            words = next((text.strip() for text in reversed(log) if text.strip()), "no error was logged")
+            raise StartError(f"node {self._name}: cannot mount its data directory with FUSE: {words}")
         return rest
 
 

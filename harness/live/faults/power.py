@@ -16,4 +16,4 @@ def lose_power(remote: Remote, folder: str, packages: str, seed: int) -> int:
     try:
         return int(done.last_line)
     except ValueError as e:
-        raise RemoteError(f"{remote.name}: power loss of {folder}: {done.last_line}") from e
+        raise RemoteError(f"{remote.name}: cannot simulate a power loss in {folder}: {done.last_line}") from e

@@ -25,7 +25,7 @@ pid={pid}
 if [ -f /sys/fs/cgroup/cgroup.controllers ]; then
   echo +cpu > /sys/fs/cgroup/cgroup.subtree_control 2>/dev/null; g=/sys/fs/cgroup/{group}-$pid; v=2
 elif [ -d /sys/fs/cgroup/cpu ]; then g=/sys/fs/cgroup/cpu/{group}-$pid; v=1
-else echo 'no cgroup of the processor is mounted'; exit 3; fi
+else echo 'no cpu cgroup is mounted'; exit 3; fi
 """
 
 
@@ -62,7 +62,9 @@ def throttled_ns(remote: Remote, pid: int) -> int:
     try:
         return int(float(text[-1]))
     except (ValueError, IndexError) as e:
-        raise RemoteError(f"{remote.name}: process {pid}: the kernel does not count its waiting") from e
+        raise RemoteError(
+            f"{remote.name}: process {pid}: the kernel does not report its throttled time"
+        ) from e
 
 
 def limit_memory(remote: Remote, pid: int, headroom_kb: int | None) -> None:

@@ -34,19 +34,21 @@ FAULTS = frozenset(
 def hosts_of(spec: RunSpec) -> Hosts:
     """Read the hosts file and return its first hosts, one per node. Raises UsageError."""
     if spec.hosts is None:
-        raise UsageError("env: ssh: which hosts? expected --hosts FILE (docs/containers.md)")
+        raise UsageError("env: ssh needs a hosts file; expected --hosts FILE (docs/containers.md)")
     found = read_hosts(Path(spec.hosts))
     nodes = len(spec.node_names())
     if len(found.hosts) < nodes:
-        raise UsageError(f"{spec.hosts}: {len(found.hosts)} hosts for {nodes} nodes; expected as many")
+        raise UsageError(
+            f"{spec.hosts}: {len(found.hosts)} hosts for {nodes} nodes; expected one host per node"
+        )
     used = found.hosts[:nodes]
     places: dict[tuple[str, int], str] = {}
     for host in used:
         other = places.setdefault((host.at, host.peer_port), host.name)
         if other != host.name:
             raise UsageError(
-                f"{spec.hosts}: {other} and {host.name} are both {host.at}, peer_port {host.peer_port}; "
-                "expected another peer_port"
+                f"{spec.hosts}: {other} and {host.name} both use {host.at} with peer_port {host.peer_port}; "
+                "expected different ports"
             )
     return Hosts(used, found.jump)
 
@@ -72,7 +74,7 @@ def check(subject: Subject) -> None:
     if subject.adapter is not None:
         raise UsageError(f"system: {spec.system} cannot run in env: ssh; expected env: process or docker")
     if spec.bin is not None:
-        raise UsageError(f"bin: {spec.bin}: a binary is not brought to hosts; expected env: process")
+        raise UsageError(f"bin: {spec.bin}: a binary cannot be deployed to SSH hosts; expected env: process")
 
 
 def _same_places(hosts: Sequence[Host]) -> str:
@@ -82,11 +84,14 @@ def _same_places(hosts: Sequence[Host]) -> str:
         try:
             address = ipaddress.ip_address(host.at)
             if address.version != 4:
-                return f"{host.name}'s address {host.at} is one of IPv6: packet filters here are of IPv4"
+                return f"{host.name}'s address {host.at} is IPv6, but packet filtering supports only IPv4"
             if address.is_loopback:
-                return f"{host.name}'s address {host.at} is a loopback: packets do not show who sent them"
+                return (
+                    f"{host.name}'s address {host.at} is a loopback address, so packets do not identify "
+                    "their sender"
+                )
         except ValueError:
-            return f"{host.name}'s address {host.at!r} is a name; expected a number (address: ...)"
+            return f"{host.name}'s address {host.at!r} is a host name; expected an IP address (address: ...)"
         if host.at in addresses:
             return f"{addresses[host.at]} and {host.name} have the same address"
         addresses[host.at] = host.name

@@ -146,7 +146,7 @@ class Feed:
         self._thread.join(LOST_S)
 
     def _run(self) -> None:
-        why = "it hung up"
+        why = "the connection was closed"
         with self._trace:
             while not self._closed:
                 try:
@@ -155,7 +155,7 @@ class Feed:
                 except RemoteError as e:
                     why = str(e)
                 except (OSError, EOFError, paramiko.SSHException) as e:
-                    why = " ".join(str(e).split()) or "it hung up"
+                    why = " ".join(str(e).split()) or "the connection was closed"
                 else:
                     if end is not None:
                         self._ended(end)

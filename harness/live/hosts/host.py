@@ -51,7 +51,7 @@ LIVING = """living() {
 }
 end() {
   living $1 $2 || return 0
-  kill -9 -$1 2>/dev/null || ! living $1 $2 || { echo "cannot end process $1"; return 1; }
+  kill -9 -$1 2>/dev/null || ! living $1 $2 || { echo "cannot kill process $1"; return 1; }
   while living $1 $2; do sleep 0.01; done
 }"""
 """Shell functions. ``living`` tells whether process $1 still runs and has the start time $2 (a later process may have
@@ -191,7 +191,7 @@ class Machine:
             )
         major, minor, suffix = python.split()
         if (int(major), int(minor)) < PYTHON_MIN:
-            raise RemoteError(f"{self.name}: its python3 is {major}.{minor}; expected 3.11 or newer")
+            raise RemoteError(f"{self.name}: python3 is version {major}.{minor}; expected 3.11 or newer")
         return Facts(f"{major}.{minor}", suffix, machine, boot, self._no_filters(uid == "0"))
 
     def _no_filters(self, root: bool) -> str:
@@ -199,14 +199,16 @@ class Machine:
             done = self.station.run("sudo -n true", repeatable=True)
             if done.status:
                 raise RemoteError(
-                    f"{self.name}: sudo: true, but sudo -n does not work there: {done.last_line}"
+                    f"{self.name}: the hosts file sets sudo: true, but sudo -n failed: {done.last_line}"
                 )
         elif not root and self._as_root is self.station:
-            return f"{self.name}: user {self.host.user} is not root, and the hosts file has no sudo: true"
+            return (
+                f"{self.name}: user {self.host.user} is not root, and the hosts file does not set sudo: true"
+            )
         done = self._as_root.run(
             f"{PATH}; iptables -w 5 -S INPUT && iptables-restore --version", repeatable=True
         )
-        return f"{self.name}: iptables does not work there: {done.last_line}" if done.status else ""
+        return f"{self.name}: iptables does not work on this host: {done.last_line}" if done.status else ""
 
     def sweep(self, *, force: bool = False) -> int:
         """Remove runs whose harness process has died (all runs, with ``force``), and return how many were
@@ -251,11 +253,11 @@ class Machine:
                 other = msgspec.json.decode(done.text.strip(), type=Lease)
             except msgspec.MsgspecError:
                 raise RemoteError(
-                    f"{self.name}: cannot write in {self.host.folder}: {done.last_line}"
+                    f"{self.name}: cannot write to {self.host.folder}: {done.last_line}"
                 ) from None
             raise RemoteError(
-                f"{self.name}: in use by the run {other.run} (process {other.pid} on {other.machine}); "
-                "if that one is gone: splitbrain cluster sweep --hosts FILE --force"
+                f"{self.name}: in use by run {other.run} (process {other.pid} on {other.machine}); if that "
+                "run has ended, release the host with: splitbrain cluster sweep --hosts FILE --force"
             )
 
     def share(self, key: str, signing_keys: Path | None = None) -> None:
@@ -362,7 +364,9 @@ class Machine:
                 with tarfile.open(file.name) as tar:
                     _unpack(tar, folder)
             except (OSError, tarfile.TarError) as e:
-                raise RemoteError(f"{self.name}: cannot unpack what came from there: {e}") from e
+                raise RemoteError(
+                    f"{self.name}: cannot unpack the files downloaded from this host: {e}"
+                ) from e
 
     def leave(self) -> None:
         """End the run's processes on the host, and remove its folder."""

@@ -139,7 +139,7 @@ class Fleet:
             for name in () if self.given_up else self._held:
                 machine = self._machines[name]
                 if name in self._lost:
-                    warn(f"{machine.name}: left as it is; {self._found.sweep}")
+                    warn(f"{machine.name}: not cleaned up; to clean it up, run: {self._found.sweep}")
                     continue
                 try:
                     machine.collect(name, self._folder / "nodes" / name)
@@ -180,7 +180,7 @@ class Fleet:
             if why:
                 self.given_up = True
                 raise RemoteError(
-                    f"{why}; the run is given up, and what it left there is for: {self._found.sweep}"
+                    f"{why}; the run was aborted; to remove what it left behind, run: {self._found.sweep}"
                 )
             self._flush_warnings(count)
             await asyncio.sleep(LOOK_S)
@@ -188,7 +188,7 @@ class Fleet:
     async def reached(self, name: str) -> None:
         self._troubles.pop(name, None)
         if self._lost.pop(name, None) is not None:
-            self._warn(f"{self._machines[name].name}: is back")
+            self._warn(f"{self._machines[name].name}: reachable again")
             if self.firewall is not None:
                 await self.firewall.rebuilt(name)
 
@@ -199,7 +199,7 @@ class Fleet:
 
     def lost(self, name: str, why: str) -> None:
         self._lost[name] = why
-        self._warn(f"node {name} counts as down, the run goes on: {why}")
+        self._warn(f"node {name} is considered down, and the run continues: {why}")
         if self.firewall is not None:
             self.firewall.gone(name)
 

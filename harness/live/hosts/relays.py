@@ -109,7 +109,9 @@ class Relay:
                 seen = msgspec.json.decode(self._exchange(self._wanted, ANSWER_S), type=Counters)
             except (OSError, EOFError, paramiko.SSHException, msgspec.MsgspecError) as e:
                 self._drop()
-                trouble = RemoteError(f"{self.name}: its relay does not answer: {e or 'it hung up'}")
+                trouble = RemoteError(
+                    f"{self.name}: its relay does not respond: {e or 'the connection was closed'}"
+                )
                 cause: Exception = e
             except RemoteError as e:
                 trouble, cause = e, e
@@ -127,7 +129,7 @@ class Relay:
             self._setup.ports = msgspec.json.decode(response, type=dict[str, int])
         except (OSError, EOFError, paramiko.SSHException, msgspec.MsgspecError) as e:
             self._drop()
-            raise RemoteError(f"{self.name}: a relay does not start there: {e or 'it hung up'}") from e
+            raise RemoteError(f"{self.name}: cannot start a relay: {e or 'the connection was closed'}") from e
 
     def _exchange(self, message: Setup | FaultState, patience_s: float) -> bytes:
         channel = self._channel

@@ -86,7 +86,7 @@ def start(folder: str, incarnation: str, command: list[str]) -> int:
             sys.stdout.write(failed.decode() + "\n")
             return 1
         time.sleep(POLL_S)
-    sys.stdout.write(f"it was not started within {PATIENCE_S:g} s\n")
+    sys.stdout.write(f"the process did not start within {PATIENCE_S:g} s\n")
     return 1
 
 

@@ -7,7 +7,7 @@
 | `stdio_network` | carries messages of members that speak over stdio |
 | `tcp_proxies` | carries frames between members that have TCP links |
 | `namespace_proxy` | the same proxies, with sockets inside the members' network namespaces |
-| `packets` | carries packets between members of foreign systems |
+| `packets` | carries packets between the nodes of third-party systems |
 | `linkfaults` | chooses the mechanism for each kind of link fault: packet filter, netem or proxies |
 | `subnets` | finds a network that this machine does not use yet |
 """

@@ -101,7 +101,9 @@ class Packets(Wires):
                 device = os.open(TUN, os.O_RDWR | os.O_NONBLOCK | os.O_CLOEXEC)
                 fcntl.ioctl(device, TUNSETIFF, struct.pack("16sH22x", DEVICE.encode(), IFF_TUN | IFF_NO_PI))
         except OSError as e:
-            raise UsageError(f"link faults: no device in the network of {node}: {e}") from e
+            raise UsageError(
+                f"link faults: cannot create a TUN device in the network namespace of {node}: {e}"
+            ) from e
         finally:
             os.close(space)
         self._devices[node] = device

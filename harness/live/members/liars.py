@@ -52,7 +52,7 @@ class ByzantineControl(Protocol):
 
     @property
     def lies(self) -> int:
-        """The number of lies that the node has told, summed across restarts."""
+        """The number of times that the node has misbehaved, summed across restarts."""
         ...
 
     async def tell(self, lie: Lie) -> None:
@@ -75,7 +75,7 @@ class NativeLiar:
         self._ask = ask
         self._lie = Lie()
         self._before = 0
-        """how many lies the node told in its earlier incarnations, as far as it reported them"""
+        """how often the node misbehaved in its earlier incarnations, as far as it reported them"""
         self.way = ""
         self.lies = 0
 

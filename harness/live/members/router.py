@@ -38,7 +38,7 @@ def parse_error(data: bytes) -> str:
         _envelope(data)
     except (msgspec.MsgspecError, UnicodeDecodeError) as e:
         return str(e)
-    return "its body is no object"
+    return "its body is not a JSON object"
 
 
 class Router:

@@ -1,4 +1,4 @@
-"""The environment ``process``: members are processes of this machine, the project's own nodes or a foreign binary."""
+"""The environment ``process``: nodes are local processes, either built-in nodes or a third-party binary."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ ANY = frozenset({"partition", "link", "kill", "pause", "resource", "byzantine"})
 OWN = frozenset({"clock", "power-loss", "disk"})
 """faults that need the help of the project's own nodes"""
 INSIDE = frozenset({"byzantine:amnesia", "byzantine:twin"})
-"""ways to lie that need access to the core of a member, which a foreign binary does not give"""
+"""Byzantine behaviours that need access to a node's protocol core, which a third-party binary does not offer."""
 TCP_NODES_MAX = 50
 
 
@@ -52,17 +52,18 @@ def check(subject: Subject) -> None:
         for fault in spec.disturbances():
             if fault in INSIDE:
                 raise UsageError(
-                    f"nemesis: {fault} is done inside a node of the project's own; bin: {spec.bin} is misquoted only"
+                    f"nemesis: {fault} works only with built-in nodes; for bin: {spec.bin}, only messages in "
+                    "transit can be altered"
                 )
     if spec.transport != "tcp":
         return
     if spec.bin is not None:
         raise UsageError(
-            f"transport: tcp is for the project's own nodes; bin: {spec.bin} is spoken to over stdio"
+            f"transport: tcp works only with built-in nodes; bin: {spec.bin} communicates over stdio"
         )
     if len(spec.node_names()) > TCP_NODES_MAX:
         raise UsageError(
-            f"transport: tcp takes a listener for each pair of nodes: at most {TCP_NODES_MAX} nodes"
+            f"transport: tcp needs a listener for each pair of nodes, so it supports at most {TCP_NODES_MAX} nodes"
         )
 
 

@@ -66,7 +66,7 @@ def find_binary(name: str) -> str:
     if os.sep not in name:
         found = shutil.which(name)
         if found is None and not path.exists():
-            raise StartError(f"bin: {name}: no such file, here or on the PATH")
+            raise StartError(f"bin: {name}: no such file in the current directory or on the PATH")
         path = Path(found) if found is not None else path
     if not path.exists():
         raise StartError(f"bin: {name}: no such file")
@@ -86,7 +86,7 @@ def check_interpreter(program: str, whose: str) -> None:
     except OSError:
         return
     if named and not Path(interpreter := os.fsdecode(named[1])).exists():
-        hint = "; the script has Windows line ends" if interpreter.endswith("\r") else ""
+        hint = "; the script has Windows line endings" if interpreter.endswith("\r") else ""
         raise StartError(f"{whose}: {program}: its #! line names {interpreter!r}, which does not exist{hint}")
 
 
@@ -146,7 +146,7 @@ class ProcessMember(LocalData):
             try:
                 process = self.start(command, self.environment(), stderr)
             except OSError as e:
-                raise StartError(f"node {self.name}: {command[0]} cannot be run: {e.strerror}") from e
+                raise StartError(f"node {self.name}: cannot run {command[0]}: {e.strerror}") from e
         self._reaper.watch(process.pid)
         self._process = process
         self._ended = asyncio.Event()

@@ -128,7 +128,7 @@ class ContainerRemote:
         return self._exec(command, errors=False)
 
     def dial(self, address: tuple[str, int]) -> ExecChannel:
-        """Connect to an address from inside the container. The channel hangs up if nobody listens there."""
+        """Connect to an address from inside the container. The channel closes if nothing is listening there."""
         host, port = address
         return self.session(f"exec python3 -c {quote(DIAL)} {quote(host)} {port}")
 
@@ -136,9 +136,9 @@ class ContainerRemote:
         try:
             return ExecChannel(self._container, command, self._user, errors=errors)
         except docker.errors.DockerException as e:
-            raise RemoteError(f"{self.name}: nothing can be run in the container: {one_line(e)}") from e
+            raise RemoteError(f"{self.name}: cannot run commands in the container: {one_line(e)}") from e
         except (requests.exceptions.RequestException, OSError) as e:
-            raise RemoteError(f"{self.name}: its engine does not answer") from e
+            raise RemoteError(f"{self.name}: the Docker engine does not respond") from e
 
     def run(self, script: str, *, timeout_s: float = SECONDS, repeatable: bool = False) -> Done:
         return self._shell.run(script, timeout_s=timeout_s, repeatable=repeatable)
@@ -153,7 +153,9 @@ class ContainerRemote:
                 entry.size, entry.mode = len(data), mode
                 tar.addfile(entry, io.BytesIO(data))
             if not self._container.put_archive(str(place.parent), packed.getvalue()):
-                raise RemoteError(f"{self.name}: cannot write {target}: the engine refused it")
+                raise RemoteError(
+                    f"{self.name}: cannot write {target}: the Docker engine rejected the upload"
+                )
         except (*TROUBLE, OSError) as e:
             raise RemoteError(f"{self.name}: cannot write {target}: {one_line(e)}") from e
         aside = place.with_name(f".{place.name}.splitbrain")
@@ -167,7 +169,7 @@ class ContainerRemote:
             with tarfile.open(fileobj=io.BytesIO(b"".join(stream))) as tar:
                 held = tar.extractfile(tar.getmembers()[0])
                 if held is None:
-                    raise RemoteError(f"{self.name}: {source} is no file")
+                    raise RemoteError(f"{self.name}: {source} is not a file")
                 target.write_bytes(held.read())
         except (*TROUBLE, OSError, tarfile.TarError) as e:
             raise RemoteError(f"{self.name}: cannot read {source}: {one_line(e)}") from e

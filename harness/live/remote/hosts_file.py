@@ -87,7 +87,7 @@ def read_hosts(path: Path) -> Hosts:
     names = [host.name for host in found.hosts]
     twice = next((name for name in names if names.count(name) > 1), None)
     if twice is not None:
-        raise UsageError(f"{path}: hosts: {twice!r} stands there twice")
+        raise UsageError(f"{path}: hosts: {twice!r} is listed twice")
     return found
 
 

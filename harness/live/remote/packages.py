@@ -122,7 +122,7 @@ def vendor(packages: Path, python: str, suffix: str, libraries: Iterable[str] = 
     done = subprocess.run(command, check=False, capture_output=True, text=True)
     if done.returncode:
         last = done.stderr.strip().splitlines()[-1:]
-        raise ValueError(f"pip brings no {', '.join(wanted)} for Python {python} ({suffix}): {last}")
+        raise ValueError(f"pip cannot download {', '.join(wanted)} for Python {python} ({suffix}): {last}")
 
 
 def libraries_of(system: System) -> tuple[str, ...]:

@@ -97,7 +97,7 @@ def checked(remote: Remote, script: str, *, timeout_s: float = SECONDS, repeatab
     done = remote.run(script, timeout_s=timeout_s, repeatable=repeatable)
     if done.status:
         raise RemoteError(
-            f"{remote.name}: {_shown(script)} ended with status {done.status}: {done.last_line}"
+            f"{remote.name}: {_shown(script)} exited with status {done.status}: {done.last_line}"
         )
     return done
 

@@ -81,7 +81,7 @@ class Shell:
             return self._answer(self._stream, word.encode(), deadline)
         except TimeoutError:
             self._drop()
-            raise UnknownOutcomeError(f"{self.name}: no answer within {timeout_s:g} s") from None
+            raise UnknownOutcomeError(f"{self.name}: no response within {timeout_s:g} s") from None
         except OSError as e:
             self._drop()
             raise UnknownOutcomeError(f"{self.name}: the connection was lost: {e.strerror or e}") from e
@@ -98,7 +98,7 @@ class Shell:
                     return Done(int(got[at + len(word) + 2 : end]), bytes(got[start:at]))
             data = stream.read(max(deadline - time.monotonic(), 0.0))
             if not data:
-                raise OSError("the far end hung up")
+                raise OSError("closed by the remote host")
             got += data
 
     def _drop(self) -> None:

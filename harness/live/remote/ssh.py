@@ -37,7 +37,7 @@ SILENCE_MS = 10_000
 logging.getLogger("paramiko").setLevel(logging.CRITICAL)
 
 TRANSIENT = (socket.timeout, TimeoutError, ConnectionError, EOFError)
-"""errors that may pass by themselves, unlike a wrong key or an unknown host"""
+"""transient errors, unlike a wrong key or an unknown host"""
 
 
 class SshRemote:
@@ -74,7 +74,7 @@ class SshRemote:
             channel = self._transport().open_session(timeout=CONNECT_S)
             channel.exec_command(command)
         except (paramiko.SSHException, OSError, EOFError) as e:
-            raise RemoteError(f"{self.name}: no session on {self.host.host}: {_words(e)}") from e
+            raise RemoteError(f"{self.name}: cannot open a session on {self.host.host}: {_words(e)}") from e
         return channel
 
     def dial(self, address: tuple[str, int]) -> paramiko.Channel:
@@ -85,7 +85,9 @@ class SshRemote:
         except paramiko.ChannelException as e:
             if e.code == FORWARDING_REFUSED:
                 hint = "expected AllowTcpForwarding in its sshd_config, or direct: true in the hosts file"
-                raise RemoteError(f"{self.name}: {self.host.host} forwards no connections; {hint}") from e
+                raise RemoteError(
+                    f"{self.name}: {self.host.host} does not allow TCP forwarding; {hint}"
+                ) from e
             raise RemoteError(
                 f"{self.name}: {address[0]}:{address[1]} on {self.host.host}: {_words(e)}"
             ) from e
@@ -109,7 +111,7 @@ class SshRemote:
         try:
             files = paramiko.SFTPClient.from_transport(self._transport())
             if files is None:
-                raise RemoteError(f"{self.name}: cannot {what}: no SFTP on {self.host.host}")
+                raise RemoteError(f"{self.name}: cannot {what}: SFTP is not available on {self.host.host}")
             with files:
                 act(files)
         except (paramiko.SSHException, OSError, EOFError) as e:
@@ -122,7 +124,7 @@ class SshRemote:
             channel.set_combine_stderr(True)
             channel.exec_command(command)
         except (paramiko.SSHException, OSError, EOFError) as e:
-            raise RemoteError(f"{self.name}: no shell on {self.host.host}: {_words(e)}") from e
+            raise RemoteError(f"{self.name}: cannot open a shell on {self.host.host}: {_words(e)}") from e
         return ChannelStream(channel)
 
     def _transport(self) -> paramiko.Transport:
@@ -149,7 +151,7 @@ class SshRemote:
                 if not dropped and not isinstance(e, TRANSIENT):
                     raise RemoteError(f"{self.name}: {self._where()}: {_words(e)}") from e
                 if attempt >= (DROPPED_TRIES if dropped else TRIES):
-                    raise RemoteError(f"{self.name}: {self._where()} cannot be reached: {_words(e)}") from e
+                    raise RemoteError(f"{self.name}: cannot reach {self._where()}: {_words(e)}") from e
                 time.sleep(PAUSE_S)
             else:
                 return
@@ -202,17 +204,17 @@ def connected(access: Access, through: paramiko.Channel | None) -> paramiko.SSHC
         )
     except paramiko.BadHostKeyException as e:
         client.close()
-        raise RemoteError(f"{where}: its key is not the one in {access.known_hosts}") from e
+        raise RemoteError(f"{where}: the host key does not match the one in {access.known_hosts}") from e
     except paramiko.PasswordRequiredException as e:
         client.close()
         raise RemoteError(f"{where}: the key {access.key} has a passphrase, and no agent holds it") from e
     except paramiko.AuthenticationException as e:
         client.close()
-        raise RemoteError(f"{where}: the key {access.key or 'of the agent'} was not accepted") from e
+        raise RemoteError(f"{where}: the key {access.key or 'from the SSH agent'} was not accepted") from e
     except paramiko.SSHException as e:
         client.close()
         if "not found in known_hosts" in str(e):
-            raise RemoteError(f"{where}: its key is not in {access.known_hosts}") from e
+            raise RemoteError(f"{where}: the host key is not in {access.known_hosts}") from e
         raise
     except BaseException:
         client.close()

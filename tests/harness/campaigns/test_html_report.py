@@ -103,7 +103,9 @@ def test_each_kind_of_failure_is_told_once_with_its_smallest_run(tmp_path):
     failed = page[page.index(">Failures<") : page.index("Gate")]
     assert "acknowledged elements are missing from the final reads</b> (set-full:lost), in 2 runs." in failed
     assert failed.count('<a href="runs/1/shrunk/test_shrunk.py">') == 2
-    assert "mine: 3 is odd</b> (mine:odd), in 1 run. The first: register under partition, seed 1." in failed
+    assert (
+        "mine: 3 is odd</b> (mine:odd), in 1 run. First seen in register under partition, seed 1." in failed
+    )
     assert ">Failures<" not in write(tmp_path, [entry()])
 
 

@@ -56,7 +56,7 @@ def test_campaigns_keep_one_at_a_time_and_a_client_file_can_insist(
     client.write_text(text + '__splitbrain__ = {"max_clusters": 1}\n')
     assert run(call, own)[0] == 0
     client.write_text(text + '__splitbrain__ = {"max_clusters": 0}\n')
-    refused(call("run", "c.yaml"), "max_clusters: expected a number above 0, got 0")
+    refused(call("run", "c.yaml"), "max_clusters: expected a positive integer, got 0")
 
 
 @pytest.mark.parametrize(
@@ -182,7 +182,7 @@ def test_a_node_that_fails_to_restart_does_not_slow_the_campaign(
 ) -> None:
     def execute(_spec: RunSpec, folder: Path, **_: object) -> None:
         (folder / "history.jsonl").write_text('{"type":"invoke"}\n')
-        raise StartError("node n0: its folder cannot be mounted")
+        raise StartError("node n0: cannot mount its data directory")
 
     side_by_side(monkeypatch)
     monkeypatch.setattr("harness.running.run.execute", execute)

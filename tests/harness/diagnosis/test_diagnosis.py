@@ -191,7 +191,7 @@ def test_a_clock_is_blamed_only_if_it_reverses_the_writes(tmp_path, node, start,
 
 
 @pytest.mark.parametrize(
-    ("kind", "promised"), [("hasty-leader", "up to date"), ("disturbed-leader", "disturbs")]
+    ("kind", "promised"), [("hasty-leader", "up to date"), ("disturbed-leader", "disrupt")]
 )
 def test_the_promise_fits_the_anomaly(tmp_path, kind, promised):
     run = Run()

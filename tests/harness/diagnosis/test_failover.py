@@ -34,7 +34,7 @@ def as_third_party(folder: Path) -> list[str]:
 
 
 @pytest.mark.parametrize(
-    ("successor", "words"), [({"successor": "n1"}, "though n1 took over"), ({}, "and no node took over")]
+    ("successor", "words"), [({"successor": "n1"}, "although n1 took over"), ({}, "and no node took over")]
 )
 def test_lost_data_come_before_a_slow_failover(tmp_path, successor, words):
     run, fault = failed_over()
@@ -128,7 +128,7 @@ def test_an_outage_is_told_whole_and_blamed_on_the_fault_that_lasted(tmp_path, r
         "until_ns": 9 * S,
     }
     lines = run.write(tmp_path, invalid("progress", Anomaly("quorum-unavailable", vain, data=data)))
-    assert lines[1].startswith(f"The cluster served no writes for {extent}, though n0 and n1")
+    assert lines[1].startswith(f"The cluster served no writes for {extent}, although n0 and n1")
     assert lines[2].startswith("The outage began at 2.000 s, when n2 (leader) was killed")
     assert lines[3].startswith("There was no leader after 2.000 s; n1 remained")
 

@@ -106,12 +106,15 @@ def test_what_some_members_still_have_is_missing_and_not_lost(tmp_path, had):
     ]
     found = Anomaly("lost", [*added, *lacking], data={"element": 7} | ({"had": had} if had else {}))
     first = run.write(tmp_path, invalid("set-full", found, lost=1, stable=1))
-    who = "n0 and n2 did not have it" if had else "no member had it"
+    who = "n0 and n2 did not have it" if had else "no node had it"
     assert first[1:] == [
-        f"1 of 2 acknowledged elements is {'missing on some members' if had else 'lost'}.",
+        f"1 of 2 acknowledged elements is {'missing on some nodes' if had else 'lost'}.",
         "This happened while n0 (leader) was cut off from n1 and n2 (partition, 1.0\u20134.0 s)." + UNTESTED,
-        "Effect: During the partition n1 became leader of term 2 in place of n0.",
-        f"It was acknowledged by n0 (leader of term 1), and n1 became leader at 3.000 s; in the end {who}.",
+        "Effect: During the partition, n1 replaced n0 as leader of term 2.",
+        (
+            "The write was acknowledged by n0 (leader of term 1), and n1 became leader at 3.000 s; at the "
+            f"end of the run, {who}."
+        ),
         "Suspect: n0 (leader of term 1)",
         "Likely defect: A write is acknowledged before it is replicated to a majority of the nodes.",
     ]
@@ -147,7 +150,7 @@ def test_of_a_cycle_the_leader_that_missed_something_is_the_suspect(tmp_path):
     found = Anomaly("G-single-realtime", [*append, *read], data={"cycle": cycle})
     first = run.write(tmp_path, invalid("list-append", found))
     assert first[-3].startswith(
-        "n1 had become leader of term 2, and had acknowledged append 3 5; n0 still took"
+        "n1 had become leader of term 2, and had acknowledged append 3 5; n0 still considered"
     )
     assert first[-2:] == [
         "Suspect: n0 (leader of term 1)",
@@ -249,9 +252,7 @@ def test_a_valid_run_shows_what_its_checkers_noticed(tmp_path):
     assert "It cut nothing." in Text(run_report(tmp_path).read_text("utf-8")).text
 
 
-@pytest.mark.parametrize(
-    ("received", "place"), [(180, "n0 sent nothing after 1.200 s"), (1, "did not succeed")]
-)
+@pytest.mark.parametrize(("received", "place"), [(180, "n0 sent nothing after 1.200 s"), (1, "Requests to")])
 def test_of_a_silence_the_node_that_said_nothing_more_is_the_place(tmp_path, received, place):
     run = Run()
     run.does(100 * MS, 101 * MS, "n1", "read", None, 1)
@@ -279,7 +280,7 @@ def test_who_no_longer_knows_its_term_is_named(tmp_path, term, forgot):
     found = Anomaly("ElectionSafety", trace_indexes=[3, elected], explanation="two leaders in one term")
     first = run.write(tmp_path, invalid("raft-invariants", found))
     assert first[1] == "Two nodes became leader in the same term; clients saw no incorrect response."
-    assert ("n0, n1 and n2 had been in terms up to 15" in first[3]) is forgot
+    assert ("n0, n1 and n2 had reached terms up to 15" in first[3]) is forgot
 
 
 def test_what_took_effect_twice_is_told_of_who_took_it(tmp_path):
@@ -307,7 +308,7 @@ def test_who_answered_is_told_where_another_one_was_asked(tmp_path):
     run.write(tmp_path, invalid("linearizability", Anomaly("nonlinearizable", read, data={"op": read[1]})))
     text = Text(run_report(tmp_path).read_text("utf-8")).text
     assert "ok, served by n2" in text
-    assert "read 1 (answered by n2)" in text
+    assert "read 1 (served by n2)" in text
 
 
 def test_what_was_only_read_is_not_called_acknowledged(tmp_path):
@@ -416,7 +417,7 @@ def test_every_built_in_checker_has_a_promise_and_no_other_borrows_one():
 
 @pytest.mark.parametrize(
     ("answer", "suspect", "defect"),
-    [(None, "n1", "not told"), (0, "n0", "without incrementing"), (1, "n1", "ignore")],
+    [(None, "n1", "not notified"), (0, "n0", "without incrementing"), (1, "n1", "ignore")],
 )
 def test_the_refutation_decides_who_is_blamed_for_a_false_death(tmp_path, answer, suspect, defect):
     run = Run()

@@ -117,7 +117,7 @@ def test_a_checker_that_checked_nothing_is_recognized_by_its_reason():
         ("state-divergence", "the state of n1 is 78", "n0 and n1", "end up in different states"),
         (
             "resurrected-element",
-            "was removed at n4 (15.977 s), yet n0",
+            "was removed on n4 (15.977 s), yet n0",
             "n4",
             "tombstone is dropped",
         ),
@@ -144,7 +144,7 @@ def test_results_of_the_last_release_get_a_report(tmp_path, anomaly, how, suspec
         (
             "state-divergence",
             "state-divergence",
-            "n1 was 78, and that of n0 was 77; they last agreed after entry 1",
+            "n1's state checksum was 78, but n0's was 77; they last agreed after entry 1",
         ),
     ],
 )

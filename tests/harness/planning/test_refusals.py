@@ -38,7 +38,7 @@ OPTIONS: list[tuple[str, str, list[str]]] = [
     ("sim", "config={heartbeat: x}", ["options.config"]),
     ("sim", "config={heartbeat_ms: 0}", ["options.config", "heartbeat_ms", ">= 1"]),
     ("sim", "config={append_entries_max: 0}", ["options.config", "append_entries_max", ">= 1"]),
-    ("sim", "config={election_ms_min: 500}", ["options.config", "election_ms_min is 500", "300"]),
+    ("sim", "config={election_ms_min: 500}", ["options.config", "election_ms_min (500)", "300"]),
     ("process", "latency={meen_us: 3}", ["options.latency", "'meen_us'", "'mean_us'"]),
     ("process", "init_timeout_s=soon", ["options.init_timeout_s", "'soon'"]),
     ("process", "init_timeout_s=0", ["options.init_timeout_s", "more than 0"]),
@@ -64,7 +64,7 @@ def test_options_that_are_right_run(call: Call) -> None:
     ("binary", "words"),
     [
         ("./absent", "no such file"),
-        ("absent-from-the-path", "here or on the PATH"),
+        ("absent-from-the-path", "in the current directory or on the PATH"),
         ("./plain", "chmod"),
         (".", "is a directory"),
     ],
@@ -85,17 +85,17 @@ def test_binaries(call: Call, how: str, binary: str, words: str) -> None:
 NODES = {
     "exits at once": (
         "import sys\nsys.exit('the reason why')",
-        "exited at once with status 1",
+        "exited immediately with status 1",
         "the reason why",
     ),
-    "exits without a word": ("", "exited at once with status 0", "nothing on stderr"),
+    "exits without a word": ("", "exited immediately with status 0", "nothing on stderr"),
     "prints garbage": (
         "import sys\nprint('hello', flush=True)\nsys.stdin.read()",
         "printed b'hello'",
         "message",
     ),
-    "never answers init": ("import sys\nsys.stdin.read()", "did not answer init within 0.5 s", "node n"),
-    "refuses init": (ECHO.replace('kind + "_ok"', '"error", "text": "no"'), "refused init: no", "node n"),
+    "never answers init": ("import sys\nsys.stdin.read()", "did not respond to init within 0.5 s", "node n"),
+    "refuses init": (ECHO.replace('kind + "_ok"', '"error", "text": "no"'), "rejected init: no", "node n"),
 }
 
 

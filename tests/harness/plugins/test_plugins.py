@@ -169,7 +169,7 @@ def test_a_family_of_others_bites_is_hidden_and_speaks_for_itself(
 
 def test_a_way_to_lie_that_no_node_knows_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.syspath_prepend(str(package(tmp_path / "package", nemeses=TWICE["nemeses"])))
-    with pytest.raises(UsageError, match="no way 'twice' to lie; expected one of equivocate, "):
+    with pytest.raises(UsageError, match="unknown Byzantine behaviour 'twice'; expected one of equivocate, "):
         played(monkeypatch, RAFT, tmp_path / "run", nemesis=["twice"], time_limit=4.0)
 
 

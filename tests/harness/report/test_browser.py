@@ -348,7 +348,7 @@ def test_a_history_without_times_is_drawn_by_its_order(page, tmp_path):
     assert page.eval("document.querySelectorAll('#rows tr').length") == 50
     assert page.eval("document.getElementById('shown').textContent") == "50 operations from op 0 to op 99."
     columns = page.eval("[...document.querySelectorAll('#table th')].map((c) => c.textContent)")
-    assert columns == ["Index", "Process", "What", "Value", "Outcome"]
+    assert columns == ["Index", "Process", "Operation", "Value", "Outcome"]
     assert page.eval("document.querySelector('#rows tr').cells.length") == len(columns)
     assert page.eval("(splitbrain.zoom(10, 11.5), splitbrain.visibleOps())") == [10, 11]
     quiet(page)

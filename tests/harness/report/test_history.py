@@ -68,7 +68,7 @@ def test_a_history_with_times_has_latency_and_no_word_of_runs_faults_and_nodes(t
     page = report(tmp_path, found, [check(found, checker="linearizability", model="register")])
     text = " ".join(page.text)
     assert "This happened at 99.0\u2013104.0 s." in page.text
-    assert "Latency, rate and availability" in text
+    assert "Latency, throughput and availability" in text
     assert "splitbrain check h.edn" in page.text
     for word in ("fault", "Fault", "replay", "Nodes", "Seed", "this run"):
         assert word not in text

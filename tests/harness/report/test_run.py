@@ -67,26 +67,26 @@ def test_a_valid_run_says_what_was_judged_and_which_faults_bit(tmp_path):
 
 def test_a_run_says_by_what_its_links_were_disturbed_and_counts_in_its_units(tmp_path):
     synthetic.make(tmp_path, "valid", 1000)
-    assert "messages refused" in " ".join(report(tmp_path).text)
+    assert "messages blocked" in " ".join(report(tmp_path).text)
     path = tmp_path / "results.json"
     results = json.loads(path.read_bytes())
     results.setdefault("summary", {})["world"] = {"means": {"partition": "packet filter", "link": "proxies"}}
     path.write_text(json.dumps(results))
     text = " ".join(report(tmp_path).text)
-    assert "cuts by packet filter" in text
-    assert "packets refused" in text
+    assert "partitions by packet filter" in text
+    assert "packets blocked" in text
     assert "messages altered" in text
 
 
 @pytest.mark.parametrize(
     ("family", "detail", "words_"),
     [
-        ("link", {"corrupt_ppm": 300_000}, "messages of n1 30.0 % damaged on the way"),
-        ("link", {"rate_bytes_s": 10_000}, "messages of n1 let through at 10,000 bytes a second"),
+        ("link", {"corrupt_ppm": 300_000}, "messages to or from n1 corrupted (30.0 %)"),
+        ("link", {"rate_bytes_s": 10_000}, "messages to or from n1 throttled to 10,000 bytes per second"),
         (
             "link",
             {"delay_us": 9_000, "others": "n0", "direction": "in"},
-            "messages from n0 to n1 9 ms later",
+            "messages from n0 to n1 delayed by 9 ms",
         ),
         (
             "partition",
@@ -102,10 +102,10 @@ def test_faults_of_links_in_words(family, detail, words_):
 @pytest.mark.parametrize(
     ("family", "state", "words_"),
     [
-        ("clock", {"offset_ns": 5, "offset_ns_before": 5}, "n1's clock read as before"),
+        ("clock", {"offset_ns": 5, "offset_ns_before": 5}, "n1's clock was unchanged"),
         ("clock", {"offset_ns": 2_000_000, "offset_ns_before": 0, "rate_ppm": 7}, "n1's clock moved by 2 ms"),
-        ("kill", {"was_up": True, "up": False, "exit_status": -9}, "n1 gone, ended by signal 9"),
-        ("kill", {"was_up": True, "up": False, "exit_status": 70}, "n1 gone, exit status 70"),
+        ("kill", {"was_up": True, "up": False, "exit_status": -9}, "n1 went down (signal 9)"),
+        ("kill", {"was_up": True, "up": False, "exit_status": 70}, "n1 went down (exit status 70)"),
     ],
 )
 def test_evidence_in_words(family, state, words_):
@@ -445,7 +445,7 @@ def test_values_read_as_people_write_them():
     ("name", "found", "said"),
     [
         ("ok_ppm", 930_388, ("ok", "93.04 %")),
-        ("calm_rate_milli", 46_008, ("calm rate", "46.0 a second")),
+        ("calm_rate_milli", 46_008, ("calm rate", "46.0 per second")),
         ("longest_gap_ns", [1_906_101_126, 4_013_378_701], ("longest gap", "1.9\u20134.0 s")),
         ("keys_decided", 1600, ("keys decided", "1,600")),
         ("byzantine", [], ("byzantine", "none")),

@@ -83,7 +83,7 @@ def test_the_rate_is_observed_on_the_node(rate_ppm):
 
 
 def test_a_clock_does_not_stand_still():
-    with pytest.raises(AssertionError, match="stand still"):
+    with pytest.raises(AssertionError, match="must keep advancing"):
         SimClock().set(0, 0, -1_000_000)
 
 

@@ -118,7 +118,7 @@ def test_what_a_tool_answers_and_what_it_raises(tmp_path: Path) -> None:
         assert ask(client, "ping", method="roots/list")["error"]["code"] == -32601
         with pytest.raises(LookupError, match="nothing: MCP error -32602: no tool nothing"):
             ask(client, "nothing")
-        with pytest.raises(EOFError, match="the MCP server has ended"):
+        with pytest.raises(EOFError, match="the MCP server has exited"):
             ask(client, "end")
         client.close()
 

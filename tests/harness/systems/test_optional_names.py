@@ -77,7 +77,7 @@ def test_a_name_that_fits_and_that_the_file_uses(
     tmp_path: Path, capsys: Any, name: str, own: str, more: str, taken: bool, warned: bool
 ) -> None:
     assert is_setting(tmp_path, name, own, f"def f(): return {name}", more.format(name)) == taken
-    assert (f"{name} is not taken as a setting" in capsys.readouterr().err) == warned
+    assert (f"{name} is not treated as a setting" in capsys.readouterr().err) == warned
 
 
 def test_a_name_that_an_imported_client_uses_is_its_own(tmp_path: Path) -> None:
@@ -89,8 +89,11 @@ def test_a_name_that_an_imported_client_uses_is_its_own(tmp_path: Path) -> None:
     ("text", "words"),
     [
         ("restart_s = '2'", "restart_s: expected seconds, got '2'; it is ignored"),
-        ("def unsure(error): pass", "unsure: expected exceptions"),
-        ("async def ready(host, port): pass", "that blocks, got async def ready(host, port)"),
+        ("def unsure(error): pass", "unsure: expected exception classes"),
+        (
+            "async def ready(host, port): pass",
+            "a blocking function ready(host, port), got async def ready(host, port)",
+        ),
         ("restart_sec = 2", "did you mean 'restart_s'?"),
     ],
 )

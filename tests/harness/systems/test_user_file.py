@@ -44,11 +44,11 @@ def test_a_file_with_a_client_is_an_adapter(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("old", "new", "words"),
     [
-        ("9000", '"9000"', "port: expected the number of the port"),
+        ("9000", '"9000"', "port: expected the port number"),
         ("def close", "def shut", "class Client has no close"),
-        ("def invoke", "async def invoke", "expected functions that block"),
-        ("image", "command = 3\nimage", "command: expected a list of words"),
-        ("image", "__splitbrain__ = {'unsure': 3}\nimage", "unsure: expected exceptions"),
+        ("def invoke", "async def invoke", "expected blocking methods"),
+        ("image", "command = 3\nimage", "command: expected a list of arguments"),
+        ("image", "__splitbrain__ = {'unsure': 3}\nimage", "unsure: expected exception classes"),
         ("class Client", "class Other", "expected a class Client with open, invoke and close, or an ADAPTER"),
     ],
 )
@@ -68,7 +68,7 @@ def test_a_file_may_tell_its_members_clocks(tmp_path: Path) -> None:
 
 
 def test_without_a_command_there_are_no_processes(tmp_path: Path) -> None:
-    with pytest.raises(ValueError, match="has no command; expected one, or --env docker"):
+    with pytest.raises(ValueError, match="has no command; define one, or use --env docker"):
         of(tmp_path, WHOLE).runs(inside=False, image="")
 
 

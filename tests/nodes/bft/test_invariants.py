@@ -46,9 +46,9 @@ def unsynced(self, message, _after=None, broadcast=Rules._broadcast):
 @pytest.mark.parametrize(
     ("owner", "name", "broken", "why"),
     [
-        (Rules, "_broadcast", unsynced, "before that is durable"),
-        (Rules, "_quorum", lambda _: 2, "for a quorum"),
-        (Ledger, "_execute", lambda ledger, _: {"id": id(ledger)}, "differently"),
+        (Rules, "_broadcast", unsynced, "before logging it durably"),
+        (Rules, "_quorum", lambda _: 2, "as a quorum"),
+        (Ledger, "_execute", lambda ledger, _: {"id": id(ledger)}, "differs from an earlier honest response"),
         (Allowance, "spend", lambda *_: True, "twice in one tick"),
     ],
 )

@@ -40,12 +40,12 @@ def test_a_correct_node_passes():
 @pytest.mark.parametrize(
     ("owner", "name", "broken", "why"),
     [
-        (Outbox, "send_stored", Outbox.send, "before that is durable"),
+        (Outbox, "send_stored", Outbox.send, "before logging it durably"),
         (Outbox, "_durable", lambda _: None, "responds to `add` before"),
-        (Data, "apply", lambda *_: [], "lacks the value"),
-        (Data, "read", lambda *_: [], "a read contradicts its log"),
+        (Data, "apply", lambda *_: [], "lacks the value of update"),
+        (Data, "read", lambda *_: [], "a read contradicts the node's log"),
         (Replica, "records", lambda replica: [Born(replica.origin)], "compaction changes `have`"),
-        (Gossip, "_contact_gone", lambda _: None, "contacts nobody"),
+        (Gossip, "_contact_gone", lambda _: None, "contacts no peer"),
     ],
 )
 def test_a_broken_rule_is_reported(monkeypatch, owner, name, broken, why):

@@ -57,7 +57,7 @@ def test_who_holds_the_key_is_served_over_frames_however_large(node):
     ("secret", "said"),
     [
         (b"another", "wrong key: the member at 127.0.0.1"),
-        (b"", "serves clients that prove the cluster's key"),
+        (b"", "serves only clients that authenticate with the cluster's key"),
     ],
 )
 def test_who_does_not_is_told_so_and_changes_nothing(node, secret, said):
@@ -100,6 +100,6 @@ def test_neither_a_peers_handshake_nor_one_that_stops_is_served(node):
     dialler = Dialler(derive(b"secret"), "splitbrain", "n1", "n0", b"n" * 16)
     client = Client(node.ports["client"])
     client.socket.sendall(frame(dialler.hello()))
-    assert "it dialled 'n0'" in client.receive()["text"]
+    assert "the peer dialled 'n0'" in client.receive()["text"]
     with socket.create_connection(("127.0.0.1", node.ports["client"]), timeout=PATIENCE_S) as silent:
-        assert b"no proof in time" in silent.recv(1000)
+        assert b"authentication timed out" in silent.recv(1000)

@@ -74,7 +74,7 @@ def test_a_line_that_is_too_long_gets_an_error_and_ends_its_connection(start):
     node = start()
     client = node.connect()
     client.socket.sendall(b" " * (clients.LINE_MAX + 1))
-    assert client.receive()["text"] == "a line of more than 9437184 bytes"
+    assert client.receive()["text"] == "the line is longer than 9437184 bytes"
     assert client.file.readline() == b""
     assert patient(node.connect(), type="read", key=0)["code"] == 20
 

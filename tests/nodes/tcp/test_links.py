@@ -159,7 +159,7 @@ def test_a_wrong_key_is_refused_with_one_clear_line_at_each_end() -> None:
         await until(lambda: a._counters.dials > 3)
         refusals = a._log.of("peer_refused")  # type: ignore[attr-defined]
         assert refusals == [{"peer": "n1", "reason": "wrong key: n1 does not hold the key of this cluster"}]
-        assert "its key may be another" in hub.log.of("handshake_refused")[0]["reason"]
+        assert "it may have a different key" in hub.log.of("handshake_refused")[0]["reason"]
         assert hub.heard == []
         assert (a._counters.connections, hub.metrics.accepted) == (0, 0)
         assert a._counters.lost_frames == 1
@@ -326,7 +326,7 @@ def test_a_member_that_sends_what_is_no_message_is_hung_up_on(payload: bytes) ->
         a = link(await hub.open())
         say(a, payload)
         await until(lambda: bool(hub.log.of("link_refused")))
-        assert "not a message" in hub.log.of("link_refused")[0]["reason"]
+        assert "invalid message" in hub.log.of("link_refused")[0]["reason"]
         await a.close()
         hub.close()
 

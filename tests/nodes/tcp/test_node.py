@@ -298,7 +298,7 @@ def test_mutual_tls_stands_in_for_the_secret_and_a_certificate_names_its_node(tm
                 break
             time.sleep(0.05)
         assert "certificate is not valid for 'n2'" in nodes[0].events("peer_refused")[0]["reason"]
-        assert "its certificate is not one of n2" in str(nodes[0].events("handshake_refused"))
+        assert ", not to n2" in str(nodes[0].events("handshake_refused"))
         assert nodes[2].health()["commit_index"] == 0
     finally:
         for node in nodes:
@@ -337,24 +337,24 @@ ALONE = ("--node", "n0", "--peers", "n0=127.0.0.1:0", "--data", "/nowhere/at/all
 @pytest.mark.parametrize(
     ("arguments", "variables", "said"),
     [
-        (("--peers", "n0=h:1", "--data", "d"), {}, "--tcp: who is this? expected --node NAME"),
-        (("--node", "n0", "--data", "d"), {}, "--peers: n0 is not in it; expected it there, or --peer-port"),
+        (("--peers", "n0=h:1", "--data", "d"), {}, "--tcp requires --node NAME"),
+        (("--node", "n0", "--data", "d"), {}, "--peers does not list n0; add it there, or pass --peer-port"),
         (("--node", "n0", "--peers", "n0", "--data", "d"), {}, "--peers: expected NAME=HOST:PORT, got 'n0'"),
-        (("--node", "n0", "--peers", "n0=h:1,n0=h:2", "--data", "d"), {}, "--peers: n0 is in it twice"),
+        (("--node", "n0", "--peers", "n0=h:1,n0=h:2", "--data", "d"), {}, "--peers: n0 is listed twice"),
         (
             ("--node", "n0", "--peers", "n0=h:1,n1=h:0", "--data", "d"),
             {},
-            "--peers: n1: port 0 cannot be dialled",
+            "--peers: n1: cannot connect to port 0",
         ),
-        (ALONE, {"SPLITBRAIN_KEY": ""}, "links need a secret that all members share: in SPLITBRAIN_KEY"),
+        (ALONE, {"SPLITBRAIN_KEY": ""}, "peer connections need a shared secret (in SPLITBRAIN_KEY"),
         ((*ALONE, "--key-file", "/no/such/file"), {}, "--key-file: /no/such/file: No such file"),
-        ((*ALONE, "--tls-cert", "a.pem"), {}, "--tls-cert, --tls-key and --tls-ca go together"),
+        ((*ALONE, "--tls-cert", "a.pem"), {}, "--tls-cert, --tls-key and --tls-ca must be given together"),
         (
             (*ALONE, "--guarded", "--tls-cert=a", "--tls-key=a", "--tls-ca=a"),
             {"SPLITBRAIN_KEY": ""},
-            "--guarded: expected the secret",
+            "--guarded requires a secret",
         ),
-        ((*ALONE, "--listen", "h:1"), {}, "--listen: not with --tcp"),
+        ((*ALONE, "--listen", "h:1"), {}, "--listen cannot be combined with --tcp"),
         (ALONE, {"SPLITBRAIN_CLIENT_PORT": "many"}, "SPLITBRAIN_CLIENT_PORT: invalid literal for int()"),
         (
             ALONE,

@@ -74,7 +74,7 @@ def test_a_large_frame_that_trickles_in_is_not_copied_for_each_byte() -> None:
 def test_a_length_beyond_the_limit_ends_the_stream() -> None:
     cutter = FrameParser(10)
     assert list(cutter.feed(frame(b"x" * 10))) == [b"x" * 10]
-    with pytest.raises(FrameError, match="a frame of 11 bytes; at most 10"):
+    with pytest.raises(FrameError, match="a frame of 11 bytes exceeds the limit of 10"):
         list(cutter.feed(frame(b"x" * 11)))
 
 
@@ -194,17 +194,17 @@ def test_a_wrong_key_is_refused_by_both_ends() -> None:
     d, a = dialler(key=OTHER_KEY), acceptor()
     with pytest.raises(RefusedError, match="wrong key: n1 does not hold the key"):
         d.prove(a.challenge(d.hello()))
-    with pytest.raises(RefusedError, match="wrong key: who calls itself n0"):
+    with pytest.raises(RefusedError, match="wrong key: the peer that claims to be n0"):
         a.admit(encoded(Proof(bytes(16))))
 
 
 @pytest.mark.parametrize(
     ("asked", "why"),
     [
-        (dialler(cluster="d"), "it belongs to cluster 'd', this is 'c'"),
-        (dialler(dst="n2"), "it dialled 'n2', this is 'n1'"),
-        (dialler(src="n9"), "'n9' is no other member"),
-        (dialler(src="n1"), "'n1' is no other member"),
+        (dialler(cluster="d"), "the peer belongs to cluster 'd', but this is cluster 'c'"),
+        (dialler(dst="n2"), "the peer dialled 'n2', but this node is 'n1'"),
+        (dialler(src="n9"), "'n9' is not a peer in this cluster"),
+        (dialler(src="n1"), "'n1' is not a peer in this cluster"),
     ],
 )
 def test_who_is_no_peer_is_told_apart(asked: Dialler, why: str) -> None:
@@ -214,9 +214,9 @@ def test_who_is_no_peer_is_told_apart(asked: Dialler, why: str) -> None:
 
 @pytest.mark.parametrize("noise", [b"", b"GET / HTTP/1.1", b"\x93\x01\x02\x03", bytes(HANDSHAKE_MAX)])
 def test_noise_is_no_handshake(noise: bytes) -> None:
-    with pytest.raises(RefusedError, match="not a handshake"):
+    with pytest.raises(RefusedError, match="invalid handshake"):
         acceptor().challenge(noise)
-    with pytest.raises(RefusedError, match="Challenge in place of Hello"):
+    with pytest.raises(RefusedError, match="expected Hello in the handshake, got Challenge"):
         acceptor().challenge(encoded(Challenge(b"", b"")))
 
 
@@ -229,9 +229,9 @@ def test_noise_is_no_handshake(noise: bytes) -> None:
     ids=["not UTF-8", "deeply nested"],
 )
 def test_a_hello_that_breaks_the_decoder_is_rejected(hello: bytes) -> None:
-    with pytest.raises(RefusedError, match="not a handshake"):
+    with pytest.raises(RefusedError, match="invalid handshake"):
         acceptor().challenge(hello)
-    with pytest.raises(RefusedError, match="not a handshake"):
+    with pytest.raises(RefusedError, match="invalid handshake"):
         dialler().prove(hello)
 
 

@@ -116,7 +116,7 @@ async def nothing(cluster: LiveCluster) -> None:
 def test_a_missing_base_image_is_one_line(engine: Any, tmp_path: Path) -> None:
     del engine
     spec = RunSpec(env="docker", nodes=3, options={"base_image": "no-such-image"})
-    with pytest.raises(UsageError, match="no image 'no-such-image'; make it with"):
+    with pytest.raises(UsageError, match="image 'no-such-image' not found; build it with"):
         run(nothing, spec, tmp_path)
 
 
@@ -126,7 +126,9 @@ def test_an_image_that_cannot_be_built_is_one_line(engine: Any, tmp_path: Path) 
     engine.api.import_image_from_data(EMPTY, repository="splitbrain-test-empty")
     try:
         spec = RunSpec(env="docker", nodes=3, options={"base_image": "splitbrain-test-empty"})
-        with pytest.raises(UsageError, match=r"image cannot be built on 'splitbrain-test-empty': .+") as e:
+        with pytest.raises(
+            UsageError, match=r"cannot build the node image from 'splitbrain-test-empty': .+"
+        ) as e:
             run(nothing, spec, tmp_path)
         assert "\n" not in str(e.value)
     finally:
@@ -141,12 +143,12 @@ EMPTY = bytes(10240)
 @pytest.mark.parametrize(
     ("variables", "words"),
     [
-        ({"DOCKER_HOST": "unix:///no/such/socket"}, "docker: no engine answers at "),
-        ({"DOCKER_CONTEXT": "nowhere"}, "docker: context: there is no context 'nowhere'"),
-        ({"DOCKER_HOST": "tcp://127.0.0.1:1"}, "docker: no engine answers at tcp://127.0.0.1:1: "),
+        ({"DOCKER_HOST": "unix:///no/such/socket"}, "docker: cannot reach the engine at "),
+        ({"DOCKER_CONTEXT": "nowhere"}, "docker: context: unknown context 'nowhere'"),
+        ({"DOCKER_HOST": "tcp://127.0.0.1:1"}, "docker: cannot reach the engine at tcp://127.0.0.1:1: "),
         pytest.param(
             {"DOCKER_HOST": "ssh://somebody@127.0.0.1:1"},
-            "docker: no way to the engine at ssh://somebody@127.0.0.1:1: ssh: connect to host",
+            "docker: cannot reach the engine at ssh://somebody@127.0.0.1:1: ssh: connect to host",
             marks=pytest.mark.needs("ssh"),
         ),
     ],

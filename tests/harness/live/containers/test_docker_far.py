@@ -190,8 +190,8 @@ def test_an_engine_that_goes_away_ends_the_run_in_one_line(
         _, said = harness.communicate()
         assert harness.returncode == 254, said
         assert re.fullmatch(
-            f"splitbrain: docker: the engine at {url} does not answer any more; "
-            "the run is given up, and what it left there is for: splitbrain cluster sweep\n",
+            f"splitbrain: docker: the engine at {url} has stopped responding; the run was aborted; to remove "
+            "what it left behind, run: splitbrain cluster sweep\n",
             said,
         ), said
         assert any(op["type"] == "info" for op in recorded())
@@ -280,7 +280,7 @@ def test_contexts_are_found_as_the_docker_command_finds_them(
     assert command_line(["cluster", "image"]) == 254
     assert (
         capsys.readouterr().err
-        == "splitbrain: docker: an engine behind ssh:// needs ssh: No such file or directory\n"
+        == "splitbrain: docker: cannot run ssh, which an ssh:// engine needs: No such file or directory\n"
     )
 
 
@@ -290,11 +290,11 @@ def test_contexts_are_found_as_the_docker_command_finds_them(
 @pytest.mark.parametrize(
     ("more", "line"),
     [
-        (["--option", "links=gateway"], "options.links: gateway needs an engine of this machine"),
-        (["--option", "link_faults=netem"], "options.link_faults: netem needs an engine of this machine"),
+        (["--option", "links=gateway"], "options.links: gateway needs a local Docker engine"),
+        (["--option", "link_faults=netem"], "options.link_faults: netem needs a local Docker engine"),
         (
             ["--system", "redis"],
-            r"docker: members of redis need an engine of this machine, not one at ssh://\S+",
+            r"docker: redis needs a local Docker engine, not the one at ssh://\S+",
         ),
     ],
 )
@@ -325,7 +325,7 @@ def test_a_host_whose_key_is_not_known_is_refused(
         settings.write_text(kept + "StrictHostKeyChecking no\n")
         for text in ("", f"{machine.address} ssh-ed25519 {other}\n"):
             known.write_text(text)
-            line = rf"docker: no way to the engine at {by_ssh}: Host key verification failed\."
+            line = rf"docker: cannot reach the engine at {by_ssh}: Host key verification failed\."
             assert refused(["cluster", "sweep"], line, capsys)
     finally:
         known.write_text(before)
@@ -336,7 +336,8 @@ def test_an_engine_that_is_not_where_it_should_be_is_one_line(
     by_ssh: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("DOCKER_HOST", f"{by_ssh}/run/none.sock")
-    line = rf"docker: no engine answers at {by_ssh}/run/none.sock: /run/none.sock there cannot be opened: .*"
+    line = rf"docker: cannot reach the engine at {by_ssh}/run/none.sock: "
+    line += r"cannot open /run/none.sock on the remote host: .*"
     assert refused(["cluster", "sweep"], line, capsys)
 
 

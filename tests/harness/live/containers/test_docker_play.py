@@ -56,7 +56,9 @@ def test_a_cluster_comes_up_answers_and_goes(
             == "write_ok"
         )
         assert whoever_leads(addresses, {"type": "read", "msg_id": 1, "key": "x"})["value"] == 5
-        assert say("up", "--nodes", "3")[2].endswith("is up already; splitbrain cluster down removes it\n")
+        assert say("up", "--nodes", "3")[2].endswith(
+            "is already running; remove it with splitbrain cluster down\n"
+        )
         assert command_line(["cluster", "sweep"]) == 0  # it is nobody's leftover
         capsys.readouterr()
         code, out, _ = say("status")
@@ -78,13 +80,13 @@ def test_a_cluster_comes_up_answers_and_goes(
             whoever_leads([row[-2] for row in rows[1:]], {"type": "read", "msg_id": 1, "key": "x"})["value"]
             == 5
         )
-        assert "no node 'n1'; there are n2, n3, n4" in say("remove", "n1")[2]
+        assert "unknown node 'n1'; the nodes are n2, n3, n4" in say("remove", "n1")[2]
     finally:
         assert say("down")[1] == "3 nodes removed\n"
     code, _, err = say("status")
     assert code == 254
     assert err.count("\n") == 1
-    assert "there is no cluster" in err
+    assert "no cluster is named" in err
     if engine is not None:
         mark = {"label": f"{CLUSTER}={name}"}
         assert not engine.containers.list(all=True, filters=mark)
@@ -119,7 +121,7 @@ def test_without_an_engine_one_line_says_what_else_there_is(
         assert command_line(["cluster", command]) == 254
         err = capsys.readouterr().err
         assert err.count("\n") == 1
-        assert "docker: no engine answers at unix:///no/such/socket" in err
+        assert "docker: cannot reach the engine at unix:///no/such/socket" in err
 
 
 @pytest.mark.parametrize(

@@ -160,7 +160,7 @@ def test_no_mount_outlives_a_killed_harness(folder: Path, *, server_too: bool) -
 def test_it_is_refused_in_one_line_where_something_is_missing(monkeypatch: pytest.MonkeyPatch) -> None:
     spec = RunSpec(system="etcd", env="process", nemesis=["power-loss"], nodes=3)
     monkeypatch.setattr(lazyfs, "DEVICE", Path("/dev/nothing"))
-    with pytest.raises(UsageError, match=r"\(/dev/nothing cannot be opened\)"):
+    with pytest.raises(UsageError, match=r"\(cannot open /dev/nothing\)"):
         check_spec(spec)
 
 
@@ -173,7 +173,7 @@ def test_a_folder_that_cannot_be_mounted_is_said_so(folder: Path) -> None:
         finally:
             await disk.close()
 
-    with pytest.raises(StartError, match="node n0: its folder cannot be mounted over FUSE: "):
+    with pytest.raises(StartError, match="node n0: cannot mount its data directory with FUSE: "):
         asyncio.run(main())
 
 

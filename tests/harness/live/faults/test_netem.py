@@ -216,7 +216,7 @@ def test_who_asks_for_netem_gets_it_or_a_line() -> None:
     if not missing:
         assert place._uses_netem()
         return
-    with pytest.raises(UsageError, match="netem cannot be had on this machine: ") as refused:
+    with pytest.raises(UsageError, match="netem is not available on this machine: ") as refused:
         place._uses_netem()
     assert missing in str(refused.value)
     place._spec = RunSpec(env="docker", nodes=1)
@@ -225,5 +225,5 @@ def test_who_asks_for_netem_gets_it_or_a_line() -> None:
 
 def test_netem_with_an_ordinary_latency_is_refused_before_the_run() -> None:
     options = {"link_faults": "netem", "latency": {"mean_us": 5}}
-    with pytest.raises(UsageError, match="an ordinary latency is drawn by proxies"):
+    with pytest.raises(UsageError, match=r"netem cannot be combined with options\.latency"):
         check(looked_up(RunSpec(env="docker", options=options)))

@@ -141,8 +141,10 @@ def test_a_host_that_dies_counts_as_down_and_the_run_goes_on(
             hosts.boot(2)
     said = [line for line in capfd.readouterr().err.splitlines() if "host2" in line]
     assert len(said) == 2
-    assert re.search(r"node n2 counts as down, the run goes on: host2: .*Unable to connect", said[0])
-    assert said[1].endswith("host2: is back")
+    assert re.search(
+        r"node n2 is considered down, and the run continues: host2: .*Unable to connect", said[0]
+    )
+    assert said[1].endswith("host2: reachable again")
     notes = [(e.kind, e.data) for e in cluster.world if e.node == "n2"]
     assert notes[0] == ("killed", {"exit_status": None})
     # the start in vain is nothing that the node did
@@ -154,8 +156,8 @@ def test_a_host_that_dies_counts_as_down_and_the_run_goes_on(
     ("change", "line"),
     [
         ({"key": "stranger"}, r"host0: .*root@100\.\S+:22: the key \S+stranger was not accepted"),
-        ({"known_hosts": "config0"}, r"host0: .*its key is not in \S+config0"),
-        ({"known_hosts": "authorized_keys"}, r"host0: .*its key is not in \S+authorized_keys"),
+        ({"known_hosts": "config0"}, r"host0: .*the host key is not in \S+config0"),
+        ({"known_hosts": "authorized_keys"}, r"host0: .*the host key is not in \S+authorized_keys"),
         ({"port": 1}, r"host0: root@100\.\S+:1: .*"),
     ],
 )
@@ -195,7 +197,7 @@ def test_a_full_disk_is_one_line(hosts: Hosts, tmp_path: Path) -> None:
     ("fields", "line"),
     [
         ({"nodes": 6}, "5 hosts for 6 nodes"),
-        ({"bin": "/bin/cat"}, "a binary is not brought to hosts"),
+        ({"bin": "/bin/cat"}, "a binary cannot be deployed to SSH hosts"),
     ],
 )
 @pytest.mark.needs("namespaces", "sshd")
@@ -229,7 +231,7 @@ def test_what_a_killed_harness_left_is_swept_and_a_living_one_is_left_alone(
             assert time.monotonic() < deadline
             time.sleep(0.05)
         assert sweep_hosts(hosts.file) == (0, [])
-        with pytest.raises(UsageError, match=rf"host0: in use by the run \S+ \(process {harness.pid} on"):
+        with pytest.raises(UsageError, match=rf"host0: in use by run \S+ \(process {harness.pid} on"):
             execute(spec_on(hosts.file, nodes=3), tmp_path / "second", report=False)
         assert any("-m nodes" in line for line in left(hosts))
     finally:
@@ -279,7 +281,7 @@ def test_hosts_that_are_one_machine_can_do_everything_without_root(loopback: Pat
     spec = spec_on(loopback, nodes=3)
     assert (
         no_filters(hosts_of(spec))
-        == "me0's address 127.0.0.1 is a loopback: packets do not show who sent them"
+        == "me0's address 127.0.0.1 is a loopback address, so packets do not identify their sender"
     )
     assert looked_up(spec).environment.faults(looked_up(spec)) == {
         family.name for family in FAMILIES.values()

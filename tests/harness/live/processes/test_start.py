@@ -29,7 +29,9 @@ def refused(tmp_path: Path, **spec: object) -> str:
 def test_a_binary_that_does_not_exist(tmp_path: Path) -> None:
     path = str(tmp_path / "nowhere")
     assert refused(tmp_path, bin=path) == f"bin: {path}: no such file"
-    assert refused(tmp_path, bin="no-such-program-at-all").endswith("no such file, here or on the PATH")
+    assert refused(tmp_path, bin="no-such-program-at-all").endswith(
+        "no such file in the current directory or on the PATH"
+    )
 
 
 def test_a_binary_that_is_not_executable_or_a_directory(tmp_path: Path) -> None:
@@ -43,20 +45,20 @@ def test_a_binary_that_the_system_cannot_run(tmp_path: Path) -> None:
     path = tmp_path / "node"
     path.write_bytes(b"\x00\x01\x02")
     path.chmod(0o755)
-    assert "cannot be run: Exec format error" in refused(tmp_path, bin=str(path))
+    assert f"cannot run {path}: Exec format error" in refused(tmp_path, bin=str(path))
 
 
 def test_a_node_that_exits_at_once(tmp_path: Path) -> None:
     path = script(tmp_path, "import sys\nsys.exit('the reason why')")
     line = refused(tmp_path, bin=path)
-    assert line.endswith("exited at once with status 1; last line on stderr: the reason why")
+    assert line.endswith("exited immediately with status 1; last line on stderr: the reason why")
 
 
 def test_a_node_that_prints_garbage(tmp_path: Path) -> None:
     path = script(tmp_path, "import sys\nprint('Welcome to my node!', flush=True)\nsys.stdin.read()")
     line = refused(tmp_path, bin=path)
-    assert "printed b'Welcome to my node!' in place of a message" in line
-    assert line.endswith("expected a line of JSON, and logs on stderr")
+    assert "printed b'Welcome to my node!' instead of a message" in line
+    assert line.endswith("expected one JSON message per line on stdout, and logs on stderr")
 
 
 def test_a_node_that_does_not_know_its_name_yet(tmp_path: Path) -> None:
@@ -70,12 +72,12 @@ def test_a_node_that_does_not_know_its_name_yet(tmp_path: Path) -> None:
 def test_a_node_that_never_answers_init(tmp_path: Path) -> None:
     path = script(tmp_path, "import sys\nsys.stdin.read()")
     line = refused(tmp_path, bin=path, options={"init_timeout_s": 0.3})
-    assert line.endswith("did not answer init within 0.3 s")
+    assert line.endswith("did not respond to init within 0.3 s")
 
 
 def test_a_node_that_refuses_init(tmp_path: Path) -> None:
     path = script(tmp_path, ECHO.replace('kind + "_ok"', '"error", "text": "not today"'))
-    assert refused(tmp_path, bin=path).endswith("refused init: not today")
+    assert refused(tmp_path, bin=path).endswith("rejected init: not today")
 
 
 def test_the_same_node_without_the_defect_starts(tmp_path: Path) -> None:
@@ -116,7 +118,7 @@ def test_foreign_nodes_keep_their_clocks_and_what_they_wrote() -> None:
 
 def test_a_power_loss_of_a_node_without_accounts_is_refused(tmp_path: Path) -> None:
     async def main(cluster: object) -> None:
-        with pytest.raises(UsageError, match="it keeps no account of what it synced"):
+        with pytest.raises(UsageError, match="the node does not track what it has synced"):
             await cluster.power_loss("n0")  # type: ignore[attr-defined]
 
     live(main, tmp_path / "run", nodes=1, bin=script(tmp_path, ECHO))

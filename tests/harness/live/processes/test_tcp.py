@@ -163,8 +163,8 @@ def test_a_call_whose_connection_breaks_has_no_answer_and_the_next_one_has(tmp_p
 @pytest.mark.parametrize(
     ("fields", "line"),
     [
-        ({"env": "sim"}, "transport: tcp is for env: process, not sim"),
-        ({"env": "process", "bin": "/bin/cat"}, "transport: tcp is for the project's own nodes"),
+        ({"env": "sim"}, "transport: tcp requires env: process, not sim"),
+        ({"env": "process", "bin": "/bin/cat"}, "transport: tcp works only with built-in nodes"),
         ({"env": "process", "nodes": 51}, "at most 50 nodes"),
     ],
 )
@@ -181,4 +181,4 @@ def test_a_schedule_that_an_environment_cannot_play_is_refused_before_the_run(tm
 
     one = fault(1, 2, "clock:jump", ("n0",), offset_ms=5)
     refused("faults.0.: 'clock' cannot be done in environment 'process'", one, env="process", bin="/bin/cat")
-    refused("faults.1.: no node 'n7'", one, fault(1, 2, "kill:explicit", ("n7",)), nodes=3)
+    refused("faults.1.: unknown node 'n7'", one, fault(1, 2, "kill:explicit", ("n7",)), nodes=3)

@@ -123,12 +123,12 @@ def test_a_missing_file_is_one_line(remote: Remote, tmp_path: Path) -> None:
 
 
 def test_a_failure_is_told_with_its_last_line(remote: Remote) -> None:
-    with pytest.raises(RemoteError, match=r"n0: .*ended with status 4: sorry"):
+    with pytest.raises(RemoteError, match=r"n0: .*exited with status 4: sorry"):
         checked(remote, "echo sorry; exit 4")
 
 
 def test_a_hanging_script_is_of_unknown_outcome_and_the_next_one_runs(remote: Remote) -> None:
-    with pytest.raises(UnknownOutcomeError, match="no answer within"):
+    with pytest.raises(UnknownOutcomeError, match="no response within"):
         remote.run("sleep 5", timeout_s=0.3)
     assert remote.run("echo again").text == "again\n"
 
@@ -173,7 +173,7 @@ def test_a_wrong_key_is_one_line(sshd: Sshd) -> None:
 def test_an_unknown_host_is_refused(sshd: Sshd, tmp_path: Path) -> None:
     (tmp_path / "empty").touch()
     remote = SshRemote(host_of(sshd, known_hosts=str(tmp_path / "empty")))
-    with pytest.raises(RemoteError, match=r"its key is not in .*empty"):
+    with pytest.raises(RemoteError, match=r"the host key is not in .*empty"):
         remote.run("true")
 
 
@@ -182,7 +182,7 @@ def test_a_changed_host_key_is_refused(sshd: Sshd, tmp_path: Path) -> None:
     kind, key = sshd.stranger.with_suffix(".pub").read_text().split()[:2]
     (tmp_path / "other").write_text(f"[127.0.0.1]:{sshd.port} {kind} {key}\n")
     remote = SshRemote(host_of(sshd, known_hosts=str(tmp_path / "other")))
-    with pytest.raises(RemoteError, match=r"its key is not the one in .*other"):
+    with pytest.raises(RemoteError, match=r"the host key does not match the one in .*other"):
         remote.run("true")
 
 
@@ -232,7 +232,7 @@ def test_a_jump_host_is_gone_through(sshd: Sshd) -> None:
         ("hosts: []", "expected a hosts file"),
         ("hosts: [{name: n0}]", "hosts\\[0\\]: .*host"),
         ("hosts: [{name: n0, host: a, prot: 3}]", "unknown key 'prot'; did you mean 'port'"),
-        ("hosts: [{name: n0, host: a}, {name: n0, host: b}]", "'n0' stands there twice"),
+        ("hosts: [{name: n0, host: a}, {name: n0, host: b}]", "'n0' is listed twice"),
         ("hosts: [{name: n0, host: a, port: 99999}]", "hosts\\[0\\].port"),
     ],
 )
