@@ -10,7 +10,8 @@
 
 If ``panics_max`` is given, an exception counts only as a panic like any other. A panic is ignored, and resets the
 ``panic-loop`` count, if a ``disk`` or ``resource`` fault is active or being injected on the node. Faults are recorded
-only after injection, so online checking waits ``startup_s`` before it reports a ``panic-loop``.
+only after injection, so online checking waits ``startup_s`` before it reports a ``panic-loop``. A new node may also
+exit if a fault interferes with its joining, as etcd does when it cannot reach its peers.
 
 The trace events ``started``, ``panic``, ``killed`` and ``power_lost`` show when a node starts and stops. Any other
 event of a node except ``paused``, ``resumed``, ``clock``, ``synced``, ``usage``, ``members`` and those of
@@ -29,7 +30,7 @@ from checkers.faults import away
 from checkers.history import Op
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result
-from checkers.stepwise import KEPT_MAX, SECOND, Disturbances, Stepwise, names, number
+from checkers.stepwise import KEPT_MAX, SECOND, Disturbances, Stepwise, names, number, span
 from checkers.voters import Voters
 from checkers.words import plural, seconds
 
@@ -54,6 +55,8 @@ class _Life(msgspec.Struct, gc=False):
     time: int = 0
     worked: bool = False
     panics: list[tuple[int, int]] = []
+    joined_at: int | None = None
+    """if its last panic came before it had become a member: when it had started"""
     why: str = ""
 
 
@@ -134,6 +137,7 @@ class Startup(Stepwise):
 
     def _panic(self, node: str, life: _Life, event: TraceEvent) -> None:
         self._panics += 1
+        life.joined_at = life.time if event.data.get("joining") is True else None
         if event.data.get("cause") == "exception" and not self._tolerant:
             self._exceptions.setdefault(_origin(event.data), []).append(event)
         if life.worked and life.state == UP:
@@ -214,10 +218,17 @@ class Startup(Stepwise):
         stops = [f.stop.time if f.stop else f.since for f in applied if f.stop is not None or f.permanent]
         return max(stops, default=0), len(stops) == len(applied)
 
+    def _was_hindered(self, life: _Life) -> bool:
+        """Return whether the node exited while it tried to join the cluster during some other fault."""
+        spans = (span(f, life.time) for f in self._nemesis.faults() if f.family != "membership")
+        return life.joined_at is not None and any(a <= life.time and b >= life.joined_at for a, b in spans)
+
     def _judged(self, node: str, since: int, *, calm: bool) -> Anomaly | None:
         life = self._lives[node]
         if any(e.node == node for events in self._exceptions.values() for e in events):
             return None  # reported already
+        if life.state == PANICKED and self._was_hindered(life):
+            return None
         if life.state == PANICKED and calm and len(self._unexcused(node, life.panics)) < self._panics_max:
             text = f"{node} panicked at {seconds(life.time)} and never came back: {life.why}"
             return Anomaly("panic", [], [life.event], text, {"node": node})

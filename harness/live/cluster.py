@@ -318,7 +318,8 @@ class LiveCluster(LiveRuntime):
             return  # ``power_loss`` writes the event to the trace, once it knows how much data was lost
         if by_itself:
             if node not in self._follower.panicked:
-                self._note(node, "panic", {"why": state.end})
+                joining = {} if self.own or node in self._roster.members else {"joining": True}
+                self._note(node, "panic", {"why": state.end, **joining})
             self._ended_by_itself(state)
         else:
             self._note(node, "killed", {"exit_status": status})

@@ -88,6 +88,23 @@ def test_panics() -> None:
     )
 
 
+@pytest.mark.parametrize(
+    ("joining", "family", "stop_ms", "found"),
+    [
+        (True, "partition", 15, []),
+        (False, "partition", 15, ["panic"]),
+        (True, "partition", 9, ["panic"]),
+        (True, "membership", 15, ["panic"]),
+    ],
+)
+def test_a_new_node_may_exit_if_a_fault_hinders_its_joining(joining, family, stop_ms, found) -> None:
+    h = History()
+    h.nemesis(family, {"fault": 0, "phase": "start", "targets": ["n3"]}, at_ms=5)
+    h.nemesis(family, {"fault": 0, "phase": "stop", "targets": ["n3"]}, at_ms=stop_ms)
+    exited = ("n3", "panic", {"why": "no peers", "joining": joining}, 20)
+    assert types(judge(Startup(), started("n3", 10), exited, ops=h.ops)) == found
+
+
 @pytest.mark.parametrize(("since", "found"), [(15, []), (26, ["panic-loop"]), (None, ["panic-loop"])])
 def test_a_panic_while_a_disk_is_being_put_at_fault_is_excused(since: int | None, found: list[str]) -> None:
     """The fault is recorded at its end, but it counts from its beginning, also online."""
