@@ -11,7 +11,7 @@ STEPS ?=
 BENCH ?= simulation linearizability transactions process_cluster tcp_cluster
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo fleet-demo test nightly lint bench quick bugs wheel clean
+.PHONY: help setup demo fleet-demo test nightly lint bench quick bugs wheel screenshot clean
 
 help:
 	@echo "make demo [SEED=n]  see a cluster split, killed and judged"
@@ -22,6 +22,7 @@ help:
 	@echo "make bench          benchmarks that take minutes; BENCH=growth: that one in benchmarks/"
 	@echo "make quick          the quick campaign;  make bugs: the planted bugs"
 	@echo "make wheel          in dist/, to install without compiling: one for Linux, one for any other machine"
+	@echo "make screenshot     regenerate the picture in the README (needs Chromium)"
 
 setup: $(STAMP)
 
@@ -72,6 +73,9 @@ wheel: $(STAMP)
 	rm -rf build/wheel build/lib*
 	SPLITBRAIN_PURE=1 $(BIN)/python -m pip wheel --quiet --no-deps --no-build-isolation --wheel-dir dist .
 	@ls dist
+
+screenshot: $(STAMP)
+	$(BIN)/python docs/screenshot.py docs/report.png
 
 clean:
 	rm -rf $(VENV) build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache .import_linter_cache
