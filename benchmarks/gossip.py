@@ -18,7 +18,8 @@ from __future__ import annotations
 import argparse
 import time
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from heapq import heappop, heappush
 from math import comb, exp, log10, sqrt
 from pathlib import Path
@@ -63,7 +64,7 @@ class Town:
 
     def __init__(self, n: int, seed: int, loss_percent: int = 0, **settings: object) -> None:
         self.names = tuple(f"n{i}" for i in range(n))
-        config = GossipConfig(**settings)  # type: ignore[arg-type]
+        build = self.builder(settings)
         streams = Streams(seed)
         self.draw = streams.stream("town")
         self.loss_ppm = loss_percent * 10_000
@@ -81,8 +82,11 @@ class Town:
         self.failed_probe: int | None = None
         self.members = {}
         for name in self.names:
-            self.members[name] = Gossip(name, self.names, config)
+            self.members[name] = build(name, self.names)
             self.feed(name, Start((), streams.stream("choices", name)))
+
+    def builder(self, settings: dict[str, object]) -> Callable[[str, tuple[str, ...]], kernel.Core]:
+        return partial(Gossip, config=GossipConfig(**settings))  # type: ignore[arg-type]
 
     def feed(self, name: str, event: kernel.Event) -> None:
         now = Now(self.now, self.now)

@@ -17,7 +17,8 @@ faults keep away. If the trace does not show who holds what, that may be true of
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import cache
 
 import msgspec
 
@@ -132,6 +133,23 @@ def excused(record: Record) -> Record:
         return record
     history = _Rewriter(account).apply(record.history)
     return msgspec.structs.replace(record, history=history)
+
+
+def inputs(record: Record, sees: Mapping[str, Callable[[Op], bool]]) -> Callable[[str], Record]:
+    """Return a function that gives the input of a checker, by its name.
+
+    ``sees`` is that of a combination of workloads. Only its part that is checked for convergence is ``excused``.
+    """
+    if not sees:
+        whole = excused(record)
+        return lambda _: whole
+
+    @cache
+    def part(is_seen: Callable[[Op], bool]) -> Record:
+        seen = msgspec.structs.replace(record, history=[op for op in record.history if is_seen(op)])
+        return excused(seen) if is_seen is sees.get("convergence") else seen
+
+    return lambda name: part(sees[name]) if name in sees else record
 
 
 class _Rewriter:

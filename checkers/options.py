@@ -54,8 +54,9 @@ OPTIONS: dict[str, OptionType] = {
     **dict.fromkeys(("max_convergence_s", "max_recovery_s", "patience_s", "settle_s", "startup_s"), NUMBER),
     **dict.fromkeys(("allowance_s", "failover_s", "may_lie", "standstill_s"), NUMBER),
     **dict.fromkeys(("eventual", "half_connected", "monotonic_replicas", "simulated"), TRUTH),
+    **dict.fromkeys(("contact_s", "healthy_after_s", "replace_after_s"), NUMBER),
     "may_fail": COUNTS,
-    "read_operations": TEXTS,
+    **dict.fromkeys(("local_operations", "read_operations"), TEXTS),
     **dict.fromkeys(("false_positives_max", "leader_changes_max", "panics_max"), NUMBER),
     **dict.fromkeys(("rounds_max", "cache_bytes", "snapshot_entries", "terms_max"), NUMBER),
     **dict.fromkeys(("balance", "total", "total_amount"), AMOUNT),
@@ -117,7 +118,7 @@ READ: dict[str, tuple[str, ...]] = {
         "terms_max",
     ),
     "kafka": ("allow", "ww_deps"),
-    "leadership": ("epoch", "leader", "lease_s", "one_clock", "patience_s"),
+    "leadership": ("epoch", "leader", "lease_s", "local_operations", "one_clock", "patience_s"),
     "leases": ("drift_ppm", "grace_ms"),
     "linearizability": ("engine", "initial", "model", "prefilled", "returns"),
     "list-append": ("model",),
@@ -150,6 +151,7 @@ READ: dict[str, tuple[str, ...]] = {
     "tasks": ("patience_s", "settle_s"),
     "tombstones": ("byzantine", "nodes", "settle_s"),
     "total-queue": ("at_least_once", "crashed_take", "drained"),
+    "voter-replacement": ("allowance_s", "contact_s", "healthy_after_s", "replace_after_s", "simulated"),
     "well-formed": ("whole",),
 }
 """checker -> the options that it reads, besides ``BUDGETS``; checkers not listed here read none"""

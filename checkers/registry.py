@@ -68,6 +68,7 @@ BUILT_IN: dict[str, str] = {
     "tombstones": "checkers.replicas.tombstones:Tombstones",
     "total-queue": "checkers.collections.queues:TotalQueue",
     "unique-ids": "checkers.collections.echo:UniqueIds",
+    "voter-replacement": "checkers.replicas.voter_replacement:VoterReplacement",
     "watch": "checkers.coordination.watch:Watch",
     "well-formed": "checkers.runs.well_formed:WellFormed",
 }

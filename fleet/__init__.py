@@ -16,6 +16,7 @@
 | `changes`, `index` | its log of changes; sorted indexes |
 | `member`, `bugs`, `invariants` | a member of the cluster, planted bugs, and what the simulator checks |
 | `notes` | notes without a leader, by gossip |
+| `hybrid` | notes by gossip, tasks and locks by Raft, and automatic replacement of dead voters |
 | `dialect` | translates the requests of the harness's workloads into requests to the board |
 | `system` | describes the board to the harness and to `python -m nodes fleet` |
 """

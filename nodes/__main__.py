@@ -27,7 +27,7 @@ from nodes.description import one
 from nodes.maelstrom import FAILED, MaelstromNode
 from nodes.sampling import Sampler
 from nodes.startup import Settings
-from nodes.systems import SYSTEMS, System
+from nodes.systems import ALIASES, SYSTEMS, System
 from nodes.tcp.settings import TcpConfig, add_arguments, config_of, from_environment, port
 
 
@@ -77,7 +77,7 @@ def parse(arguments: list[str] | None) -> Options:
         parser.error(str(e))
     given = parser.parse_args(arguments)
     try:
-        system = SYSTEMS.get(given.system) or from_file(given.system)
+        system = SYSTEMS.get(given.system) or ALIASES.get(given.system) or from_file(given.system)
         config = parameters(given.config)
         system.check(given.bug, config)
         settings = Settings(
@@ -89,7 +89,8 @@ def parse(arguments: list[str] | None) -> Options:
             trace=given.trace,
             power=given.power,
             log=system.log(given.bug),
-            joins="add_member" in system.requests,
+            joins="add_member" in system.requests or system.discovers(config),
+            logged=system.logged,
             signing_keys=given.signing_keys,
             lies=system.lies,
             roles=system.roles,

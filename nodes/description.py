@@ -267,6 +267,18 @@ class System(msgspec.Struct, frozen=True):
     """whether each node serves reads from its own durable replica, so that it never goes back; for ``crdt``"""
     step_invariants: tuple[Callable[[], StepInvariant], ...] = ()
     """classes of invariants that need a step's effects or the run's past; each run makes its own instances"""
+    discovers: Callable[[Mapping[str, Any]], bool] = lambda _: False
+    """``(config)``: whether nodes learn of one another and of their addresses, so that they accept unlisted peers"""
+    logged: frozenset[str] = frozenset()
+    """kinds of trace events that a node also writes to its log, for operators"""
+    sessionless: frozenset[str] = frozenset()
+    """request types that ``sessions`` do not cover, so that clients must not repeat them"""
+    nodes_min: int = 1
+    """the fewest nodes with which the whole protocol is in use; hunts draw no smaller clusters"""
+    judging: Callable[[int, Mapping[str, Any]], dict[str, Any]] = lambda _n, _config: {}
+    """``(n, config)``: options for the checkers in ``monitors``"""
+    usual: Mapping[str, Any] = {}
+    """defaults of ``splitbrain test``: a ``workload``, a ``config``, and the ``faults`` of a run that sets none"""
 
     def core(
         self,
@@ -280,7 +292,7 @@ class System(msgspec.Struct, frozen=True):
 
         Raises ValueError for an invalid ``bug`` or ``config``, or if spares are given but membership is fixed.
         """
-        if not spares:
+        if not spares or (self.membership is None and self.discovers(config)):
             return self.build(node_id, members, bug, config)
         if self.membership is None:
             raise ValueError(f"spares: system {self.name!r} does not support membership changes")

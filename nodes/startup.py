@@ -45,6 +45,8 @@ class Settings(msgspec.Struct, frozen=True):
     """whether clients send each request to all nodes. One that cannot serve it then gives an indefinite error:
     the others may execute it, and a Byzantine node may repeat the error
     """
+    logged: frozenset[str] = frozenset()
+    """kinds of trace events that the node also writes to its log"""
 
     def directory(self, node_id: str) -> Path:
         return Path(self.data.replace("{node}", node_id))

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from functools import partial
-from importlib.metadata import entry_points
+from importlib.metadata import EntryPoint, entry_points
 
 import msgspec
 
@@ -24,6 +24,8 @@ GROUP = "splitbrain.systems"
 
 OWN = (RAFT, GOSSIP, BFT)
 """the protocols of this package, each from its ``nodes/<protocol>/system.py``"""
+HYBRID = EntryPoint("hybrid", "fleet.hybrid.system:SYSTEM", GROUP)
+"""It is in no package's metadata, so a plug-in of this name takes precedence, and a checkout needs no reinstall."""
 
 # Public API for plug-ins: ``planted(name)`` returns a deliberate Raft bug, and ``log_of(name)`` its WAL class.
 planted = partial(description.planted, BUGS)
@@ -53,7 +55,10 @@ def completed(system: System, known: Iterable[System] = OWN) -> System:
 
 def _installed() -> dict[str, System]:
     systems = {system.name: system for system in OWN}
-    for point in sorted(entry_points(group=GROUP), key=lambda p: p.name):
+    points = [*entry_points(group=GROUP)]
+    if all(point.name != HYBRID.name for point in points):
+        points.append(HYBRID)
+    for point in sorted(points, key=lambda p: p.name):
         loaded = point.load()
         if isinstance(loaded, System):
             systems[point.name] = completed(loaded)
@@ -61,5 +66,7 @@ def _installed() -> dict[str, System]:
 
 
 SYSTEMS: dict[str, System] = _installed()
+ALIASES: dict[str, System] = {"fleet.hybrid": HYBRID.load()}
+"""names for ``python -m nodes`` that no plug-in takes over"""
 
-__all__ = ["RAFT", "SYSTEMS", "System", "build_raft", "completed", "log_of", "planted"]
+__all__ = ["ALIASES", "RAFT", "SYSTEMS", "System", "build_raft", "completed", "log_of", "planted"]

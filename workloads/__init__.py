@@ -16,6 +16,7 @@
 | ``kafka`` | logs of messages with committed offsets |
 | ``queue`` | jobs that are enqueued, and dequeued once |
 | ``locks``, ``lease`` | locks and elections; leases |
+| ``notes_tasks_locks`` | three workloads in one run |
 | ``unique_ids``, ``echo`` | unique id generation; echo requests |
 | ``membership`` | the members that each node sees |
 | ``keys`` | keys that are used for a while and then retired |

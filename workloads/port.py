@@ -75,3 +75,5 @@ class Workload(msgspec.Struct):
     """``(node, call)``: asks whether the node shows what ``setup`` wrote, as replicas may lag"""
     extras: dict[tuple[str, ...], dict[str, Any]] = {}
     """Maps further request types to the workload options that turn them on, for systems that declare them all."""
+    sees: dict[str, Callable[[Op], bool]] = {}
+    """For a combination of workloads: checker -> whether it is given an op. The other checkers get all ops."""

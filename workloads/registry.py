@@ -23,6 +23,7 @@ from workloads import (
     lww_register,
     membership,
     mv_register,
+    notes_tasks_locks,
     or_set,
     own,
     queue,
@@ -60,6 +61,7 @@ WORKLOADS: dict[str, Workload] = {
         *locks.WORKLOADS,
         lease.WORKLOAD,
         tasks.WORKLOAD,
+        notes_tasks_locks.WORKLOAD,
     )
 }
 ALIASES = {"lin-kv": "register", "list-append": "txn-list-append", "rw-register": "txn-rw-register"}

@@ -37,7 +37,7 @@ from checkers.history import Op
 from checkers.liveness.elections import ENDS
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result
-from checkers.stepwise import SECOND, Disturbances, Stepwise, integer, number, span
+from checkers.stepwise import SECOND, Disturbances, Stepwise, integer, names, number, span
 from checkers.testimony import LYING
 from checkers.words import seconds
 
@@ -92,6 +92,7 @@ class Leadership(Stepwise):
     Options: ``patience_s`` (2): how long a leader may take to notice that it was replaced; ``leader`` ("leader") and
     ``epoch`` ("term"): the trace's names for the leader role and the term; ``one_clock`` (true): the history and the
     trace share a clock; ``lease_s``: how long an isolated leader may still answer (0: there are no leases).
+    ``local_operations``: the operations that any node serves by itself, leader or not.
     """
 
     name = "leadership"
@@ -113,6 +114,7 @@ class Leadership(Stepwise):
         self._lease = int(lease_s * SECOND) if "lease_s" in self.options else None
         self._leader = str(self.options.get("leader", "leader"))
         self._epoch = str(self.options.get("epoch", "term"))
+        self._local = frozenset(names(self.options, "local_operations"))
         self._one_clock = self.options.get("one_clock", True) is True
         self._nemesis = Disturbances()
         self._asked: dict[int | str, Op] = {}
@@ -142,7 +144,7 @@ class Leadership(Stepwise):
             self._asked[op.process] = op
             return
         asked = self._asked.pop(op.process, None)
-        if op.type == "ok" and op.node is not None and asked is not None:
+        if op.type == "ok" and op.node is not None and asked is not None and op.f not in self._local:
             answer = _Answer(asked.time, op.time, (asked.index, op.index))
             self._answers.setdefault(op.node, []).append(answer)
 

@@ -13,4 +13,5 @@
 | tombstones | members eventually garbage-collect their tombstones |
 | growth | snapshots keep a node's log and memory bounded |
 | membership | members know which of their peers are alive |
+| voter_replacement | dead voters are replaced, and only those |
 """

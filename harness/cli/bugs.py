@@ -24,7 +24,7 @@ from harness.errors import UsageError, nearest
 from nodes.description import System
 from nodes.systems import SYSTEMS
 
-CAMPAIGNS = (Path("planted-bugs"), Path("gossip-bugs"), Path("fleet-bugs"))
+CAMPAIGNS = (Path("planted-bugs"), Path("gossip-bugs"), Path("fleet-bugs"), Path("hybrid-bugs"))
 """the ready campaigns that plant bugs"""
 
 HEAD = ("bug", "no", "defect", "caught by", "fault", "seeds", "history alone", "without faults")

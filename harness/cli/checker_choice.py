@@ -15,7 +15,8 @@ from checkers import registry
 from checkers.attempts import LINEARIZABILITY, attempt, remembering, stated_model
 from checkers.columns import History, columnar
 from checkers.formats import AUTO, Meant
-from checkers.lost_disks import excused
+from checkers.history import Op
+from checkers.lost_disks import inputs
 from checkers.record import Checker, Record, TraceEvent
 from checkers.result import Result
 from checkers.stepwise import Stepwise
@@ -108,8 +109,10 @@ class _Check:
 
         def run(fitted: History, passed: dict[str, Any]) -> list[Result]:
             testimony = Testimony(_Trace(self.trace)) if self.trace is not None else ()
-            record = excused(Record(fitted, testimony, tuple(passed.get("nodes", ())), passed))
-            results = [judge.check(_record_for(judge, record, names)) for judge in judges]
+            input_of = inputs(
+                Record(fitted, testimony, tuple(passed.get("nodes", ())), passed), _sees(request)
+            )
+            results = [judge.check(_record_for(judge, input_of(judge.name), names)) for judge in judges]
             if request.model is None and model is not None and inference.is_unwritten(fitted):
                 return [Result("unknown", names[0], why=UNWRITTEN)]
             return results
@@ -156,6 +159,17 @@ def choose_checkers(
     names = checkers_of(workload, ops, traced=traced)
     is_open = names[:1] == ("linearizability",) and not run_folder.is_run(request.history)
     return inference.model_of(ops) if is_open else None, names
+
+
+def _sees(request: Request) -> dict[str, Callable[[Op], bool]]:
+    """Return which ops each checker sees, if the history is of a combination of workloads."""
+    if request.workload is not None:
+        from workloads.registry import WORKLOADS  # noqa: PLC0415 (imported lazily)
+
+        workload = WORKLOADS.get(request.workload)
+    else:
+        workload = run_folder.workload_of(request.history) if run_folder.is_run(request.history) else None
+    return workload.sees if workload is not None else {}
 
 
 def check_options(request: Request, given: dict[str, Any], names: Sequence[str]) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, get_args
@@ -35,6 +35,8 @@ if TYPE_CHECKING:
 
 PROGRESS_INTERVAL_S = 30
 """Seconds between progress lines when standard output is not a terminal."""
+FAULTY_NODES_MIN = 3
+"""A smaller cluster does not get the faults of its system's defaults, as it tolerates none."""
 FLAGS = {field: "--" + field.replace("_", "-") for field in RunSpec.__struct_fields__}
 
 RecoveryOption = Annotated[
@@ -59,9 +61,9 @@ def one_run(
         ),
     ] = "raft",
     workload: Annotated[
-        str,
+        str | None,
         typer.Option(help="Operations that clients send; see: splitbrain list workloads.", metavar="NAME"),
-    ] = "register",
+    ] = None,
     nemesis: Annotated[
         str,
         typer.Option(
@@ -168,6 +170,8 @@ def one_run(
     ):
         if idle:
             raise UsageError(f"test: {flag} goes with {partner}; alone it would do nothing")
+    usual = usual_of(system, binary)
+    workload = usual.get("workload", "register") if workload is None else workload
     shown = Path(binary).name if binary else system
     fields = {
         "name": slug(name or "-".join(part for part in (shown, bug, workload) if part)),
@@ -195,6 +199,11 @@ def one_run(
         "stop_on_violation": stop_on_violation,
         "options": options(option or []) | ({} if image is None else {"image": image}),
     }
+    chosen = fields["options"]
+    if "config" in usual and isinstance(chosen, dict) and isinstance(chosen.get("config", {}), dict):
+        chosen["config"] = {**usual["config"], **chosen.get("config", {})}
+    if (nemesis, schedule, heal, time_limit) == ("", None, "all", None) and nodes >= FAULTY_NODES_MIN:
+        fields["faults"] = usual.get("faults", [])
     spec = spec_of(fields, "test")
     if time_limit is None and recovery_s is not None:
         spec.time_limit = max(spec.time_limit, room_s(spec.nemesis, recovery_s))
@@ -310,6 +319,14 @@ def spec_of(fields: dict[str, Any], command: str) -> RunSpec:
             got = "" if what.startswith("unknown") else f", got {value!r}"
             raise UsageError(f"{command}: {FLAGS[field]}: {what or e}{got}") from e
     return decode(fields, RunSpec, command, known)
+
+
+def usual_of(system: str, binary: str | None) -> Mapping[str, Any]:
+    """Return a protocol's own defaults for a run (``System.usual``)."""
+    from harness.planning.system_registry import described  # noqa: PLC0415
+
+    found = described(RunSpec(system=system, bin=binary))
+    return found.usual if found is not None else {}
 
 
 def default_env(system: str, binary: str | None) -> str:

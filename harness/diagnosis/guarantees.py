@@ -60,6 +60,7 @@ _PROMISES = {
     "tombstones": "Nodes eventually drop the tombstones of removed elements.",
     "total-queue": "A queue delivers everything that was enqueued, nothing else, and no more often than allowed.",
     "unique-ids": "No ID is issued twice.",
+    "voter-replacement": "A dead voter is replaced by a healthy node, and a healthy voter is never replaced.",
     "watch": "A watch delivers every change once, in order, and resumes where it left off.",
     "well-formed": "The history follows the rules that all checkers rely on.",
 }

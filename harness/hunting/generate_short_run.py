@@ -101,7 +101,8 @@ def short_run(space: SearchSpace, seed: int, stated: Container[str] = ()) -> Run
 
 def _size(draws: Stream, system: System, *, changing: bool) -> int:
     """Choose a cluster size: usually the smallest that tolerates a fault."""
-    fewest = next((n for n in range(NODES_MIN, NODES_MAX) if system.may_fail(n)), NODES_MIN)
+    least = max(NODES_MIN, system.nodes_min)
+    fewest = next((n for n in range(least, NODES_MAX) if system.may_fail(n)), least)
     # A cluster whose members change also passes through the smallest sizes, where each member matters most.
     sizes = [(fewest, 2), (1, 1), (2, 1)] if changing else [(fewest, 20), (fewest + 1, 1), (fewest + 2, 1)]
     return weighted(draws, sizes)

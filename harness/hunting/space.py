@@ -58,9 +58,12 @@ def search_space(base: RunSpec) -> SearchSpace:
     """Find all workloads and faults for a system. Raises UsageError if no workload fits."""
     system = described(base)
     unpromised = frozenset(system.unpromised if system is not None else ())
+    usual = system.usual.get("workload") if system is not None else None
     served = [
         name
-        for name in workloads.names()
+        for name in sorted(workloads.names(), key=lambda name: name != usual)
+        if name == usual
+        or not workloads.get(name).sees  # a combination is only for the system that asks for it
         if unpromised.isdisjoint(workloads.get(name).checkers) and runnable(base, workload=name, nemesis=[])
     ]
     if not served:

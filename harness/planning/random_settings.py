@@ -187,6 +187,7 @@ def _sizes(spec: RunSpec, system: System | None) -> list[tuple[int, int]]:
     except ValueError:
         return [(spec.nodes, 1)]  # unknown fault name; reported later, when the plan is validated
     fewest = max((shape.nodes_min for _, shape in parsed if shape is not None), default=1)
+    fewest = max(fewest, system.nodes_min if system is not None else 1)
     has_liars = any(family.liars for family, _ in parsed)
     may = minority if system is None else system.may_lie if has_liars else system.may_fail
     sizes = NODES if spec.simulated else NODES_LIVE

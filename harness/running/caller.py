@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Any, Protocol
@@ -114,13 +114,14 @@ class Caller:
         sign: Callable[[str, int, dict[str, Any]], dict[str, Any]] | None = None,
         translate: Translate | None = None,
         pause_ns: int = PAUSE_NS,
+        sessionless: Container[str] = (),
     ) -> None:
+        self._sessionless = sessionless
         self._pause_ns = pause_ns
         self._runtime = runtime
         self._nodes = nodes
         self._client = client_name(process)
         self._timeout_ns = timeout_ns
-        self._attempt_ns = timeout_ns // 4 if sessions else timeout_ns
         self._sessions = sessions
         self._answers = answers
         self._sign = sign
@@ -137,6 +138,7 @@ class Caller:
                 answers=answers,
                 sign=sign,
                 pause_ns=pause_ns,
+                sessionless=sessionless,
             )
         self._msg_id = 0
         self.answered_by: str | None = None
@@ -159,6 +161,8 @@ class Caller:
         if self._sign is not None:
             request = self._sign(self._client, msg_id, request)
         answers = ReplyQuorum(self._answers)
+        sessions = self._sessions and body.get("type") not in self._sessionless
+        attempt_ns = self._timeout_ns // 4 if sessions else self._timeout_ns
         deadline = runtime.now() + self._timeout_ns
         at = self._nodes.index(node)
         unknown = False
@@ -167,7 +171,7 @@ class Caller:
         pause = self._pause_ns
         while True:
             refusal: CallError | None = None
-            patience = min(self._attempt_ns, deadline - runtime.now())
+            patience = min(attempt_ns, deadline - runtime.now())
             try:
                 asked = self._nodes if self._answers > 1 else self._nodes[at : at + 1]
                 believe = answers.believe if self._answers > 1 else self._accept_reply
@@ -184,7 +188,7 @@ class Caller:
                     rejection = f"{REJECTED_FIRST} ({code}: {text}), then "
             # Retry only if the system deduplicates requests (sessions). Never retry an error that a quorum agreed on,
             # or whose code is not in ``RETRIED``.
-            last = not self._sessions or (
+            last = not sessions or (
                 refusal is not None and (self._answers > 1 or refusal.code not in RETRIED)
             )
             if last or runtime.now() + pause >= deadline:

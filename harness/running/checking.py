@@ -72,6 +72,7 @@ def options_of(planned: Plan) -> dict[str, Any]:
         **({"snapshot_entries": due(planned.config)} if system and (due := system.snapshot_entries) else {}),
         **({"cache_bytes": system.cache_bytes(spec.nodes)} if system and system.cache_bytes else {}),
         **({"monotonic_replicas": True} if system is not None and system.monotonic_replicas else {}),
+        **(system.judging(len(spec.node_names()), planned.config) if system is not None else {}),
         **_rounds_option(planned),
         **_failover_option(planned),
         **planned.workload.judging,

@@ -89,7 +89,15 @@ class Watch:
     violation.
     """
 
-    def __init__(self, sink: Sink, judges: Sequence[Online], *, threaded: bool = False) -> None:
+    def __init__(
+        self,
+        sink: Sink,
+        judges: Sequence[Online],
+        *,
+        threaded: bool = False,
+        sees: Mapping[str, Callable[[Op], bool]] | None = None,
+    ) -> None:
+        self._sees = sees or {}
         self._sink = sink
         self._judges = list(judges)
         self._waiting: list[Mailbox] = []
@@ -115,6 +123,8 @@ class Watch:
 
     def _observe(self, op: Op) -> None:
         for judge in list(self._judges):
+            if judge.name in self._sees and not self._sees[judge.name](op):
+                continue
             try:
                 judge.observe(op)
                 violated = judge.violated()

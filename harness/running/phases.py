@@ -182,6 +182,7 @@ def caller_of(planned: Plan, cluster: Cluster) -> Callable[..., Caller]:
         answers=system.answers(len(cluster.nodes)),
         sign=partial(system.sign, config) if system.sign else None,
         translate=system.translate,
+        sessionless=tuple(system.sessionless),
         pause_ns=planned.spec.short_ns // SHORT_PAUSES or PAUSE_NS,
     )
 

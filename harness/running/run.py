@@ -19,7 +19,7 @@ import msgspec
 from checkers.byzantine import evidence
 from checkers.history import NEMESIS, Op
 from checkers.liveness.storm import Storm
-from checkers.lost_disks import excused
+from checkers.lost_disks import inputs
 from checkers.record import Record
 from checkers.result import Result, Verdict, merge
 from checkers.runs.well_formed import WellFormed
@@ -136,7 +136,7 @@ class Recording:
         )
         watching = planned.checkers if watched else ()
         judges = online_checkers(watching, self._options, None if spec.simulated else time.perf_counter)
-        self._guard = Watch(self._recorder, judges, threaded=not spec.simulated)
+        self._guard = Watch(self._recorder, judges, threaded=not spec.simulated, sees=planned.workload.sees)
         self._elections, self._tally = Elections(planned.roles), Tally()
         self._monitors = Monitors(planned, self._options)
         self._world: dict[str, Any] = {}
@@ -180,15 +180,20 @@ class Recording:
         """Run the checkers. Raises HarnessError if one of them did not cover the whole history or trace."""
         planned, ops = self._planned, self._recorder.ops
         testimony = Testimony(self._trace)
-        record = excused(Record(ops, testimony, planned.spec.member_names(), self._options))
+        sees = planned.workload.sees
+        input_of = inputs(Record(ops, testimony, planned.spec.member_names(), self._options), sees)
+        record = input_of("")
         system = planned.system if planned.spec.simulated else None
         stated = system is not None and (system.invariants or system.step_invariants)
         names = (*planned.checkers, *watchers(planned.system), *(["invariants"] if stated else []), "bite")
-        results = judge(names, record, self._monitors.all)
+        results = judge([name for name in names if name not in sees], record, self._monitors.all)
         if planned.adapter is not None:
             results = leader_changes.annotate(results, ops, self._trace)
         trust(unseen(self._tally, self._trace, results, self._monitors.counted()))
         trust(uncovered(results, record.history))
+        for name in reversed(sees):
+            results = judge([name], input_of(name), ()) + results
+            trust(uncovered(results[:1], input_of(name).history))
         trust(self._guard.discrepancy(results))
         if self._folder is not None:
             results += own_histories(planned.spec, self._folder)

@@ -79,7 +79,7 @@ class Prompts:
 
     def timed_out(self, asked: Asked) -> None:
         """Note that a request got no reply. Its client must reckon with it taking effect at any later time."""
-        if not self._system.sessions:
+        if not self._system.sessions or asked[2].get("type") in tuple(self._system.sessionless):
             return  # without sessions, a second copy could be executed too
         self._timed_out = [*self._timed_out[-1:], asked]
         for armed in self._waiting(RETRY):

@@ -16,6 +16,9 @@ Millis = Annotated[int, msgspec.Meta(ge=1, le=3_600_000)]
 Bytes = Annotated[int, msgspec.Meta(ge=1, le=1 << 24)]
 Overlay = Literal["mesh", "ring", "star", "hierarchy", "random"]
 
+ADDRESS = "@"
+"""with ``discover``, the tag that holds a node's address. Other tags that begin with it are reserved too"""
+
 
 class GossipConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Gossip settings, with times in ms. ``lifeguard`` enables SWIM's Lifeguard extensions (arXiv 1707.00788)."""
@@ -69,6 +72,10 @@ class GossipConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """names of the members that the cluster starts with; the other nodes join later. Empty: it starts with all"""
     tags: dict[str, str] = {}
     """name -> text: facts about this member that it tells all others"""
+    discover: bool = False
+    """whether to accept nodes that are not in the address book, and to spread addresses, so that a new node needs
+    that of only one other
+    """
 
     def __post_init__(self) -> None:
         if self.probe_timeout_ms >= self.probe_interval_ms:
@@ -78,6 +85,12 @@ class GossipConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             )
         if sum(len(name.encode()) + len(text.encode()) for name, text in self.tags.items()) > 512:
             raise ValueError("tags: the total size must not exceed 512 bytes")
+        if self.discover and self.overlay != "mesh":
+            raise ValueError(f"overlay is {self.overlay}; with discover, expected mesh")
+        if self.discover and (reserved := [name for name in self.tags if name.startswith(ADDRESS)]):
+            raise ValueError(
+                f"tags: {reserved[0]!r}; with discover, expected no name that begins with {ADDRESS}"
+            )
 
 
 def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:

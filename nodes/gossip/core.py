@@ -13,13 +13,13 @@ The `reconnect` timer also removes long-dead members and compacts the log.
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, ClassVar
 
 from msgspec.structs import replace
 
 from nodes import kernel
 from nodes.gossip.clocks import Clocks
-from nodes.gossip.config import GossipConfig
+from nodes.gossip.config import ADDRESS, GossipConfig
 from nodes.gossip.detector import INDIRECT, PROBE, RELAY, Detector
 from nodes.gossip.dissemination import digits, parts
 from nodes.gossip.members import GONE, Members
@@ -75,10 +75,11 @@ NEED_DATA = frozenset({"read", "remove", "write"})
 
 
 class Gossip:
-    """A gossip node. ``node_ids`` lists all nodes, including this one."""
+    """A gossip node. ``node_ids`` lists this node and all others or, with ``discover``, at least one other."""
 
-    membership_type = Membership
+    membership_type: type[Membership] = Membership
     replica_type = Replica
+    timers: ClassVar[dict[str, str]] = TIMERS
 
     def __init__(self, node_id: str, node_ids: tuple[str, ...], config: GossipConfig) -> None:
         self.id = node_id
@@ -118,7 +119,7 @@ class Gossip:
                 if is_well_formed(event.message):
                     self._receive(event.src, event.message)
             case kernel.Timer():
-                getattr(self, TIMERS[event.name])()
+                getattr(self, self.timers[event.name])()
             case kernel.Request():
                 self._on_request(event.client, event.msg_id, event.body)
             case kernel.Stored():
@@ -132,6 +133,10 @@ class Gossip:
             self.gossiping = True
             self._tick(GOSSIP, self.config.gossip_interval_ms * MS, first=True)
         return self.out.take()
+
+    def address(self, name: str) -> str:
+        """Return the address that the node ``name`` has announced, or ""."""
+        return self.membership.addresses.get(name, "")
 
     def _receive(self, src: str, message: Message) -> None:
         if not self.membership.left or isinstance(message, Compare):
@@ -159,7 +164,10 @@ class Gossip:
         )
         self.membership.recover(r for r in event.recovered if isinstance(r, Claim) and r.member != self.id)
         had_joined = self.restarted and not self.replica.young and not self.members.is_founder(self.id)
-        if had_joined or (config.tags and not self.restarted):
+        if config.discover and (address := event.addresses.get(self.id)):
+            self.membership.tags[ADDRESS] = self.membership.addresses[self.id] = address
+        introduces = config.discover and bool(self.membership.tags or not self.members.is_founder(self.id))
+        if had_joined or introduces or (config.tags and not self.restarted):
             self.membership.renew(0)
         else:
             self.out.trace("member", trace_data(self.members.claim(self.id)))
@@ -346,9 +354,15 @@ class Gossip:
 
     def _compact(self) -> None:
         """Rewrite the log on disk once most of its records are outdated."""
+        if self._is_log_outdated():
+            self._rewrite_log()
+
+    def _is_log_outdated(self) -> bool:
         idle_max = self.config.idle_records_max
-        if self.out.recorded > idle_max + self.replica.log.size * (3 if idle_max else 1):
-            self.out.compact([*self.replica.records(), *self.membership.records()])
+        return self.out.recorded > idle_max + self.replica.log.size * (3 if idle_max else 1)
+
+    def _rewrite_log(self) -> None:
+        self.out.compact([*self.replica.records(), *self.membership.records()])
 
     def _exchange(self, member: str, *, answer: bool) -> None:
         claims = self.membership.claims_for(member, self.members.differing())
@@ -364,6 +378,9 @@ class Gossip:
             self.joined, self.given_up = True, False
         incarnation = self.membership.incarnation
         self.membership.hear_all(message.claims, self._now.monotonic_ns)
+        for claim in message.claims if self.config.discover else ():
+            if claim.member == src:  # after a restart its incarnation is outdated, but not its address
+                self.membership.note_address(claim)
         if message.answer:
             self._exchange(src, answer=False)
         elif self.membership.incarnation > incarnation and self.members.of(src)[1] in GONE:

@@ -28,6 +28,7 @@ class Members:
         "_contacted",
         "_differing",
         "_near",
+        "_open",
         "_overlay",
         "_places",
         "_start",
@@ -48,6 +49,7 @@ class Members:
         """dead or left -> the last such neighbour that this member tried to reconnect to"""
         self.checksum = 0
         """checksum of the membership view; equal on members with the same view"""
+        self._open = config.discover
         self._overlay = config.overlay
         self._near: tuple[str, ...] | None = None
         self.size = len(self._start)
@@ -112,7 +114,9 @@ class Members:
     # --- updating the membership view ---------------------------------------------------------------------
 
     def is_news(self, claim: Claim) -> bool:
-        """Return whether a claim overrides the known state of its member. Claims about unknown members never do.
+        """Return whether a claim overrides the known state of its member.
+
+        Claims about nodes outside the address book count only with ``discover``.
 
         A member that restarts can reuse an incarnation with other tags. The greater tags win, so that all members
         agree, and the member itself hears of them and refutes them if they are outdated.
@@ -120,12 +124,13 @@ class Members:
         incarnation, state = self.of(claim.member)
         if claim.state == state == "alive" and claim.incarnation == incarnation:
             return claim.tags > self.claim(claim.member).tags
-        return claim.member in self._places and (claim.incarnation, RANK[claim.state]) > (
-            incarnation,
-            RANK[state],
-        )
+        is_later = (claim.incarnation, RANK[claim.state]) > (incarnation, RANK[state])
+        return is_later and (self._open or claim.member in self._places)
 
     def believe(self, claim: Claim) -> None:
+        if self._open and claim.member not in self._places:
+            self.names = tuple(sorted((*self.names, claim.member)))  # in the same order on every node
+            self._places = places(self.names)
         was = self.of(claim.member)[1]
         if (was in GONE) != (claim.state in GONE):
             self._near = None

@@ -10,7 +10,7 @@ from heapq import heappop, heappush
 
 from msgspec.structs import replace
 
-from nodes.gossip.config import GossipConfig
+from nodes.gossip.config import ADDRESS, GossipConfig
 from nodes.gossip.dissemination import Queue
 from nodes.gossip.members import GONE, Members
 from nodes.gossip.messages import Claim, State
@@ -35,11 +35,13 @@ class Membership:
         "_out",
         "_suspicions",
         "_unsure",
+        "addresses",
         "health",
         "incarnation",
         "left",
         "members",
         "news",
+        "tags",
         "to_ask",
     )
 
@@ -60,6 +62,10 @@ class Membership:
         self.news: Queue[Claim] = Queue()
         self.to_ask: list[str] = []
         """suspects to ping at once, because their refutations may not arrive by gossip in time"""
+        self.tags = dict(config.tags)
+        """this node's tags. Others learn of a change at the next ``renew``"""
+        self.addresses: dict[str, str] = {}
+        """with ``discover``: node -> the address in its tags"""
         self.incarnation = 0
         self.left = False
         self.health = 0
@@ -103,7 +109,15 @@ class Membership:
         """Restore the membership view from persisted claims after a restart."""
         for claim in claims:
             self.members.believe(claim)
+            self.note_address(claim)
             self._out.trace("member", trace_data(claim))
+
+    def note_address(self, claim: Claim) -> None:
+        if address := self._address(claim):
+            self.addresses[claim.member] = address
+
+    def _address(self, claim: Claim) -> str:
+        return dict(claim.tags).get(ADDRESS, "") if claim.tags and self._config.discover else ""
 
     def records(self) -> list[Claim]:
         """Return the claims to persist so that the membership view can be restored after a restart."""
@@ -200,10 +214,12 @@ class Membership:
 
     def _believe(self, claim: Claim, now_ns: int) -> None:
         returns = self.members.of(claim.member)[1] == "left"
+        moved = bool(claim.tags) and self._address(claim) != self._address(self.members.claim(claim.member))
         self.members.believe(self._remembered(claim))
+        self.note_address(claim)
         self._out.trace("member", trace_data(claim))
         self.news.put(claim.member, claim)
-        if returns or claim.state == "left":
+        if returns or moved or claim.state == "left":
             self._out.persist((self._recorded(claim),))
         self._dead.pop(claim.member, None)
         self._unsure.discard(claim.member)
@@ -277,4 +293,4 @@ class Membership:
         self.news.put(me, claim)
 
     def _tags(self) -> tuple[tuple[str, str], ...]:
-        return tuple(sorted(self._config.tags.items()))
+        return tuple(sorted(self.tags.items()))

@@ -67,5 +67,6 @@ SYSTEM = System(
     lies=LIES,
     settle_s=10.0,
     cuts=parting,
+    discovers=lambda config: bool(config.get("discover")),
     full_mesh=lambda config: config.get("overlay", "mesh") == "mesh",
 )

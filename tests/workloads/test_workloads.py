@@ -236,7 +236,7 @@ def test_a_correct_node_answers_everything(name: str) -> None:
     completed = [op for op in history if op.type not in ("invoke", "info")]
     assert len(completed) > 900
     share = sum(op.type == "ok" for op in completed) / len(completed)
-    contended = {"lock": 0.5, "election": 0.25, "lease": 0.25, "tasks": 0.9}
+    contended = {"lock": 0.5, "election": 0.25, "lease": 0.25, "tasks": 0.9, "notes-tasks-locks": 0.8}
     assert share > (0.75 if name in ("register", "store", "bank") else contended.get(name, 0.99))
     if workload.final is not None:
         final = play(workload, memory, workload.final({}), 5000)
@@ -246,7 +246,8 @@ def test_a_correct_node_answers_everything(name: str) -> None:
         later = [structs.replace(op, process=int(op.process) + 1000) for op in final]
         whole = [*history, Op(-1, 0, NEMESIS, "info", "phase", value={"name": "final"}), *later]
         for judge in workload.checkers[:1] if name != "membership" else ():  # that one looks at the trace
-            ops = [structs.replace(op, index=i) for i, op in enumerate(whole)]
+            seen = filter(workload.sees.get(judge), whole)
+            ops = [structs.replace(op, index=i) for i, op in enumerate(seen)]
             result = create(judge).check(Record(ops, options=workload.judging))
             assert (result.verdict, result.why) == ("valid", "")
 
@@ -254,7 +255,7 @@ def test_a_correct_node_answers_everything(name: str) -> None:
 def test_the_page_on_workloads_has_every_request() -> None:
     page = (Path(__file__).parents[2] / "docs" / "workloads.md").read_text()
     rows = [row.split(" | ") for row in page.partition("## Requests")[2].splitlines()]
-    for name in registry.WORKLOADS:
+    for name in (name for name, workload in registry.WORKLOADS.items() if not workload.sees):
         told = "".join(row[1] for row in rows if f"`{name}`" in row[0] and len(row) > 2)
         missing = [request for request in registry.get(name).requests if f"`{request}`" not in told]
         assert not missing, name

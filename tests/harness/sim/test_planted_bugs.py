@@ -10,7 +10,7 @@ import pytest
 from harness.campaigns.campaign import Overrides, Planned, load, plan
 from harness.running.run import execute
 
-CAMPAIGNS = (Path("planted-bugs"), Path("gossip-bugs"), Path("fleet-bugs"))
+CAMPAIGNS = (Path("planted-bugs"), Path("gossip-bugs"), Path("fleet-bugs"), Path("hybrid-bugs"))
 FIRST = {
     "acknowledges-before-sync": 6,
     "early-change": 14,

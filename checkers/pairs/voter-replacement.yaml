@@ -1,0 +1,74 @@
+- anomaly: healthy-voter-replaced   # n2 is removed; in the twin it was not down during the waiting time
+  options: &options {replace_after_s: 2, contact_s: 1, allowance_s: 1, simulated: true}
+  ops: []
+  trace:
+    - [n0, members, {index: 0, voters: [n0, n1, n2]}]
+    - [n2, started, {}]
+    - [n0, role, {role: leader, term: 1}]
+    - [n2, killed, {}, {time_ms: 1000}]
+    - [n0, members, {index: 5, voters: [n0, n1]}, {time_ms: 4000}]
+  twin_trace: {3: null}
+- anomaly: healthy-voter-replaced   # the twin's partition spares the link between n2 and the leader
+  options: *options
+  ops:
+    - [nemesis, info, partition, null, {fault: 0, phase: start, targets: [n2], detail: {groups: [[n2], [n0]]}}, {time_ms: 1000}]
+  trace:
+    - [n0, members, {index: 0, voters: [n0, n1, n2]}]
+    - [n2, started, {}]
+    - [n0, role, {role: leader, term: 1}]
+    - [n0, members, {index: 5, voters: [n0, n1]}, {time_ms: 4000}]
+  twin:
+    0: [nemesis, info, partition, null, {fault: 0, phase: start, targets: [n2], detail: {groups: [[n2], [n1]]}}, {time_ms: 1000}]
+- anomaly: healthy-voter-replaced   # the twin's pause ended before the waiting time began
+  options: *options
+  ops:
+    - [nemesis, info, pause, null, {fault: 0, phase: start, targets: [n2]}, {time_ms: 500}]
+    - [nemesis, info, pause, null, {fault: 0, phase: stop, targets: [n2]}, {time_ms: 2100}]
+  trace:
+    - [n0, members, {index: 0, voters: [n0, n1, n2]}]
+    - [n2, started, {}]
+    - [n0, role, {role: leader, term: 1}]
+    - [n0, members, {index: 5, voters: [n0, n1]}, {time_ms: 4000}]
+  twin: {1: [nemesis, info, pause, null, {fault: 0, phase: stop, targets: [n2]}, {time_ms: 1900}]}
+- anomaly: dead-node-promoted       # n3 died too recently for the leader to know; in the twin, long ago
+  options: *options
+  ops: []
+  trace:
+    - [n0, members, {index: 0, voters: [n0]}]
+    - [n3, started, {}]
+    - [n0, role, {role: leader, term: 1}]
+    - [n3, killed, {}, {time_ms: 3100}]
+    - [n0, members, {index: 5, voters: [n0], learners: [n3]}, {time_ms: 4000}]
+  twin_trace: {3: [n3, killed, {}, {time_ms: 2900}]}
+- anomaly: voter-not-replaced       # n2 stays a voter; only in the twin is the spare n3 in contact with the leader
+  options: *options
+  ops:
+    - [0, invoke, read, x, null, {time_ms: 5000}]
+  trace:
+    - [n0, started, {}]
+    - [n1, started, {}]
+    - [n3, started, {}]
+    - [n0, members, {index: 0, voters: [n0, n1, n2]}]
+    - [n0, role, {role: leader, term: 1}]
+    - [n3, contact, {cut_off: true, leader: ""}]
+    - [n0, member, {member: n2, state: dead}, {time_ms: 1000}]
+  twin_trace: {5: [n3, contact, {cut_off: false, leader: n0}]}
+- anomaly: voter-not-replaced       # two voters are left; in the twin for longer than allowed
+  options: *options
+  ops:
+    - [0, invoke, read, x, null, {time_ms: 2900}]
+  trace:
+    - [n0, started, {}]
+    - [n1, started, {}]
+    - [n3, started, {}]
+    - [n0, members, {index: 5, voters: [n0, n1]}]
+    - [n0, role, {role: leader, term: 1}]
+    - [n3, contact, {cut_off: false, leader: n0}]
+  twin: {0: [0, invoke, read, x, null, {time_ms: 3100}]}
+- verdict: unknown
+  why: no node reported its voters
+  options: *options
+  ops: []
+  trace:
+    - [n0, members, {index: 0, voters: [n0]}]
+  twin_trace: {0: null}

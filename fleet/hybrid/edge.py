@@ -1,0 +1,115 @@
+"""The gossip part of a hybrid node: notes, and the presence of machines and agents.
+
+An agent is a tag of its machine's node. So it needs no disk, and is gone for everybody once the machine is.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, ClassVar
+
+import msgspec
+
+from fleet.hybrid.requests import PRESENT, Present
+from fleet.notes import Notes
+from nodes import kernel
+from nodes.gossip.config import ADDRESS, GossipConfig
+from nodes.gossip.members import GONE, Members
+from nodes.gossip.membership import Membership
+from nodes.gossip.messages import Claim, State
+from nodes.gossip.outbox import MS, Outbox
+from nodes.gossip.validation import unstorable
+
+AGENT = f"{ADDRESS}agent/"
+"""the prefix of an agent's tag"""
+AGENTS_BYTES_MAX = 16_000
+PRESENCE, SUMMARY = "presence", "summary"
+"""timers: for the next agent to expire; and one that the node fires to get the full state for a snapshot"""
+
+
+class TimedMembership(Membership):
+    """A membership view that remembers since when each node is alive, suspect or gone."""
+
+    def __init__(
+        self, members: Members, config: GossipConfig, out: Outbox, given_up: Callable[[], None]
+    ) -> None:
+        super().__init__(members, config, out, given_up)
+        self.since_ns: dict[str, int] = {}
+
+    def _believe(self, claim: Claim, now_ns: int) -> None:
+        was = self.members.of(claim.member)[1]
+        if was != claim.state and not (was in GONE and claim.state in GONE):
+            self.since_ns[claim.member] = now_ns
+        super()._believe(claim, now_ns)
+
+
+class Edge(Notes):
+    membership_type = TimedMembership
+    membership: TimedMembership
+    timers: ClassVar[dict[str, str]] = {**Notes.timers, PRESENCE: "_expire_agents", SUMMARY: "_summarize"}
+
+    def __init__(self, node_id: str, node_ids: tuple[str, ...], config: GossipConfig) -> None:
+        super().__init__(node_id, node_ids, config)
+        self.useless = 0
+        """if the log is due for compaction: how many of its records that would drop"""
+        self._agents: dict[str, int] = {}
+        """tag of an agent on this machine -> when it expires"""
+        self._started_ns = 0
+
+    def lasted(self, name: str, now_ns: int) -> tuple[State, int]:
+        """Return a node's state in this one's view, and for how many ms it has held it."""
+        since_ns = self.membership.since_ns.get(name, self._started_ns)
+        return self.members.of(name)[1], (now_ns - since_ns) // MS
+
+    def _on_start(self, event: kernel.Start) -> None:
+        self._started_ns = self._now.monotonic_ns
+        super()._on_start(event)
+
+    def _compact(self) -> None:
+        """Leave the compaction to the node, because Raft's records are in the same log."""
+        if self._is_log_outdated():
+            self.useless = self.out.recorded - self.replica.log.size
+
+    def _summarize(self) -> None:
+        self.useless = 0
+        self._rewrite_log()
+
+    def _answer(self, body: dict[str, Any]) -> dict[str, Any]:
+        if body["type"] == PRESENT:
+            return self._present(body)
+        if body["type"] == "put" and body.get("if_revision") is not None:
+            why = "if_revision: a hybrid fleet gossips its notes, so no node knows the last revision; use a lock"
+            return kernel.error(kernel.NOT_SUPPORTED, why)
+        return super()._answer(body)
+
+    def _present(self, body: dict[str, Any]) -> dict[str, Any]:
+        try:
+            request = msgspec.convert(body, Present)
+        except (msgspec.ValidationError, UnicodeEncodeError) as e:
+            return kernel.error(kernel.MALFORMED_REQUEST, f"{PRESENT}: {e}")
+        if why := unstorable(body, 2):
+            return kernel.error(kernel.MALFORMED_REQUEST, f"{PRESENT}: {why}")
+        if self.membership.left:
+            return kernel.error(kernel.TEMPORARILY_UNAVAILABLE, f"{self.id} has left the cluster")
+        tag = AGENT + request.agent
+        tags = {**self.membership.tags, tag: request.info} if request.ttl_ms else self.membership.tags
+        if sum(len(f"{name}{text}".encode()) for name, text in tags.items()) > AGENTS_BYTES_MAX:
+            why = f"{PRESENT}: the agents of {self.id} would take more than {AGENTS_BYTES_MAX} bytes"
+            return kernel.error(kernel.TEMPORARILY_UNAVAILABLE, why)
+        self._agents[tag] = self._now.monotonic_ns + request.ttl_ms * MS
+        self._announce(tags)
+        return {"type": "present_ok"}
+
+    def _expire_agents(self) -> None:
+        self._announce(self.membership.tags)
+
+    def _announce(self, tags: dict[str, str]) -> None:
+        """Drop the expired agents from ``tags``, and gossip the rest if anything has changed."""
+        now_ns, membership = self._now.monotonic_ns, self.membership
+        self._agents = {tag: until for tag, until in self._agents.items() if until > now_ns}
+        tags = {tag: text for tag, text in tags.items() if tag in self._agents or not tag.startswith(AGENT)}
+        if tags != membership.tags and not membership.left:
+            membership.tags = tags
+            membership.renew(membership.incarnation)
+        if self._agents:
+            self.out.wake(PRESENCE, min(self._agents.values()) - now_ns)

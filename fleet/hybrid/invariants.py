@@ -1,0 +1,121 @@
+"""A hybrid node's step invariants: those of Raft and gossip for its parts, and its own for changes of the core."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from typing import Any
+
+from fleet.hybrid.messages import Seek
+from fleet.hybrid.node import Hybrid
+from fleet.invariants import BoardState
+from nodes.description import StepInvariant
+from nodes.gossip.invariants import Steps
+from nodes.gossip.members import GONE
+from nodes.kernel import Effect, Now, Receive, Start, Trace
+from nodes.raft.config import LONG_AGO, MS
+from nodes.raft.core import LEADER
+from nodes.raft.invariants import RaftState, ViolationError
+from nodes.raft.messages import HeartbeatReply
+
+
+class PartsState:
+    """Checks each step of a node's Raft and gossip parts with their own invariants.
+
+    One step of the node can be several of a part, so they are observed as they happen.
+    """
+
+    def __init__(self) -> None:
+        self._of_raft: list[StepInvariant] = [RaftState(), BoardState()]
+        self._of_gossip: list[StepInvariant] = [Steps()]
+        self._failure: Exception | None = None
+
+    def __call__(self, name: str, core: Hybrid, event: Any, _: object, now: Now) -> None:
+        if type(event) is Start:
+            for part, invariants in ((core.raft, self._of_raft), (core.gossip, self._of_gossip)):
+                part.observer = partial(self._check, invariants, name, part.core)
+                part.observer(*part.first, now)
+        if self._failure is not None:
+            raise self._failure
+
+    def _check(self, invariants: list[StepInvariant], *step: Any) -> None:
+        try:
+            for invariant in invariants if self._failure is None else ():
+                invariant(*step)
+        except Exception as e:  # noqa: BLE001  it is raised after the step, which it must not disturb
+            self._failure = e
+
+
+class _Seen:
+    """What one process has received and reported, by its own clock."""
+
+    def __init__(self, now_ns: int) -> None:
+        self.started_ns = self.elected_ns = now_ns
+        self.leads = False
+        self.voters: set[str] = set()
+        self.learners: set[str] = set()
+        self.answered_ns: dict[str, int] = {}
+        self.polled_ns: dict[str, int] = {}
+        self.states: dict[str, tuple[str, int]] = {}
+        """node -> "alive", "suspect" or "gone", and since when"""
+
+
+class CoreChanges:
+    """Checks that a leader removes only voters that are lost, and adds only nodes that are healthy."""
+
+    def __init__(self) -> None:
+        self._nodes: dict[str, _Seen] = {}
+
+    def __call__(self, name: str, core: Hybrid, given: Any, effects: Sequence[Effect], now: Now) -> None:
+        now_ns = now.monotonic_ns
+        if type(given) is Start:
+            self._nodes[name] = _Seen(now_ns)
+        seen = self._nodes[name]
+        events = given if type(given) is list else (given,)
+        received = [(event.src, event.message) for event in events if type(event) is Receive]
+        seen.polled_ns.update((src, now_ns) for src, message in received if type(message) is Seek)
+        for effect in effects:
+            if type(effect) is not Trace:
+                continue
+            data = effect.data
+            if effect.kind == "member":
+                state = "gone" if data["state"] in GONE else data["state"]
+                known = seen.states.get(data["member"])
+                if known is None or known[0] != state:
+                    is_initial = known is None and state != "suspect"  # errs towards a longer time
+                    seen.states[data["member"]] = state, seen.started_ns if is_initial else now_ns
+            elif effect.kind == "role":
+                seen.leads, seen.elected_ns = data["role"] == LEADER, now_ns
+            elif effect.kind == "members":
+                voters, learners = set(data["voters"]), set(data["learners"])
+                if seen.leads:
+                    for voter in seen.voters - voters:
+                        self._removed(core, seen, voter, now_ns)
+                    for node in learners - seen.learners:
+                        self._added(core, seen, node, now_ns)
+                seen.voters, seen.learners = voters, learners
+        for src, message in received:
+            if type(message) is HeartbeatReply and message.round and message.term == core.raft.core.term:
+                seen.answered_ns[src] = now_ns
+
+    def _removed(self, core: Hybrid, seen: _Seen, voter: str, now_ns: int) -> None:
+        due_ns = now_ns - core.config.replace_after_ms * MS
+        state, since_ns = seen.states.get(voter, ("gone", seen.started_ns))
+        if state != "gone" or since_ns > due_ns:
+            why = f"{core.id} removes {voter}, which gossip has not held dead for the waiting time"
+            raise ViolationError("VoterLost", why)
+        if max(seen.elected_ns, seen.answered_ns.get(voter, LONG_AGO)) > due_ns:
+            why = f"{core.id} removes {voter} without having tried in vain to reach it for the waiting time"
+            raise ViolationError("VoterLost", why)
+
+    def _added(self, core: Hybrid, seen: _Seen, node: str, now_ns: int) -> None:
+        config = core.config
+        state, since_ns = seen.states.get(node, ("alive", seen.started_ns))
+        if state != "alive" or max(since_ns, seen.elected_ns) > now_ns - config.healthy_after_ms * MS:
+            raise ViolationError(
+                "SuccessorHealthy", f"{core.id} adds {node}, which has not been healthy for long"
+            )
+        if now_ns - seen.polled_ns.get(node, LONG_AGO) > config.fresh_ms(core.gossip.core.members.size) * MS:
+            raise ViolationError(
+                "SuccessorHealthy", f"{core.id} adds {node}, which it has not heard from lately"
+            )

@@ -1,0 +1,216 @@
+"""A hybrid node: routes each event to Raft, gossip or the relay, and merges their effects."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any, get_args
+
+from msgspec.structs import replace
+
+from fleet.hybrid import status
+from fleet.hybrid.config import HybridConfig
+from fleet.hybrid.edge import SUMMARY, Edge
+from fleet.hybrid.messages import Seek, View
+from fleet.hybrid.parts import Part, split
+from fleet.hybrid.relay import CONTACT, Relay
+from fleet.hybrid.requests import GOSSIPED, STATUS
+from fleet.hybrid.voter import SNAPSHOT, Voter
+from fleet.requests import OUTDATED
+from nodes.gossip.messages import GossipMessage
+from nodes.kernel import (
+    Effect,
+    Event,
+    Now,
+    Persist,
+    Receive,
+    Reply,
+    Request,
+    Send,
+    Start,
+    Stored,
+    Timer,
+    Trace,
+)
+from nodes.raft.core import LEADER
+from nodes.raft.messages import Forwarded
+
+OF_GOSSIP = frozenset(get_args(GossipMessage))
+RECORD_BYTES = 200
+"""about the size of a gossip record. A snapshot for gossip's sake must save more than the board takes to write"""
+
+
+class Hybrid:
+    """A hybrid node. If ``node_ids`` include it, they found the cluster; otherwise it joins through them."""
+
+    voter_type = Voter
+    relay_type = Relay
+
+    def __init__(self, node_id: str, node_ids: tuple[str, ...], config: HybridConfig) -> None:
+        known = node_ids[: config.founders or None]
+        voters: tuple[str, ...] = ()
+        if node_id in known:
+            voters = known[: min(config.voters, len(known) - 1 + len(known) % 2)]  # an odd number
+            edge = Edge(node_id, known, config.gossip)
+        else:
+            edge = Edge(node_id, tuple(sorted((*known, node_id))), replace(config.gossip, members=known))
+        self.id, self.config = node_id, config
+        self.gossip = Part(edge)
+        self.raft = Part(self.voter_type(node_id, voters, config, edge))
+        self.relay = self.relay_type(self.raft.core, tuple(sorted(voters)))
+        self._token = 0
+        self._out: list[Effect] = []
+        self._now = Now(0, 0)
+        self._batch: list[Event] = []
+        """events for Raft, which handles them together"""
+        self._followed: object = None
+        """what the relay was last told of Raft's view"""
+
+    # --- the host's interface (nodes/kernel.py) ---------------------------------------------------------------
+
+    def handle(self, event: Event, now: Now) -> list[Effect]:
+        return self.handle_all((event,), now)
+
+    def handle_all(self, events: Iterable[Event], now: Now) -> list[Effect]:
+        out = self._begin(now)
+        for event in events:
+            if type(event) is Receive:
+                self._on_receive(event)
+            elif type(event) is Timer:
+                self._on_timer(event)
+            elif type(event) is Request:
+                self._on_request(event)
+            elif type(event) is Stored:
+                self._on_stored(event.token)
+            elif type(event) is Start:
+                self._on_start(event)
+        while self._batch:
+            batch, self._batch = self._batch, []
+            self._lift(self.raft, batch, self.raft.core.handle_all(batch, now))
+            self._follow()
+        return out
+
+    def retire(self, now: Now) -> list[Effect]:
+        out = self._begin(now)
+        self.relay.retire()
+        self._lift(self.raft, None, self.raft.core.retire(now))
+        return out
+
+    @property
+    def retired(self) -> bool:
+        return self.raft.core.retired
+
+    def address(self, name: str) -> str:
+        return self.gossip.core.address(name) or self.raft.core.address(name)
+
+    @property
+    def counts(self) -> dict[str, int]:
+        return status.counts(self.relay)
+
+    # --- routing ----------------------------------------------------------------------------------------------
+
+    def _begin(self, now: Now) -> list[Effect]:
+        self._now, self.relay.now_ns = now, now.monotonic_ns
+        self._out = self.relay.out = []
+        return self._out
+
+    def _on_start(self, event: Start) -> None:
+        parts: tuple[Part[Any], ...] = (self.raft, self.gossip)
+        for part, records in zip(parts, split(event.recovered), strict=True):
+            start = replace(event, recovered=records)
+            part.first = start, part.core.handle(start, self._now)
+            self._lift(part, *part.first)
+        first, second = (e for e in self._out if type(e) is Trace and e.kind == "started")
+        first.data.update(second.data)  # checkers take each such event for a restart
+        self._out.remove(second)
+        self.relay.search()
+
+    def _on_receive(self, event: Receive) -> None:
+        message = event.message
+        if type(message) in OF_GOSSIP:
+            self._to_gossip(event)
+        elif type(message) is View:
+            self.relay.on_view(event.src, message)
+        elif type(message) is Seek and self.raft.core.role is not LEADER:
+            self._out.append(Send(event.src, self.relay.view))
+        elif type(message) is Forwarded and self.relay.awaits(message):
+            self.relay.on_forwarded(message)
+        else:
+            self._batch.append(event)
+
+    def _on_timer(self, event: Timer) -> None:
+        edge = self.gossip.core
+        if event.name == CONTACT:
+            self.relay.tick()
+        elif event.name not in edge.timers:
+            self._batch.append(event)
+        else:
+            self._to_gossip(event)
+            if edge.useless * RECORD_BYTES > self.raft.core.snapshots.bytes:
+                edge.useless = 0
+                self._batch.append(Timer(SNAPSHOT))
+
+    def _on_request(self, event: Request) -> None:
+        kind = event.body.get("type")
+        if isinstance(kind, str) and kind in GOSSIPED:
+            self._to_gossip(event)
+        elif (reply := self._own_reply(event.body)) is not None:
+            self._out.append(Reply(event.client, event.msg_id, reply))
+        elif self.relay.following:
+            self._batch.append(event)
+        else:
+            self.relay.request(event.client, event.msg_id, event.body)
+
+    def _own_reply(self, body: dict[str, Any]) -> dict[str, Any] | None:
+        if body.get("type") == STATUS:
+            return status.status(self.relay)
+        if body.get("type") == OUTDATED:
+            return {"type": "outdated_ok", "members": []}
+        return self.raft.core.refusal(body)
+
+    def _on_stored(self, token: int) -> None:
+        if own := self.gossip.stored(token):
+            self._to_gossip(Stored(own))
+        if own := self.raft.stored(token):
+            self._batch.append(Stored(own))
+
+    def _to_gossip(self, event: Event) -> None:
+        self._lift(self.gossip, event, self.gossip.core.handle(event, self._now))
+
+    def _follow(self) -> None:
+        """Tell the relay if Raft has found or lost its leader, or has committed other voters."""
+        voter = self.raft.core
+        can_serve = voter.role is LEADER or voter.leader_ms is not None
+        seen = (voter.term, voter.configurations.at(voter.commit)[0]) if can_serve else None
+        if seen != self._followed:
+            self._followed = seen
+            if seen:
+                self._batch += self.relay.follow(voter.view())
+            else:
+                self.relay.search()
+
+    # --- the shared log (parts.py) ----------------------------------------------------------------------------
+
+    def _lift(self, part: Part[Any], given: object, effects: list[Effect]) -> None:
+        """Add the effects of a part's step to the node's, with the node's write tokens."""
+        part.observe(given, effects, self._now)
+        for effect in effects:
+            if type(effect) is Persist:
+                part.tokens[effect.token] = self._token = self._token + 1
+                records = effect.records
+                if effect.compacts == "begins":
+                    records += self._summary()
+                self._out.append(Persist(self._token, records, effect.sync, effect.compacts))
+            elif (type(effect) is Send or type(effect) is Reply) and effect.after is not None:
+                self._out.append(replace(effect, after=part.tokens.get(effect.after)))
+            else:
+                self._out.append(effect)
+
+    def _summary(self) -> tuple[Any, ...]:
+        """Return gossip's full state, which becomes part of the node's current write."""
+        event = Timer(SUMMARY)
+        effects = self.gossip.core.handle(event, self._now)
+        self.gossip.observe(event, effects, self._now)
+        [write] = (effect for effect in effects if type(effect) is Persist)
+        self._out += (effect for effect in effects if effect is not write)
+        self.gossip.tokens[write.token] = self._token
+        return write.records

@@ -1,0 +1,23 @@
+"""The request types of a hybrid node, beside those of the board."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from msgspec import Meta
+
+from fleet.requests import NAME_MAX, Name, Request, Wait
+
+STATUS, PRESENT = "status", "present"
+NOTES = frozenset({"put", "get", "list"})
+"""the board's requests that gossip serves. They have no sessions: a retried ``put`` is another write"""
+GOSSIPED = NOTES | {PRESENT, "members", "leave", "force_leave"}
+"""all requests that gossip serves"""
+
+
+class Present(Request, frozen=True):
+    """A report that an agent runs on this machine, valid for ``ttl_ms``. With 0 the agent signs off."""
+
+    agent: Name
+    ttl_ms: Wait
+    info: Annotated[str, Meta(max_length=NAME_MAX)] = ""

@@ -1,0 +1,176 @@
+"""The Raft part of a hybrid node. It is an idle spare until the leader adds it to the core.
+
+The leader keeps the core at its size. Gossip only suspects; each change is an ordinary membership change, which a
+quorum commits. A dead voter is removed *before* its successor is added. In the other order, three voters would need
+three of four in between, and the death of the successor would stop the cluster for good.
+
+Each guard is a small method, so that bugs.py can weaken one at a time.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from msgspec.structs import replace
+
+from fleet.hybrid.config import HybridConfig
+from fleet.hybrid.edge import Edge
+from fleet.hybrid.messages import Seek, View
+from fleet.member import Member
+from nodes import kernel
+from nodes.gossip.members import GONE
+from nodes.kernel import Send
+from nodes.raft import changes
+from nodes.raft.config import LONG_AGO
+from nodes.raft.configurations import Change, Configuration
+from nodes.raft.core import LEADER, MS
+from nodes.raft.messages import PreVote
+
+SNAPSHOT = "snapshot"
+"""a timer that the node fires when gossip's records are due for compaction"""
+
+
+def seconds(ms: int) -> str:
+    return f"{ms / 1000:.{0 if ms >= 10_000 else 1}f} s"
+
+
+class Voter(Member):
+    first_edition = Member.last_edition  # no earlier release has a hybrid
+
+    def __init__(self, node_id: str, founders: tuple[str, ...], settings: HybridConfig, edge: Edge) -> None:
+        super().__init__(node_id, founders, settings.raft)
+        self.settings = settings
+        self.edge = edge
+        self.removal = ""
+        """which voter was removed last, and why"""
+        self._polls: dict[str, tuple[int, int]] = {}
+        """node -> when its unbroken series of healthy polls of this leader began, and when the last one came"""
+        self._tried_ns: dict[str, int] = {}
+        """node -> when this one last began to add it"""
+        self._receivers[Seek] = self._on_seek
+
+    # --- for the other parts of the node ----------------------------------------------------------------------
+
+    def view(self) -> View:
+        index, members = self.configurations.at(self.commit)
+        return View(self.term, self.leader or "", index, tuple(sorted(members.voters)), self.removal)
+
+    @property
+    def is_member(self) -> bool:
+        return self._may_stand()
+
+    def refusal(self, body: dict[str, Any]) -> dict[str, Any] | None:
+        """Return the error for a request that no leader would serve, else None."""
+        if isinstance(body.get("type"), str) and body["type"] in changes.FIELDS:
+            return kernel.error(
+                kernel.NOT_SUPPORTED, f"{body['type']}: a hybrid fleet chooses its voters itself"
+            )
+        return self._refuse(body)
+
+    def patience_ms(self, body: dict[str, Any]) -> int:
+        """Return how long a forwarded request may stay without a response."""
+        return self.config.forward_ms + self._held_ms(body)
+
+    def is_read(self, body: dict[str, Any]) -> bool:
+        return self._is_read(body)
+
+    def _on_timer(self, name: str) -> None:
+        if name != SNAPSHOT:
+            super()._on_timer(name)
+        elif self.snapshots.saving is not None or (self.snapshots.incoming and self.leader):
+            return  # gossip asks again
+        elif self.commit and not self.lacks_state:
+            self._begin_saving()
+        else:
+            self.snapshots.incoming = None
+            self._persist(self._essentials(), compacts="begins")
+            self._persist((), compacts="ends")
+
+    # --- the health of other nodes ----------------------------------------------------------------------------
+
+    def _lead(self) -> None:
+        self._polls.clear()
+        super()._lead()
+
+    def _on_seek(self, src: str, m: Seek) -> None:
+        if self.role is not LEADER:
+            return
+        if not m.healthy:
+            self._polls.pop(src, None)
+        else:
+            self._polls[src] = self._polls[src][0] if self._polls_on(src) else self.now_ns, self.now_ns
+        self._out.append(Send(src, replace(self.view(), time=max(1, self._cluster_ms()))))
+        if m.member and (index := self._removal_of(src)):
+            # The voters that it knows, which would tell it so, may all be gone.
+            self._out.append(Send(src, PreVote(self.term, 0, granted=False, removed=index)))
+
+    def _polls_on(self, name: str) -> bool:
+        last_ns = self._polls.get(name, (0, LONG_AGO))[1]
+        return self.now_ns - last_ns <= self.settings.fresh_ms(self.edge.members.size) * MS
+
+    def _healthy_ms(self, name: str) -> int:
+        """Return for how long a node has been alive to gossip and in contact with this leader; -1 if it is not."""
+        state, alive_ms = self.edge.lasted(name, self.now_ns)
+        if state != "alive" or not self._polls_on(name):
+            return -1
+        first_ns, last_ns = self._polls[name]
+        return min(alive_ms, (last_ns - first_ns) // MS)
+
+    def _is_healthy(self, name: str) -> bool:
+        return self._healthy_ms(name) >= self.settings.healthy_after_ms
+
+    def _silent_ms(self, voter: str) -> int:
+        """Return for how long this leader has tried in vain to reach a voter. A new leader counts from 0."""
+        return (self.now_ns - max(self.followers[voter].answered_ns, self.followers.since_ns)) // MS
+
+    def _is_lost(self, voter: str) -> bool:
+        state, dead_ms = self.edge.lasted(voter, self.now_ns)
+        return state in GONE and min(dead_ms, self._silent_ms(voter)) >= self.settings.replace_after_ms
+
+    # --- changes of the core ----------------------------------------------------------------------------------
+
+    def _tick(self) -> None:
+        super()._tick()
+        if self.role is LEADER and not self._not_now(*self.configurations.latest):
+            self._steer(self.members)
+
+    def _steer(self, members: Configuration) -> None:
+        """Begin the next change, if one is needed and safe. The core rests only at odd sizes."""
+        lost = next(filter(self._is_lost, self.peers), "")
+        size = len(members.voters)
+        if not lost and size % 2 and size >= self.settings.voters:
+            return
+        healthy = [name for name in self.edge.members.names if name not in members and self._is_healthy(name)]
+        if not healthy or not self._has_quorum_without(members, ""):
+            return
+        best = min(healthy, key=lambda name: self._tried_ns.get(name, LONG_AGO))
+        if not size % 2:
+            self._add(members, best, f"the core has an even number of voters, {size}")
+        elif lost:
+            if self._has_quorum_without(members, lost):
+                self._remove(members, lost, best)
+        elif len(healthy) > 1 and all(map(self._is_active, self.peers)):
+            self._add(members, best, f"the core has {size} of {self.settings.voters} voters")
+
+    def _remove(self, members: Configuration, voter: str, successor: str) -> None:
+        dead_ms, silent_ms = self.edge.lasted(voter, self.now_ns)[1], self._silent_ms(voter)
+        why = (
+            f"{voter} was removed: gossip has held it dead for {seconds(dead_ms)}, "
+            f"and the leader {self.id} has not reached it for {seconds(silent_ms)}"
+        )
+        data = {"voter": voter, "by": successor, "dead_ms": dead_ms, "silent_ms": silent_ms, "why": why}
+        self._trace("replacing", data)
+        change = Change("", self.log.last_index + 1, changes.REMOVE, leaves=voter)
+        # The reason goes into the log, so that every later leader can tell it.
+        self._propose(replace(changes.remove(members, change), change=replace(change, reply={"why": why})))
+
+    def _add(self, members: Configuration, node: str, why: str) -> None:
+        self._trace("promoting", {"node": node, "healthy_ms": self._healthy_ms(node), "why": why})
+        self._tried_ns[node] = self.now_ns
+        change = Change("", self.log.last_index + 1, changes.ADD, joins=node)
+        self._propose(changes.add_learner(members, change, self.edge.address(node)))
+
+    def _settle_members(self, index: int, members: Configuration) -> None:
+        super()._settle_members(index, members)
+        if members.change is not None and members.change.reply is not None:
+            self.removal = members.change.reply.get("why", self.removal)

@@ -1,0 +1,66 @@
+"""The hybrid under the harness."""
+
+from __future__ import annotations
+
+import json
+from importlib import import_module
+from importlib.metadata import EntryPoint
+from pathlib import Path
+
+import pytest
+
+from harness.cli import main
+from harness.hunting.space import search_space
+from harness.planning.spec import RunSpec
+from harness.running.run import execute
+from nodes import systems
+
+
+def test_the_default_run_checks_notes_tasks_and_locks_and_replaces_a_voter(tmp_path):
+    assert main(["test", "--system", "hybrid", "--seed", "1", "--rate", "50", "--store", str(tmp_path)]) == 0
+    [found] = tmp_path.glob("*/2*/results.json")
+    results = {result["checker"]: result for result in json.loads(found.read_text())["results"]}
+    assert {"convergence", "crdt", "tasks", "lock", "invariants"} <= results.keys()
+    assert results["voter-replacement"]["coverage"]["removed"] >= 1
+    assert main(["check", str(found.parent)]) == 0
+
+
+def test_a_run_repeats_byte_for_byte(tmp_path):
+    spec = RunSpec(
+        system="hybrid", workload="notes-tasks-locks", nemesis=["kill"], time_limit=1.0, rate=50, nodes=4
+    )
+    for name in ("one", "other"):
+        execute(spec, tmp_path / name, report=False)
+    for file in ("history.jsonl", "trace.jsonl"):
+        assert (tmp_path / "one" / file).read_bytes() == (tmp_path / "other" / file).read_bytes()
+
+
+@pytest.fixture
+def benchmark(monkeypatch):
+    monkeypatch.syspath_prepend(Path(__file__).parents[3] / "benchmarks")
+    return import_module("hybrid")
+
+
+def test_the_scenario_of_the_benchmark_passes_on_a_small_cluster(benchmark):
+    assert benchmark.scenario(benchmark.scenario_spec(10, seed=1, wait_s=1.0, speed=8)) == []
+
+
+@pytest.mark.nightly
+def test_the_scenario_of_the_benchmark_fails_without_replacement(benchmark):
+    spec = benchmark.scenario_spec(10, seed=1, wait_s=1.0, speed=8)
+    spec.options["config"]["healthy_after_ms"] = 60_000
+    assert any("did not get back" in line for line in benchmark.scenario(spec))
+
+
+def test_only_the_hybrid_hunts_with_the_combined_workload():
+    assert search_space(RunSpec(system="hybrid")).workloads[0] == "notes-tasks-locks"
+    assert "notes-tasks-locks" not in search_space(RunSpec(system="fleet")).workloads
+
+
+@pytest.mark.parametrize(
+    ("value", "name"), [("fleet.notes:SYSTEM", "notes"), ("harness.systems.etcd:ADAPTER", None)]
+)
+def test_a_plug_in_named_hybrid_keeps_its_name(monkeypatch, value, name):
+    monkeypatch.setattr(systems, "entry_points", lambda group: [EntryPoint("hybrid", value, group)])
+    assert getattr(systems._installed().get("hybrid"), "name", None) == name
+    assert systems.ALIASES["fleet.hybrid"].name == "hybrid"

@@ -1,0 +1,128 @@
+"""The leader grows the core, and replaces dead voters."""
+
+from __future__ import annotations
+
+import pytest
+
+from nodes.raft.messages import RequestPreVote
+from tests.fleet.hybrid.net import Net
+
+
+def follower(net):
+    return next(name for name in net.voters("d") if name != net.leader("d"))
+
+
+def test_the_core_grows_from_one_node_through_odd_sizes_only():
+    net = Net(voters=5).found("a")
+    assert net.ask("a", type="add", name="t")["type"] == "add_ok"
+    sizes = []
+    for name, seed in zip("bcdef", "abcde", strict=True):
+        sizes.append(len(net.join(name, seed=seed).run(2000).voters(name)))
+    assert sizes == [1, 3, 3, 5, 5]
+    net.kill("a")
+    assert net.run(1000).ask("f", type="claim", holder="w", lease_ms=1000)["name"] == "t"
+
+
+def test_a_node_gets_no_vote_before_it_has_been_healthy_for_a_while():
+    net = Net(healthy_after_ms=3000).found("a").join("b", "c", seed="a")
+    assert net.run(2900).voters("a") == ["a"]
+    assert net.run(1500).voters("a") == ["a", "b", "c"]
+
+
+def test_a_dead_voter_is_replaced_after_the_waiting_time_and_every_node_says_why():
+    net = Net().found(*"abcde")
+    dead = follower(net)
+    net.kill(dead, "d")
+    assert dead in net.run(2000).voters("e")
+    assert net.run(3000).voters("e") == sorted({*"abce"} - {dead})
+    [decision] = net.traced("replacing")
+    assert (decision["voter"], decision["by"]) == (dead, "e")
+    assert min(decision["dead_ms"], decision["silent_ms"]) >= 2000
+    for node in net.cores:
+        assert [e["why"] for e in net.traced("voters", node) if dead in e["removed"]] == [decision["why"]]
+        assert net.status(node)["last_replacement"] == decision["why"]
+
+
+def test_a_voter_that_restarts_within_the_waiting_time_stays():
+    net = Net().found(*"abcd")
+    away = follower(net)
+    net.kill(away)
+    assert net.run(2000).status("d")["machines"][away]["state"] == "dead"
+    net.start(away)
+    assert net.run(4000).voters("d") == ["a", "b", "c"]
+
+
+def test_a_voter_that_responds_to_the_leader_stays_although_gossip_holds_it_dead(monkeypatch):
+    net = Net().found(*"abcd")
+    monkeypatch.setattr(net.cores[mute := follower(net)].gossip.core, "handle", lambda *_: [])
+    status = net.run(6000).status("d")
+    assert (status["machines"][mute]["state"], status["voters"]) == ("dead", ["a", "b", "c"])
+
+
+def test_a_voter_that_gossip_holds_alive_stays_although_it_ignores_the_leader(monkeypatch):
+    net = Net().found(*"abcd")
+    monkeypatch.setattr(net.cores[follower(net)].raft.core, "handle_all", lambda *_: [])
+    assert net.run(6000).voters("d") == ["a", "b", "c"]
+
+
+def test_without_a_healthy_successor_the_dead_voter_stays():
+    net = Net().found(*"abcd")
+    dead, leader = follower(net), net.leader("d")
+    net.kill(dead, "d")
+    assert net.run(5000).voters(leader) == ["a", "b", "c"]
+    net.start("d")
+    assert dead not in net.run(3000).voters(leader)
+
+
+def test_a_successor_that_dies_as_it_gets_its_vote_does_not_cost_the_quorum():
+    net = Net().found(*"abcde")
+    leader = net.leader("d")
+    net.kill(follower(net))
+    while not any("d" in event["voters"] for event in net.traced("members", leader)):
+        net.run(1)
+    net.kill("d")
+    assert net.ask("e", type="add", name="t")["type"] == "add_ok"
+    assert "e" in net.run(5000).voters(leader)
+
+
+def test_two_dead_voters_of_five_are_replaced_one_change_at_a_time():
+    net = Net(voters=5).found(*"abcdefg")
+    leader = net.leader("g")
+    net.kill(*[name for name in "abcde" if name != leader][:2])
+    assert set(net.run(6000).voters("g")) == set(net.cores)
+    assert [len(event["voters"]) for event in net.traced("members", leader)] == [5, 4, 4, 5, 4, 4, 5]
+
+
+def test_a_minority_replaces_nobody():
+    net = Net().found(*"abcde")
+    net.apart = {net.leader("d"), "d", "e"}
+    net.run(6000)
+    assert not net.traced("replacing")
+
+
+@pytest.mark.parametrize("restarts", [True, False])
+def test_a_replaced_voter_returns_as_an_ordinary_node_and_can_be_promoted_again(restarts):
+    net = Net().found(*"abcd")
+    old = follower(net)
+    net.apart = {old}
+    assert old not in net.run(5000).voters("d")
+    net.ask("d", type="add", name="t")
+    net.apart = set()
+    if restarts:
+        net.start(old)
+    assert not net.run(2000).status(old)["machines"][old]["voter"]
+    assert net.ask(old, type="task", name="t")["type"] == "task_ok"
+    net.kill(net.leader("d"))
+    assert old in net.run(6000).voters(old)
+    assert net.cores[old].counts["tasks_ready"] == 1
+
+
+def test_a_replaced_voter_stops_campaigning_although_all_voters_that_it_knows_are_gone():
+    net = Net().found(*"abcdef")
+    for name in "abc":
+        net.kill(name)
+        net.run(5000)
+    net.start("a")
+    assert net.run(4000).voters("a") == ["d", "e", "f"]
+    net.sent.clear()
+    assert not [message for _, _, message in net.run(1000).sent if type(message) is RequestPreVote]
