@@ -195,7 +195,10 @@ class Claims:
         cancelled, left = planning.cancel(self._graph, request)
         self.on_tasks.end(request.name)
         tasks = self._graph.tasks
-        blocked = [name for name in self._graph.dependents(request.name) if tasks[name].state == "waiting"]
+        waiting = (
+            name for name in self._graph.needed_by.get(request.name, ()) if tasks[name].state == "waiting"
+        )
+        blocked = [] if left else self._graph.by_age(waiting)
         more = {"left": left} if left else {}
         return {"revision": self._changes.revision, "cancelled": cancelled, "blocked": blocked, **more}
 

@@ -6,6 +6,7 @@ Each function checks everything before it changes anything, so a rejected reques
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from heapq import nsmallest
 from itertools import chain, islice
 from typing import Any
 
@@ -105,12 +106,15 @@ def cancel(graph: Graph, request: requests.Cancel) -> tuple[list[str], int]:
     if (task := graph.get(request.name)).state == "done":
         raise _wrong_state(request.name, task, "it cannot be cancelled any more")
     names, seen = [request.name], {request.name}
-    for name in names if request.dependents else ():
-        found = [other for other in graph.dependents(name) if other not in seen]
-        names += found
-        seen.update(found)
-    names = [name for name in names if graph.tasks[name].state != "cancelled"]
-    names, left = names[: request.limit], len(names[request.limit :]) if request.limit else 0
+    for name in names if request.dependents else ():  # each page walks the whole graph, so sort nothing here
+        for other in graph.needed_by.get(name, ()):
+            if other not in seen:
+                seen.add(other)
+                names.append(other)
+    tasks = graph.tasks
+    order = [(n != request.name, t.added, n) for n in names if (t := tasks[n]).state != "cancelled"]
+    names = [name for _, _, name in nsmallest(request.limit or len(order), order)]
+    left = len(order) - len(names)
     for name in names:
         task = graph.tasks[name]
         reason = request.reason if name == request.name else cancelled_with(request.name)
