@@ -314,7 +314,7 @@ class Raft:
         )
         answer = PreVote(self.term, m.term, granted, self._removal_of(src))
         self._out.append(Send(src, answer, self._durable(self.term_token)))
-        if self.lacks_state and self._must_share_log(src, m):
+        if self.lacks_state and self.role is not LEADER and self._must_share_log(src, m):
             self._ask_for_pre_votes()
 
     def _on_pre_vote(self, src: str, m: PreVote) -> None:
@@ -362,6 +362,7 @@ class Raft:
             self._out.append(Send(src, PreVote(self.term, m.term, granted=False, removed=removal)))
         if self._hears_a_leader() and not m.asked:
             return
+        idle = self.role is FOLLOWER and self.pre_votes is None
         if m.term > self.term:
             self._follow(m.term, None)
         granted = (
@@ -376,6 +377,8 @@ class Raft:
         if granted:
             self._reset_election_timer()
         self._out.append(Send(src, Vote(self.term, granted), self._durable(self.term_token)))
+        if self.lacks_state and idle and self._must_share_log(src, m):
+            self._ask_for_pre_votes()  # a candidate that has missed the protocol upgrade asks for no pre-votes
 
     def _on_vote(self, src: str, m: Vote) -> None:
         if m.term > self.term:
@@ -456,6 +459,8 @@ class Raft:
                 self._finish_reads()
             if m.edition > self.edition:
                 self._note_edition(src, m)
+            if self.lacks_state:
+                self._pass_on_to(src)
 
     # --- 3.5 log replication: the leader --------------------------------------------------------------------
 
@@ -538,9 +543,10 @@ class Raft:
                     self._replicate(src)
         elif progress.reject(m.rejected, m.index):
             self._replicate(src)
-        if self.lacks_state and progress.match == self.log.last_index and not self.successor:
-            self._hand_over()
-        self._send_take_over()
+        if self.lacks_state:
+            self._pass_on_to(src)
+        else:
+            self._send_take_over()
 
     def _count_stored(self, token: int) -> None:
         self.own.stored(token)
@@ -724,7 +730,7 @@ class Raft:
         able = {
             name: (progress.match, progress.answered_ns)
             for name, progress in voters.items()
-            if self._can_take_over(name)
+            if self._can_take_over(name) and self._answers(name)  # only its response shows a damaged state
         }
         if self.edition < 1 or not able:
             return False
@@ -733,7 +739,9 @@ class Raft:
 
     def _can_take_over(self, peer: str) -> bool:
         """Return whether the peer has responded within an election timeout, and is not waiting for a snapshot."""
-        return self._is_active(peer) and self.followers[peer].transfer is None
+        progress = self.followers[peer]
+        damaged = self.now_ns - progress.lacked_ns <= self._timeout_ns
+        return self._is_active(peer) and progress.transfer is None and not damaged
 
     def _send_take_over(self) -> None:
         successor = self.hand_over.successor
@@ -1062,6 +1070,8 @@ class Raft:
             return
         progress = self.followers[src]
         transfer = progress.transfer
+        if not m.index:
+            progress.lacked_ns = self.now_ns
         if transfer is None:
             if m.number == 0 and self._may_read():
                 self._send_snapshot(src)
@@ -1121,7 +1131,7 @@ class Raft:
 
     # --- a node whose snapshots are damaged (not in the thesis) ---------------------------------------------
 
-    def _must_share_log(self, candidate: str, m: RequestPreVote) -> bool:
+    def _must_share_log(self, candidate: str, m: RequestPreVote | RequestVote) -> bool:
         """Return whether to campaign without a state, because this node's longer log may block every election.
 
         As leader it appends, commits and serves nothing. It replicates its log and transfers leadership.
@@ -1130,6 +1140,14 @@ class Raft:
         return (
             behind and candidate in self.members.voters and self._may_stand() and not self._hears_a_leader()
         )
+
+    def _pass_on_to(self, peer: str) -> None:
+        """Transfer leadership, or repeat the order, if this voter has the whole log."""
+        has_log = peer in self.members.voters and self.followers[peer].match == self.log.last_index
+        if has_log and self._answers(peer) and self._can_take_over(peer):
+            if not self.successor:
+                self._hand_over()
+            self._send_take_over()
 
     def _gives_up_sharing(self) -> bool:
         """Return whether to step down because nobody took over. The others may have a majority of their own."""
@@ -1314,7 +1332,7 @@ class Raft:
         Before the protocol upgrade entries have no timestamps, so the time stands still.
         """
         if self.edition < 1:
-            return 0
+            return max(self.log.last_time, self.sessions.now)  # 0, unless this node has missed the upgrade
         return max(self.log.last_time, (self.now_ns + self.ahead_ns) // MS)
 
     def _time_of(self, entry: Entry) -> int:

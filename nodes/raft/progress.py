@@ -12,7 +12,17 @@ from nodes.raft.snapshots import Transfer
 class Progress:
     """What a leader knows about one follower."""
 
-    __slots__ = ("_match_at_tick", "answered_ns", "edition", "fresh", "match", "next", "probed", "transfer")
+    __slots__ = (
+        "_match_at_tick",
+        "answered_ns",
+        "edition",
+        "fresh",
+        "lacked_ns",
+        "match",
+        "next",
+        "probed",
+        "transfer",
+    )
 
     def __init__(self, next_index: int) -> None:
         self.next = next_index
@@ -26,6 +36,8 @@ class Progress:
         """the snapshot that is being sent to the follower"""
         self.answered_ns = LONG_AGO
         """when the follower last responded to a heartbeat"""
+        self.lacked_ns = LONG_AGO
+        """when the follower last asked for a snapshot in place of its damaged ones, as it does at each heartbeat"""
         self.edition = 0
         self.fresh = False
         """``edition`` and ``fresh``: what its ``HeartbeatReply`` reported"""

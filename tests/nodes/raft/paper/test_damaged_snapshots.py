@@ -1,0 +1,205 @@
+"""Elections and removals around a node whose snapshots are damaged, with realistic link and disk latencies."""
+
+from __future__ import annotations
+
+import heapq
+import itertools
+
+import pytest
+from msgspec.structs import replace
+
+from nodes.host import Draws
+from nodes.raft.invariants import RaftState
+from nodes.raft.messages import Append, Appended, Heartbeat, RequestPreVote, TakeOver
+from tests.nodes.raft.paper.members import Timed
+
+SMALL = {"log_entries_max": 10, "snapshot_piece_bytes": 100}
+
+
+class Net(Timed):
+    """A cluster with latencies and step invariants. Nodes in ``old`` omit ``lacks_state``, as c7ec365 does."""
+
+    def __init__(self, n, old=(), **settings):
+        self.check, self.queue, self.order, self.syncing = RaftState(), [], itertools.count(), set()
+        self.link, self.disk, self.lose = (lambda *_: 1), (lambda _: 1), (lambda *_: False)
+        self.old = old
+        super().__init__(n, **settings)
+
+    @property
+    def ms(self):
+        return self.now.monotonic_ns // 10**6
+
+    def arrive(self, src, dst, message):
+        omits = src in self.old and type(message) is Appended
+        super().arrive(src, dst, replace(message, lacks_state=False) if omits else message)
+
+    def feed(self, member, event):
+        effects = member.core.handle(event, self.now)
+        self.check(member.name, member.core, event, effects, self.now)
+        self.perform(member, effects)
+
+    def go(self, ms, until=lambda: False):
+        """Run with FIFO links of ``link`` ms and disks of ``disk`` ms. Return the ms until ``until`` held, or
+        None.
+        """
+        start = self.ms
+        while self.ms - start < ms:
+            while True:
+                self.lines = []
+                for name, member in self.members.items():
+                    while member.core and member.written and not self.disk(name):
+                        self.do_stored(name)
+                    if (
+                        member.core
+                        and member.written
+                        and (key := (name, member.core, member.written[-1].token)) not in self.syncing
+                    ):
+                        self.syncing.add(key)
+                        heapq.heappush(
+                            self.queue,
+                            (
+                                self.ms + self.disk(name),
+                                next(self.order),
+                                None,
+                                (member, member.core, key[2]),
+                            ),
+                        )
+                flight, self.flight = self.flight, []
+                for item in flight:
+                    if not self.lose(*item):
+                        heapq.heappush(
+                            self.queue, (self.ms + self.link(*item[:2]), next(self.order), item, None)
+                        )
+                if not self.queue or self.queue[0][0] > self.ms:
+                    break
+                _, _, item, write = heapq.heappop(self.queue)
+                if item:
+                    self.arrive(*item)
+                elif write[0].core is write[1] and write[0].written and write[2] > write[0].stored:
+                    self.do_stored(write[0].name, str(write[2]))
+            if until():
+                return self.ms - start
+            soon = [start + ms, *(q[0] for q in self.queue[:1])]
+            soon += [-(-t // 10**6) for (name, _), t in self.due.items() if self.core(name)]
+            self.advance(max(1, min(soon) - self.ms))
+        return None
+
+    def serving(self):
+        """Return the leaders that are voters, have a state and have committed in their term."""
+        cores = [self.core(name) for name in self.leaders()]
+        return [c.id for c in cores if not c.lacks_state and c.commit >= c.term_start and c.own_vote]
+
+    def write(self, count, *group, client="w", to="n0"):
+        for _ in range(count):
+            self.script(
+                f"request {to} {client}:{next(self.order)} write key=k value=1", "settle " + " ".join(group)
+            )
+
+
+def damage(c, name):
+    c.script(f"kill {name}", f"rot {name}", f"restart {name}")
+    assert c.core(name).lacks_state
+
+
+@pytest.mark.parametrize(
+    ("old", "disk_ms"),
+    [(("n1",), 1), (("n1",), 0), ((), 0)],
+    ids=["release", "release-fast-disk", "fast-disk"],
+)
+def test_a_removed_leader_repairs_the_remaining_voter(old, disk_ms):
+    c = Net(2, old=old, **SMALL).boot()
+    c.write(25)
+    damage(c, "n1")
+    c.disk = lambda _: disk_ms
+    c.do("request n0 c9:1 remove_member member=n0")
+    c.go(100, lambda: c.answers("c9"))
+    assert c.answers("c9") == ["remove_member_ok"]
+    if not old:  # n0 steps down before the snapshot has arrived
+        c.script("drop *>*", "kill n1")
+        c.go(3000)
+        c.do("restart n1")
+    assert c.go(20_000, c.serving) is not None
+
+
+def healthy_majority_and_a_damaged_node(seed):
+    """n2 has all of n0's log. n1 is near n0, and has a tail of an earlier term that only a snapshot can replace."""
+    c = Net(3, **SMALL).boot("n1")
+    for i in range(40):
+        c.do(f"request n1 lost{i}:1 write key=k value=0")
+    c.script("stored n1", "drop *>*", "kill n1")
+    c.elect("n0", "n0", "n2")
+    c.write(25, "n0", "n2")
+    c.draws = Draws(seed)
+    damage(c, "n0")
+    c.script("restart n1", "kill n2", "restart n2")
+    c.link = lambda a, b: 3 if "n2" in (a, b) else 1
+    return c
+
+
+def test_a_damaged_node_does_not_delay_a_healthy_majority():
+    took = []
+    for seed in range(20):
+        c = healthy_majority_and_a_damaged_node(seed)
+        took.append(c.go(30_000, c.serving))
+    assert max(took) < 700
+
+
+def test_one_lost_take_over_is_repeated():
+    c = Net(3, **SMALL).boot()
+    c.write(25)
+    c.script("request n0 c8:1 write key=last value=1", "stored n0", "drop *>*", "kill n2")
+    damage(c, "n0")
+    lost = []
+    c.lose = lambda _, __, m: type(m) is TakeOver and not lost and not lost.append(m)
+    c.go(2000, lambda: lost)
+    took = c.go(5000, c.serving)
+    assert took < 150
+
+
+def test_a_candidate_without_pre_votes_is_given_the_log_too():
+    c = Net(2, **SMALL)
+    c.elect("n0")  # n0 upgrades on the first response, and n1 would learn of it from the next heartbeat
+    c.write(25)
+    c.script("request n0 c8:1 write key=last value=1", "stored n0", "drop *>*")
+    damage(c, "n0")
+    assert (c.core("n0").edition, c.core("n1").edition) == (1, 0)
+    assert c.go(20_000, c.serving) is not None, f"n1 is in term {c.core('n1').term}"
+
+
+def test_the_time_in_the_log_never_goes_back():
+    c = Net(3)
+    c.elect("n0")
+    c.lose = lambda _, b, m: type(m) is Heartbeat and b == "n1"
+    for i in range(50):
+        c.do(f"request n0 w:{i} write key=k value=1")
+        c.go(100)
+    assert c.core("n1").edition == 0
+    c.script("kill n0", "kill n1", "restart n1")
+    c.lose = lambda *_: False
+    c.queue.clear()
+    c.script("drop *>*", "kill n2", "restart n2")
+    c.elect("n1")
+    c.script("request n1 w:99 write key=k value=1", "settle")
+    times = [e.time for e in c.core("n1").log.slice(c.core("n1").log.last_index - 2)]
+    assert times[-1] >= times[0]
+
+
+def test_a_leader_does_not_campaign():
+    c = Net(3, log_bytes_max=100, **SMALL)
+    c.elect("n1")
+    c.lose = lambda _, b, m: b == "n0" and type(m) in (Heartbeat, Append)
+    for i in range(25):
+        c.do(f"request n1 w:{i} write key=k value=1")
+        c.go(4)
+    c.go(40)
+    c.lose = lambda _, b, m: b == "n0" and type(m) is Heartbeat
+    c.go(60)  # n0 gets a snapshot and the later entries, and still no heartbeat
+    c.script("drop *>*", "request n1 x:1 write key=k value=1", "settle n0 n1", "kill n1")
+    c.queue.clear()
+    damage(c, "n0")
+    assert c.core("n0").edition == 0
+    c.go(1000, lambda: c.leaders() == ["n0"])
+    term, log = c.core("n0").term, c.core("n2").log
+    c.queue.clear()  # its first Append and heartbeat are lost, and a late copy of n2's request arrives
+    c.arrive("n2", "n0", RequestPreVote(term, log.last_index, log.last_term))
+    assert (c.core("n0").role, c.core("n0").pre_votes) == ("leader", None)
