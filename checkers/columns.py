@@ -60,7 +60,7 @@ BULK = 1 << 14
 SHORT = 8
 """lists up to this length are not worth an array operation"""
 DEPTH_MAX = 200
-"""how deep lists and maps may be nested, as msgspec's JSON allows; deeper values are refused"""
+"""how deep lists and maps may be nested, as msgspec's JSON allows; deeper values are rejected"""
 
 Int8 = npt.NDArray[np.uint8]
 Int32 = npt.NDArray[np.int32]

@@ -92,7 +92,7 @@ class Following:
         self._columns.take(self._new)
         self._new = []
 
-    # --- judging --------------------------------------------------------------------------------------------
+    # --- checking -------------------------------------------------------------------------------------------
 
     def _check_if_due(self) -> None:
         """Run the checker on all ops so far, if there are enough new ones or enough time has passed."""
@@ -125,7 +125,7 @@ class Following:
         return self.result().verdict
 
     def result(self) -> Result:
-        """Judge all ops so far."""
+        """Check all ops so far."""
         if self._result is None or self._result[0] != self._count:
             self._result = self._count, self._judged({})
             self._violated = self._violated or self._lasts(self._result[1])

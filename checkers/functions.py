@@ -4,7 +4,7 @@
 |---|---|
 | everyday names, such as ``get`` for ``read`` | renamed (checkers/synonyms.py) |
 | functions with other names | the option ``names`` maps them; those mapped to null are left out |
-| functions that a checker does not know | rejected: for example, reads cannot be judged without the writes |
+| functions that a checker does not know | rejected: for example, reads cannot be checked without the writes |
 | values that are lists of reads, writes and appends | they are transactions, whatever the function's name |
 | a value that only the completion has | it becomes the invocation's value |
 | reads or lock ops whose argument looks like a key | rejected as ambiguous unless the option ``keys`` is set |

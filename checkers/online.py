@@ -32,5 +32,5 @@ class Online(Protocol):
         ...
 
     def result(self) -> Result:
-        """Judge the ops so far, with anomalies and explanations."""
+        """Check the ops so far, with anomalies and explanations."""
         ...

@@ -54,7 +54,7 @@ class Cost(msgspec.Struct, omit_defaults=True):
 class Result(msgspec.Struct, omit_defaults=True):
     """The verdict of one checker.
 
-    ``coverage`` counts what was judged (operations, keys, ...); a run in which nothing was judged is never valid.
+    ``coverage`` counts what was checked (operations, keys, ...); a run in which nothing was checked is never valid.
     ``why`` is one sentence, required for unknown. ``proved_prefix``: the number of leading ops known to be valid when
     the budget ran out. ``reason`` is a fixed code for ``why``, where programs must tell the reasons apart.
     """

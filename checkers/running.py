@@ -92,13 +92,13 @@ class Running(Paired):
         return self.result().verdict
 
     def check(self, record: Record) -> Result:
-        """Judge a whole record with a fresh instance."""
+        """Check a whole record with a fresh instance."""
         fresh = type(self)(record.options)
         fresh.observe_all(record.history)
         return fresh.result()
 
     def result(self) -> Result:
-        """Judge the ops so far, without changing any state."""
+        """Check the ops so far, without changing any state."""
         raise NotImplementedError
 
     def flag(self, option: str, default: bool) -> bool:

@@ -59,7 +59,7 @@ class Case(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class Outcome(msgspec.Struct):
-    """The outcome of one case: ``problem`` is empty if the checker judged both records correctly."""
+    """The outcome of one case: ``problem`` is empty if the checker gave the expected verdict on both records."""
 
     checker: str
     case: str

@@ -65,7 +65,7 @@ class Stepwise:
         return self.result().verdict
 
     def result(self) -> Result:
-        """Judge the ops and events so far."""
+        """Check the ops and events so far."""
         raise NotImplementedError
 
     def check(self, record: Record) -> Result:
@@ -142,7 +142,7 @@ class Disturbances:
 
 
 def span(fault: Fault, end: int) -> tuple[int, int]:
-    """Return when an applied fault was in force, in ns. A fault that was never healed lasts until ``end``."""
+    """Return when an applied fault was active, in ns. A fault that was never healed lasts until ``end``."""
     assert fault.start is not None
     return fault.start.time, fault.stop.time if fault.stop is not None else max(end, fault.start.time)
 

@@ -13,7 +13,7 @@ from checkers.history import Op
 from checkers.record import TraceEvent
 
 LYING = "lying"
-"""the trace event of a member that was told to lie"""
+"""the trace event of a node on which a Byzantine fault was injected"""
 
 
 class Witnesses:

@@ -29,7 +29,7 @@ from checkers.words import canonical, plural, seconds
 HEIGHTS_MAX = 100_000
 """decisions are kept for this many of the latest heights"""
 REFUSAL = "refused:"
-"""A request whose signature has this prefix was refused: it is in the batch, but is not carried out."""
+"""A request whose signature has this prefix was rejected: it is in the batch, but is not carried out."""
 OWN_MAX = 4096
 """the greatest size of ``_own``, the precommits that stand in their signers' own traces"""
 

@@ -26,7 +26,7 @@ class Chain(msgspec.Struct):
 
     @property
     def may_lie(self) -> int:
-        """The number of members that may lie without harm."""
+        """The number of Byzantine nodes that the cluster tolerates."""
         return (len(self.keys) - 1) // 3
 
     @property

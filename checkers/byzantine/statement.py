@@ -48,7 +48,7 @@ class Statement(msgspec.Struct, frozen=True, gc=False):
 
     def __str__(self) -> str:
         """Describe the statement, such as ``the prevote for 9f86d081 in round 1``."""
-        rests = f", seen in round {self.valid_round}," if self.valid_round >= 0 else ""
+        rests = f" (valid round {self.valid_round})" if self.valid_round >= 0 else ""
         return f"the {self.kind} for {short(self.value)}{rests} in round {self.round}"
 
 

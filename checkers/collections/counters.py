@@ -5,7 +5,7 @@
 overlap it, and those whose outcome is unknown; it must not include failed ones. If an addition fails after a read
 that must have included it, that read becomes an anomaly at that moment.
 
-| checker | judges | by |
+| checker | checks | by |
 |---|---|---|
 | counter | every read | a least and a greatest possible sum, as Jepsen's checker does |
 | pn-counter | final reads; with the option ``linearizable`` every read | the exact set of possible sums |
@@ -85,7 +85,8 @@ class Sums(msgspec.Struct, frozen=True):
     def shown(self, offset: int, limit: int = 6) -> str:
         """Format the sums, each increased by ``offset``, as at most ``limit`` ranges: ``3 to 5, 8``."""
         if not self.bits:
-            return f"{self.low + offset} to {self.high + offset}"
+            low, high = self.low + offset, self.high + offset
+            return str(low) if low == high else f"{low} to {high}"
         text = bin(self.bits)[:1:-1]
         runs: list[str] = []
         at = text.find("1")
@@ -225,7 +226,7 @@ class PnCounter(Running):
                 for add in still:
                     add.reads.append(read)
 
-    # --- judging --------------------------------------------------------------------------------------------
+    # --- checking -------------------------------------------------------------------------------------------
 
     def _sums(self, read: _Read, without: list[_Add]) -> Sums:
         sums = read.crashed

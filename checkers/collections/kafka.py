@@ -87,7 +87,7 @@ class Kafka(Running):
     sent them; write cycles (G0) are detected only if it does.
 
     Every message is kept in memory, because a later poll may return it. Skipped and lost messages, and the order of
-    sends whose offset is unknown, are judged only at the end, because later polls can still change the outcome.
+    sends whose offset is unknown, are checked only at the end, because later polls can still change the outcome.
     """
 
     name = "kafka"
@@ -330,7 +330,7 @@ class Kafka(Running):
             elif first is None or then is None or (then > first + 1 and (inside or message.kind == POLL)):
                 self._pairs.append(pair)
 
-    # --- judging --------------------------------------------------------------------------------------------
+    # --- checking -------------------------------------------------------------------------------------------
 
     def _report_nonmonotonic(self, pair: Pair, first: int, then: int, tell: Callable[..., None]) -> None:
         kind = pair.then.message.kind

@@ -6,7 +6,7 @@ use the checker "linearizability" with the model fifo-queue or another one.
 | anomaly | meaning |
 |---|---|
 | unexpected | a value came out that nobody had put in, or whose enqueue had failed or not begun |
-| duplicated | a value came out more often than it was put in (not judged with ``at_least_once``) |
+| duplicated | a value came out more often than it was put in (not checked with ``at_least_once``) |
 | lost | an acknowledged value never came out, though the queue was found empty afterwards (total-queue) |
 
 Each anomaly counts a value once, however many dequeues returned it. A dequeue that returns ``{"value": v,
@@ -30,7 +30,7 @@ from checkers.history import MalformedHistoryError, Op
 from checkers.result import Result
 from checkers.running import Findings, Running, conclude
 from checkers.runs.stats import error_code
-from checkers.words import canonical, identity, moment, plural, who
+from checkers.words import canonical, how_often, identity, moment, plural, who
 
 EMPTY = ("empty", "exhausted")
 NO_SUCH_KEY = 20
@@ -190,8 +190,8 @@ class Queue(Running):
         self._counts["repeated"] += 1
         if self._once and self.found.room("duplicated"):
             text = (
-                f"{took}; it has now been dequeued {plural(value.taken, 'time')}, but was enqueued only "
-                f"{plural(value.tries, 'time')}"
+                f"{took}; it has now been dequeued {how_often(value.taken)}, but was enqueued only "
+                f"{how_often(value.tries)}"
             )
             ops = [invoke.index, op.index] + ([value.put.index] if value.put is not None else [])
             self.found.keep("duplicated", ops, text, value=value.value)

@@ -1,6 +1,6 @@
 """The set operations of a history as NumPy arrays, for the checker "set-full".
 
-An element that is never removed is judged by the last read that contains it and the last read that lacks it. This
+An element that is never removed is checked by the last read that contains it and the last read that lacks it. This
 takes O(n), where n counts the ops and the elements in all reads.
 
 An element that is removed is checked against every read. It must not appear between two reads unless an add could

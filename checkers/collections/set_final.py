@@ -5,7 +5,7 @@ Modelled on Jepsen's checker of that name.
 | anomaly | meaning |
 |---|---|
 | lost | an acknowledged element is missing from the last read |
-| unexpected | the last read has an element that nobody added, or whose add had failed |
+| unexpected | the last read has an element that was never added, or whose add had failed |
 
 ``recovered`` counts elements of the last read whose add had not been acknowledged. An add that had not ended when
 the last read began may be missing from it.

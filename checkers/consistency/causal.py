@@ -1,9 +1,10 @@
 """Does a client that sees a write also see the writes that it depends on? ("causal")
 
-Judges causal consistency of plain reads and writes, compare-and-sets and transactions. The causal past of an
+Checks causal consistency of plain reads and writes, compare-and-sets and transactions. The causal past of an
 operation consists of the earlier operations of its process, the writes that it read, and their causal pasts. A
 register read must return the last write in its causal past; a list read must include every append in its causal past.
-Every operation is judged as a transaction under the model ``causal-consistency``, with the anomalies of checkers/txn.
+Every operation is checked as a transaction under the model ``causal-consistency``, with the anomalies of
+checkers/txn.
 
 The option ``level`` is ``ccv`` or ``cc``. Under ``ccv`` (causal convergence, the default), all replicas must order
 concurrent writes the same way. Under ``cc``, each read may order them differently (Bouajjani, Enea, Guerraoui, Hamza,
@@ -44,7 +45,7 @@ class Causal:
     """A causal consistency checker: a process that sees a write must also see all writes that causally precede it.
 
     Options: ``level``: ``ccv`` (default: causal convergence) or ``cc`` (causal consistency); ``initial``: the
-    value of a register that nobody wrote (default: nil).
+    value of a register that was never written (default: nil).
     """
 
     name = "causal"

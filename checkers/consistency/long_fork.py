@@ -7,7 +7,7 @@ saw must be nested: one contains the other. Reads are compared with others of th
 | anomaly | meaning |
 |---|---|
 | long-fork | two reads of the same keys each saw a write that the other did not |
-| unwritten-value | a read saw a value that nobody wrote to the key, or whose write failed or had not begun |
+| unwritten-value | a read saw a value that was never written to the key, or whose write failed or had not begun |
 
 An operation's value is a list of ["r", key, value] and ["w", key, value]; a plain ``read`` or ``write`` of one key
 counts as a list of length one.
@@ -35,7 +35,7 @@ class _Read(NamedTuple):
 class LongFork(Running):
     """A checker that finds two reads that see two independent writes in opposite orders.
 
-    Options: ``initial``: the value of a key that nobody wrote (default: nil).
+    Options: ``initial``: the value of a key that was never written (default: nil).
 
     Every write is kept in memory. So are up to k + 1 reads for each group of k keys that are read together: one read
     that found none of the keys written, one that found one written, and so on.

@@ -1,7 +1,7 @@
 """Do the session guarantees hold, such as read-your-writes and monotonic reads? ("sessions")
 
-A session is a process, and each key is judged alone. The guarantees are those of Terry et al., Session Guarantees for
-Weakly Consistent Replicated Data (PDIS 1994).
+A session is a process, and each key is checked alone. The guarantees are those of Terry et al., Session Guarantees
+for Weakly Consistent Replicated Data (PDIS 1994).
 
 | anomaly | the guarantee that is broken |
 |---|---|
@@ -170,7 +170,7 @@ class Sessions(Running):
     """A checker of the four session guarantees, such as read-your-writes and monotonic reads.
 
     Options: ``guarantees`` (a list of the anomalies' names; default all), ``version_order`` (``unknown``, the
-    default, or ``value``), ``initial`` (the value of a register that nobody wrote; default: nil).
+    default, or ``value``), ``initial`` (the value of a register that was never written; default: nil).
 
     Every written value is kept in memory, because a later read may return it.
     """

@@ -9,7 +9,7 @@ token older than one it has seen).
 
 | anomaly | meaning |
 |---|---|
-| two-holders | two processes held the lock at one moment (not judged with the option ``leases``) |
+| two-holders | two processes held the lock at one moment (not checked with the option ``leases``) |
 | release-without-acquire | a release was ok though the process held nothing |
 | duplicate-token | one token was given out twice |
 | token-not-monotonic | an acquire got a smaller token than an earlier, non-overlapping acquire |

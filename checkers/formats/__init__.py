@@ -90,7 +90,7 @@ class Meant(NamedTuple):
     types: Mapping[str, str] | None = None
     """Maps the file's words for outcomes to invoke, ok, fail or info."""
     numbers: bool | None = None
-    """True if a value such as "7" is the number 7, False if it is a text, None to detect it."""
+    """True if a value such as "7" is the number 7, False if it is a string, None to detect it."""
 
 
 OURS = Meant()

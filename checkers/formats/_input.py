@@ -10,7 +10,7 @@ from checkers.history import MalformedHistoryError
 
 PIECE_BYTES = 1 << 20
 OP_BYTES_MAX = 1 << 26
-"""a longer op is refused, so that a file without line ends is not read completely into memory"""
+"""a longer op is rejected, so that a file without line ends is not read completely into memory"""
 
 COMMENT = re.compile(rb"[ \t]*(?:#(?![_{a-z]+[.{])|//|;|--|==|\*\*)")
 """the beginning of a comment line"""

@@ -1,4 +1,4 @@
-"""Reads texts as numbers, for stores that return "7" where 7 was written."""
+"""Reads strings as numbers, for stores that return "7" where 7 was written."""
 
 from __future__ import annotations
 

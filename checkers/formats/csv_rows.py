@@ -37,11 +37,11 @@ EXPECTED = "time,process,type,f,key,value"
 _INTEGER = re.compile(r"-?(0|[1-9]\d*)")
 _FLOAT = re.compile(r"-?\d+\.\d+([eE][+-]?\d+)?")
 _SCIENTIFIC = re.compile(r"(-?\d)(?:[.,](\d+))?E\+(\d{1,3})")
-"""A number in a spreadsheet's scientific notation. It is refused if digits are missing, as in ``1.2E+18``."""
+"""A number in a spreadsheet's scientific notation. It is rejected if digits are missing, as in ``1.2E+18``."""
 _WHOLE = re.compile(r"(-?\d+)\.0+")
 """An integer with a decimal point. pandas writes integers this way in a column that has empty cells."""
 _GROUPED = re.compile(r"-?[1-9]\d{0,2}(\.\d{3})+")
-"""numbers such as ``1.000``; refused, because this can mean a thousand or one"""
+"""numbers such as ``1.000``; rejected, because this can mean a thousand or one"""
 _WORDS: dict[str, Any] = {"": None, "nil": None, "null": None, "none": None, "true": True, "false": False}
 
 

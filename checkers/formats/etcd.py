@@ -33,7 +33,7 @@ from checkers.formats._rows import Rows
 from checkers.history import MalformedHistoryError, Op, OpType
 
 FILES = "client-*/*.json"
-"""the files of a report, in its folder"""
+"""the files of a report, in its directory"""
 EXPECTED = "a report directory that contains client-1/operations.json, or that file itself"
 PUT, DELETE, RANGE = "put-operation", "delete-operation", "range-operation"
 REVOKE = "leaseRevoke"

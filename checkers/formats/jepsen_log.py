@@ -37,7 +37,7 @@ _VALUE_TAIL = re.compile(rb"\s*\d[\d\s]*[\])}\s]*|\s*[\])}]+\s*")
 """a line that holds only the end of a value"""
 _OP_HEAD = re.compile(rb"[\s:\[-]*(?:(?:\d+|:nemesis)(?:\s+:\S*){0,2}\s*)?")
 """An op that a line break cut off before its value: at most process, type and function. If this is all that follows
-the logger's name, the file is refused because its lines were broken.
+the logger's name, the file is rejected because its lines were broken.
 """
 _OP_TAIL = re.compile(rb"(?:^\s*|\s(?:\d+|:nemesis)\s+):(?:invoke|ok|fail|info)\s+:")
 """an op that lacks its process, or that stands in the middle of a line, because lines were broken"""

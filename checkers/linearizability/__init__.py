@@ -12,7 +12,7 @@
 | datatypes | engines: queues, stacks, sets, counters, locks and lists, without a search |
 | effects | the values that a register's operations expect and write, as numbers |
 | smallest, earliest | a minimal counterexample, and the shortest non-linearizable prefix |
-| registers | which parts of a register's history can be judged alone |
+| registers | which parts of a register's history can be checked alone |
 | explain, register_reasons, tell | explanations |
 | budget | limits of time and memory, also for compiled searches |
 

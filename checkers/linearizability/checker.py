@@ -1,6 +1,6 @@
 """Is there one order of all operations that respects real time and the model? ("linearizability")
 
-After Herlihy and Wing, 1990. Linearizability is local, so each key is judged alone. The model's checking algorithms
+After Herlihy and Wing, 1990. Linearizability is local, so each key is checked alone. The model's checking algorithms
 (engines.py) are tried in turn until one can handle the key. A violation is reported with a minimal counterexample.
 """
 
@@ -87,7 +87,7 @@ class Linearizability:
             engine_named(engine)
 
     def check(self, record: Record) -> Result:
-        """Judge a record.
+        """Check a record.
 
         Raises MalformedHistoryError if its ops do not pair up, and ModelError for an unknown model or engine, or an
         operation that the model does not know.

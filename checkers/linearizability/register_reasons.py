@@ -13,7 +13,7 @@ from checkers.linearizability.smallest import Smallest
 from checkers.linearizability.tell import Describer, Operation, decode_operation, failures, value
 from checkers.models import thaw
 from checkers.models.model import REGISTERS
-from checkers.words import perhaps_initial, plural
+from checkers.words import how_often, perhaps_initial
 
 
 class Reason(NamedTuple):
@@ -45,7 +45,7 @@ def register_reason(objects: Objects, found: Smallest, wrong: int, describer: De
         other = describer.noun(decode_operation(objects, last))
         did = "overwritten it" if put[last] != NONE else "already observed a different value"
         if writers + is_initial > 1:
-            why = [f"{shown} was written {plural(writers, 'time')}, but never after {other}."]
+            why = [f"{shown} was written {how_often(writers)}, but never after {other}."]
         else:
             origin = "only the initial value" if is_initial else "written only once"
             why = [f"{shown} was {origin}, and {other} had {did}."]

@@ -53,7 +53,7 @@ def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
 
 
 _idle: list[kernel.Search] = []
-"""a finished search for reuse, because creating one takes longer than judging a small history"""
+"""a finished search for reuse, because creating one takes longer than checking a small history"""
 
 
 @contextmanager

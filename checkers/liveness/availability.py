@@ -2,7 +2,7 @@
 
 This checker only measures and never reports a violation. Rates are answered operations per second. The baseline
 ("calm") rate covers the fault-free parts of the main phase. The checker "progress" (checkers/liveness/progress.py)
-judges what must hold after a heal.
+checks what must hold after a heal.
 """
 
 from __future__ import annotations

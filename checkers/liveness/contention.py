@@ -44,7 +44,7 @@ class Contention:
         self._healed = time
 
     def explains(self, invoke: Op, op: Op, pending: Iterable[tuple[Op, int]]) -> bool:
-        """Return whether lock contention or an expired lease could explain why ``op`` was refused.
+        """Return whether lock contention or an expired lease could explain why ``op`` was rejected.
 
         ``pending`` holds the invocations still in progress.
         """

@@ -47,7 +47,7 @@ class _Term(msgspec.Struct, gc=False):
 
 
 class Elections(Stepwise):
-    """Checks that a cluster has a leader, and keeps it, while no fault is in force.
+    """Checks that a cluster has a leader, and keeps it, while no fault is active.
 
     Options: ``settle_s`` (2), ``leader_changes_max`` (2), ``terms_max`` (20). ``leader`` ("leader") and ``epoch``
     ("term"): what the trace calls a leader and a term. ``byzantine``: nodes whose events do not count.

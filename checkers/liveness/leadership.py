@@ -19,7 +19,7 @@ Faults can excuse the other anomalies: a slow clock or CPU may delay stepping do
 suspect a healthy leader.
 
 Events: ``role {role, term}``, ``commit {term, entry_term}``, ``members {voters}`` and node stops or restarts
-(``killed``, ``power_lost``, ``panic``, ``started``). Byzantine members are not judged, because their events prove
+(``killed``, ``power_lost``, ``panic``, ``started``). Byzantine members are not checked, because their events prove
 nothing.
 """
 

@@ -89,7 +89,7 @@ class Pace:
         """the largest number of operations that were open at the same time"""
 
     def applied(self, time: int) -> None:
-        """Note that a fault is in force from ``time`` on."""
+        """Note that a fault is active from ``time`` on."""
         self._until = time if self._until is None else self._until
         self._in_force += 1
         self._main = self._late = None

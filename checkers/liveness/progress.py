@@ -5,7 +5,7 @@ default.
 
 | anomaly | what was seen |
 |---|---|
-| slow-recovery | no operation succeeded within ``max_recovery_s`` after a heal, though no other fault was in force |
+| slow-recovery | no operation succeeded within ``max_recovery_s`` after a heal, though no other fault was active |
 | no-progress-after-heal | after the last heal clients asked for longer than the bound, and no operation succeeded |
 | slow-after-heal | after the bound had elapsed, throughput was below a tenth of its pre-fault level |
 | dead-node | after the last heal a node answered nothing, not even with a refusal, though others answered |
@@ -28,7 +28,7 @@ Refusals caused by lock or lease contention (contention.py) do not count towards
 The verdict is unknown if the final phase ends in failures at every node, and no node served a quarter of its requests
 in that phase.
 
-The checker "availability" measures rates and recovery times, and this one judges them. Memory grows with the number
+The checker "availability" measures rates and recovery times, and this one checks them. Memory grows with the number
 of faults, and of keys used since the last heal.
 """
 
@@ -80,7 +80,7 @@ class Progress(Running):
     """Checks that operations succeed again soon after faults are healed.
 
     Options: ``max_recovery_s``: the longest time from a heal to the first success. Without this option the bound is 2
-    s, and only the time after the last heal is judged, not the recovery from each single fault. ``patience_s``: a
+    s, and only the time after the last heal is checked, not the recovery from each single fault. ``patience_s``: a
     longer default for systems that are known to recover slowly. ``asks_all`` (false): skip the ``dead-node`` check,
     because clients send each request to all nodes. ``allowance_s`` (5): how long a healthy quorum may take to serve.
     quorums.py and outages.py describe the options that define such a quorum.
@@ -235,7 +235,7 @@ class Progress(Running):
     # --- computing the result -----------------------------------------------------------------------------
 
     def violated(self) -> bool:
-        """Return whether a recovery exceeded ``max_recovery_s``. Unresponsive nodes and keys are judged only at the
+        """Return whether a recovery exceeded ``max_recovery_s``. Unresponsive nodes and keys are checked only at the
         end.
         """
         return self._gated and bool(self._slow())

@@ -1,7 +1,7 @@
 """Which nodes formed a healthy quorum during an interval? The checkers "progress" and "catch-up" demand work of them.
 
 A healthy quorum is a set of nodes that were up, connected to each other and free of faults for the whole interval,
-and that lacks at most ``may_fail`` voters of the configuration in force. The other nodes are *outsiders*:
+and that lacks at most ``may_fail`` voters of the configuration in effect. The other nodes are *outsiders*:
 
 | outsiders | what is demanded of the quorum |
 |---|---|
@@ -69,7 +69,7 @@ def allowance_ns(options: Mapping[str, Any]) -> int:
 class Quorum(NamedTuple):
     """A healthy quorum.
 
-    ``nodes`` includes healthy learners. ``voters`` are those that vote in every configuration that may be in force.
+    ``nodes`` includes healthy learners. ``voters`` are those that vote in every configuration that may be in effect.
     ``whole``: each of the nodes must work, not only one of them. ``majority``: it has most of the voters.
     """
 
@@ -80,7 +80,7 @@ class Quorum(NamedTuple):
 
 
 def overlaps(fault: Fault, first: int, last: int) -> bool:
-    """Return whether an injected fault was in force at some time between ``first`` and ``last``."""
+    """Return whether an injected fault was active at some time between ``first`` and ``last``."""
     return fault.since < last and (fault.stop is None or fault.stop.time > first)
 
 
@@ -212,7 +212,7 @@ class Health:
         founders: frozenset[str],
         healthy: frozenset[str],
     ) -> tuple[list[frozenset[str]], frozenset[str]]:
-        """Return the voters of each configuration that may be in force (none if that is unknown), and all members."""
+        """Return the voters of each configuration that may be in effect (none if unknown), and all members."""
         changes = [f for f in faults if f.family == MEMBERSHIP and f.since < last]
         changing = any(overlaps(f, first, last) for f in changes)
         if self.voters.known:

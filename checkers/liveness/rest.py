@@ -9,8 +9,8 @@ progressing. They must then be idle until the next request:
 | still-sending | a member sent more than heartbeats need: 16 KB to each peer per recovery time (default 1 s) |
 | still-growing | a member's memory or log grew by more than 16 KB plus a tenth of its size |
 
-A member is judged only if it wrote two ``usage`` events in that time, at least a second apart. If no member did, as
-in short runs, the result is valid, and ``why`` says that nobody was judged.
+A member is checked only if it wrote two ``usage`` events in that time, at least a second apart. If no member did, as
+in short runs, the result is valid, and ``why`` says that nothing was checked.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ class Rest(Stepwise):
     """Finds members that go on sending or growing while there are no requests.
 
     Options: ``nodes``: all members. ``settle_s`` (10): members must be idle after half of this time. ``patience_s``
-    (4): the traffic limit applies per quarter of this time. ``byzantine``: members that are not judged.
+    (4): the traffic limit applies per quarter of this time. ``byzantine``: members that are not checked.
 
     Memory holds the events of kind ``usage``: one per second and member.
     """
@@ -74,7 +74,7 @@ class Rest(Stepwise):
         """intervals in which nodes processed new data; gaps of less than a second are merged"""
         self._open: set[int | str] = set()
         self._idle: list[tuple[int, int]] = []
-        """spans without an open request that are long enough to judge members"""
+        """spans without an open request that are long enough to check members"""
         self._since = self._ops = self._events = 0
 
     def observe(self, op: Op) -> None:
@@ -105,7 +105,7 @@ class Rest(Stepwise):
             self._usage.setdefault(event.node, []).append(sample)
 
     def violated(self) -> bool:
-        """Return False: this checker judges only at the end, because faults may be recorded with a delay."""
+        """Return False: this checker decides only at the end, because faults may be recorded with a delay."""
         return False
 
     def result(self) -> Result:

@@ -2,7 +2,7 @@
 
 If faults hit the leader and nobody was seen to take over, the run did not test a change of leaders, and ``why`` says
 so. If, besides, no other fault had an effect, the run tested nothing at all, and the result is unknown. A fault that
-hits all members does not count, because nobody is left to take over. Systems without a leader are not judged.
+hits all members does not count, because nobody is left to take over. Systems without a leader are not checked.
 
 A member takes over when its trace says that it leads, or when it serves a client for the first time, having refused
 others before, as a standby does.
@@ -31,7 +31,7 @@ from checkers.result import Result, Verdict
 from checkers.runs.stats import answers, refused
 from checkers.stepwise import MS, SECOND, Disturbances, Stepwise, number, span
 from checkers.voters import Voters
-from checkers.words import plural, seconds
+from checkers.words import how_often, seconds
 
 LED = frozenset({LIFE, MESSAGES, MOTION})
 """what a leader needs in order to lead: a running process that is not paused, and messages (checkers/faults.py)"""
@@ -88,7 +88,7 @@ class Takeover(Stepwise):
         """members to which clients sent operations"""
         self._voters = Voters()
         self._changes: list[int] = []
-        """when members joined or left; a fault during which this happened is not judged"""
+        """when members joined or left; a fault during which this happened is not checked"""
         self._silence = _Silence(0, 0, 0)
         self._silences: list[_Silence] = []
         self._held = Held()
@@ -176,7 +176,7 @@ class Takeover(Stepwise):
             assert first is not None
             return (
                 "failover was not tested: the leader was cut off, stopped or killed "
-                f"{plural(len(hit), 'time')} (first at {seconds(first.time)}), but no other node took over: "
+                f"{how_often(len(hit))} (first at {seconds(first.time)}), but no other node took over: "
                 "none reported being the leader, and none started serving clients that it had rejected before. "
                 "If a failover takes longer than these faults last, set recovery_s (--recovery-s) to the "
                 "failover time instead of setting interval"

@@ -13,7 +13,7 @@ A model consists of a name, an initial state and a step function. For example::
 
     MODEL = Model("my-set", frozenset(), step, reads=frozenset({"contains"}))
 
-To judge by it, run ``splitbrain check history.jsonl --model ./mymodel.py:MODEL``, or ``check(history, model=MODEL)``.
+To use it, run ``splitbrain check history.jsonl --model ./mymodel.py:MODEL``, or ``check(history, model=MODEL)``.
 
 | module | what |
 |---|---|

@@ -2,12 +2,12 @@
 
 Nodes report their progress in the trace (docs/formats.md) as a commit index, applied index, decided height or update
 count. A node that lags behind another must advance within ``settle_s``, or it is reported as ``left-behind``. This
-holds at any time of a run in which no fault is in force, or in which both nodes belong to a healthy quorum
+holds at any time of a run in which no fault is active, or in which both nodes belong to a healthy quorum
 (checkers/liveness/quorums.py). Catching up fully may take longer, as long as the node keeps advancing or keeps
 receiving the pieces of a snapshot (``receiving`` events). Growing memory is not progress.
 
 Byzantine nodes are not checked. If no node reports progress, or the run has no such time, the result is valid, with a
-note in ``why`` that nobody was checked.
+note in ``why`` that nothing was checked.
 """
 
 from __future__ import annotations
@@ -111,7 +111,7 @@ class CatchUp(Stepwise):
         ]
 
     def _intervals(self, stall: Stall, faults: Sequence[Fault], end: int) -> Iterator[tuple[int, int]]:
-        """Yield intervals of a stall that are long enough to be judged, the latest first."""
+        """Yield intervals of a stall that are long enough to be checked, the latest first."""
         if stall.until == end and not any(overlaps(fault, end - self._settle, end) for fault in faults):
             yield end - self._settle, end
         for first in range(stall.until - self._allowance, stall.since - 1, -(self._allowance // STEPS)):

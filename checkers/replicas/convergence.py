@@ -103,7 +103,7 @@ class Convergence(Running):
         self._lags: defaultdict[str, list[int]] = defaultdict(list)
         self._active: set[int] = set()
         self._healed = 0
-        """the time since which no fault has been in force"""
+        """the time since which no fault has been active"""
         self._updated = False
         self._unknown: defaultdict[bytes, list[Op]] = defaultdict(list)
         """key -> updates without an answer"""
@@ -251,7 +251,7 @@ class Convergence(Running):
         late = self.found.anomalies(self.anomalies) + self._late(set(compared))
         if diverged:
             why = (
-                f"{len(diverged)} of {plural(len(compared), 'key')} differ between nodes after the last fault "
+                f"the nodes disagree on {len(diverged)} of {plural(len(compared), 'key')} after the last fault "
                 "was healed"
             )
             return Result("invalid", self.name, [*diverged, *late], why, coverage)

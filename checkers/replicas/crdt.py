@@ -9,7 +9,7 @@ pn-counter.
 |---|---|
 | missing-update | lacks an acknowledged update that nothing undid |
 | resurrected-element | shows an element that was removed at a node that knew every add of it |
-| phantom-element | shows an element or value that nobody added or wrote |
+| phantom-element | shows an element or value that was never added or written |
 | counter-overshoot, counter-undershoot | is too high or too low, even allowing for updates with an unknown outcome |
 | lww-wrong-winner | shows a value other than that of the write that wins |
 | lost-update | shows a value that a node had already seen when it acknowledged a newer write |
@@ -70,8 +70,8 @@ class Crdt(Running):
 
     Options: ``crdt``: g-set, or-set, g-counter, pn-counter, lww-register or mv-register. ``skew_ms`` (0): how far
     clocks may be apart, for an lww-register whose completions have no timestamps. ``initial``: the value of an
-    lww-register that nobody wrote (default: nil). ``monotonic_replicas`` (false): whether each node serves reads from
-    its own durable replica, and so must never go back. It needs ``crdt`` to name a set or a register.
+    lww-register that was never written (default: nil). ``monotonic_replicas`` (false): whether each node serves reads
+    from its own durable replica, and so must never go back. It needs ``crdt`` to name a set or a register.
     """
 
     name = "crdt"

@@ -93,7 +93,7 @@ class Growth(Stepwise):
             self._lives.setdefault(event.node, [[]])[-1].append(sample)
 
     def violated(self) -> bool:
-        """Return False: this checker judges only at the end, because faults may be recorded with a delay."""
+        """Return False: this checker decides only at the end, because faults may be recorded with a delay."""
         return False
 
     def result(self) -> Result:

@@ -32,7 +32,7 @@ from checkers.history import Op
 from checkers.record import TraceEvent
 from checkers.result import Anomaly, Result
 from checkers.stepwise import MS, SECOND, Disturbances, Stepwise, integer, names, number
-from checkers.words import listing, plural, seconds
+from checkers.words import how_often, listing, seconds
 
 SETTLE_S = 10.0
 ALIVE, SUSPECT, DEAD, LEFT = "alive", "suspect", "dead", "left"
@@ -392,7 +392,7 @@ class Membership(Stepwise):
     def _bystanders(self, deaths: list[_Claim]) -> Anomaly:
         details = [f"{d.member} by {d.by} at {seconds(d.time)}" for d in deaths]
         text = (
-            f"a running node was declared dead {plural(len(deaths), 'time')} by a peer that never lost its "
+            f"a running node was declared dead {how_often(len(deaths))} by a peer that never lost its "
             f"connection to it; only a third node had been cut off: {listing(details, 5)}"
         )
         data = {"times": len(deaths), "member": deaths[0].member, "by": deaths[0].by}
@@ -456,7 +456,7 @@ class Membership(Stepwise):
     def _false_positives(self, claims: list[_Claim]) -> Anomaly:
         details = [f"{c.member} by {c.by} at {seconds(c.time)}" for c in claims]
         text = (
-            f"a running node unaffected by any fault was declared dead {plural(len(claims), 'time')}: "
+            f"a running node unaffected by any fault was declared dead {how_often(len(claims))}: "
             f"{listing(details, 5)}; the limit is {self._allowed:g}"
         )
         return Anomaly("false-positive", [], [c.event for c in claims[:8]], text, {"times": len(claims)})

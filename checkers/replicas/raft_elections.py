@@ -61,7 +61,7 @@ class ElectionRules(Stepwise):
     def _check_configuration(self, n: Mirror, index: int, time: int) -> None:
         wrong = self._electorate.outdated(n.name, n.terms)
         if wrong:
-            self._note("LatestConfiguration", [index], f"{n.name} {wrong}, at {seconds(time)}", node=n.name)
+            self._note("LatestConfiguration", [index], f"at {seconds(time)}, {n.name} {wrong}", node=n.name)
 
     # --- elections ----------------------------------------------------------------------------------------
 

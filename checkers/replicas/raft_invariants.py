@@ -339,13 +339,12 @@ class RaftInvariants(ElectionRules):
                 first -= 1
             lost, entries = self._entries.span(first, at)
             event, by = self._entries.committed_by(first)
-            where = f"{'on' if on_disk else 'in'} only {len(holders)} of {len(self._holders)} "
-            where += "disks" if on_disk else "logs"
+            where = f"{len(holders)} of {len(self._holders)} {'disks' if on_disk else 'logs'}"
             self._note(
                 "CommittedIsDurable",
                 [event] if event == index else [event, index],
-                f"{lost} committed by {by}, was {where} ({listing([n.name for n in holders]) or 'none'}) "
-                f"{moment}, at {seconds(time)}; a majority is {self._majority}",
+                f"at {seconds(time)}, only {where} ({listing([n.name for n in holders]) or 'none'}) contained "
+                f"{lost} {moment}; a majority is {self._majority}, and the entry was committed by {by}",
                 index=first,
                 term=self._committed[first - 1],
                 entries=entries,

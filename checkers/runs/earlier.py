@@ -69,7 +69,7 @@ def _clock_moved(state: State, detail: State) -> bool:
 
 
 def _disk_failed(state: State, detail: State) -> bool:
-    """Return whether a disk fault had an effect: the node restarted on damaged data, a disk access was refused, or
+    """Return whether a disk fault had an effect: the node restarted on damaged data, a disk access was rejected, or
     syncs slowed down by at least half of the requested delay.
     """
     if "damaged" in state:

@@ -88,11 +88,13 @@ class _Clients:
         if op.type == "info":
             self.retired[process] = op
         if invoked is None:
-            yield _broken("answer", op, f"({op.type}) has no matching invocation")
+            yield _broken("answer", op, f"has type {op.type}, but no matching invocation")
         elif invoked.f != op.f or invoked.key != op.key:
-            asked = f"op {invoked.index} ({invoked.f} of key {invoked.key!r})"
+            asked = f"op {invoked.index} ({invoked.f} on key {invoked.key!r})"
             yield _broken(
-                "answer", op, f"({op.type} of key {op.key!r}) does not match its invocation, {asked}"
+                "answer",
+                op,
+                f"has type {op.type} and key {op.key!r}, and does not match its invocation, {asked}",
             )
 
     def left(self) -> Iterator[Anomaly]:
@@ -137,4 +139,4 @@ class _Nemesis:
 
 def _broken(rule: str, op: Op, text: str) -> Anomaly:
     who = op.f if op.process == NEMESIS else f"process {op.process}'s {op.f}"
-    return Anomaly(f"ill-formed-{rule}", [op.index], explanation=f"op {op.index}, {who}, {text}")
+    return Anomaly(f"ill-formed-{rule}", [op.index], explanation=f"op {op.index} ({who}) {text}")

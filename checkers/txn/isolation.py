@@ -17,7 +17,7 @@
 | future-read | a transaction reads a value that it writes only later |
 | incompatible-order | two reads of a list, neither a prefix of the other; or a transaction's appends reversed |
 | duplicate-elements | an element is in a list twice |
-| garbage-read | a value that nobody wrote |
+| garbage-read | a value that was never written |
 | cyclic-versions | the inferred version order of a register has a cycle |
 
 ``-process`` and ``-realtime`` variants need the order of one process, or real time, to close the cycle.

@@ -20,7 +20,7 @@ from checkers.txn.past import ReadsFrom
 
 FURTHER, CONTRADICTS, NOTHING = -1, -2, -3
 GARBAGE, TWICE = -1, -2
-"""Stand in ``writers`` for an element that nobody appended, and for one that is in the list twice. They are the
+"""Stand in ``writers`` for an element that was never appended, and for one that is in the list twice. They are the
 numbers of checkers/kernels/lists.py, whose names cannot be imported once it is compiled.
 """
 

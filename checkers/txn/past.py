@@ -15,7 +15,7 @@ from checkers.txn.kinds import Edge
 from checkers.txn.micro import Bools, Micro, scratch
 
 CELLS_MAX = 100_000_000
-"""causality is not judged if the vector clocks of all transactions would have more entries than this together"""
+"""causality is not checked if the vector clocks of all transactions would have more entries than this together"""
 
 
 class ReadsFrom(NamedTuple):

@@ -63,7 +63,7 @@ class Registers(NamedTuple):
 
 
 def registers(micro: Micro, initial: Any = None, *, contradictions: bool = False) -> Registers:
-    """Find all versions of all keys. ``initial`` is the value of a key that nobody wrote.
+    """Find all versions of all keys. ``initial`` is the value of a key that was never written.
 
     With ``contradictions``, reads that contradict their own transaction also produce dependency edges.
     """

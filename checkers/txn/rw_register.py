@@ -1,9 +1,9 @@
 """Do transactions on read-write registers satisfy an isolation level? ("rw-register")
 
 The method and the anomalies are Elle's (Kingsbury and Alvaro, VLDB 2020). Options: ``model``, a consistency model of
-checkers/txn/isolation.py (default strict-serializable); ``initial``, the value of a key that nobody wrote (default
-none); ``wfr_keys``, ``sequential_keys``, ``linearizable_keys``: what to assume about the order of versions beyond
-what the model implies (checkers/txn/evidence.py). If the order known so far shows no violation,
+checkers/txn/isolation.py (default strict-serializable); ``initial``, the value of a key that was never written
+(default none); ``wfr_keys``, ``sequential_keys``, ``linearizable_keys``: what to assume about the order of versions
+beyond what the model implies (checkers/txn/evidence.py). If the order known so far shows no violation,
 checkers/txn/weighing.py infers more of it.
 
 Each violation is reported under one name: a lost update is not also a cycle; a read that contradicts its own

@@ -40,7 +40,7 @@ def shown(elements: Sequence[Any], *about: Any) -> str:
 def text(value: Any) -> str:
     """Format a key, an element or a register's value."""
     if value is None:
-        return "nothing"
+        return "nil"
     return shown(value) if isinstance(value, list) else str(value)
 
 

@@ -56,7 +56,7 @@ class Visibility:
         self._because: dict[Edge, int] = {}
         """edge of a reported cycle -> the number of the read from which the edge follows"""
         self.unknown = ""
-        """why causality was not judged, or empty"""
+        """why causality was not checked, or empty"""
 
     def search(
         self, graph: Graph, forbidden: frozenset[str], reads_from: Callable[[], ReadsFrom]
