@@ -148,9 +148,7 @@ class VoterReplacement(Stepwise):
         if not self._events:
             return self._verdict(coverage, "no node reported its voters in a `members` event")
         if "replace_after_s" not in self.options:
-            return self._verdict(
-                coverage, "the waiting time is not known; expected the option replace_after_s"
-            )
+            return self._verdict(coverage, "the waiting time is unknown; set the option replace_after_s")
         faults = [f for f in self._nemesis.faults() if f.family not in HARMLESS | CRASHES]
         found = [
             anomaly
@@ -167,8 +165,8 @@ class VoterReplacement(Stepwise):
             first = c.time - self._wait - self._slack
             if self._held((UP, c.node), True, first, c.time) and not _disturbed(faults, c, first):
                 text = (
-                    f"{c.leader} removed the voter {c.node} at {seconds(c.time)}, though it had been up, connected "
-                    f"and free of faults for the whole waiting time of {seconds(self._wait)}"
+                    f"{c.leader} removed the voter {c.node} at {seconds(c.time)}, although that voter had been "
+                    f"up, connected and fault-free for the whole waiting time of {seconds(self._wait)}"
                 )
                 yield Anomaly(self.anomalies[0], [], [c.event], text, {"member": c.node, "leader": c.leader})
 
@@ -179,7 +177,10 @@ class VoterReplacement(Stepwise):
             # Other faults can delay the node's last message, or slow the leader's clock.
             others = [fault for fault in faults if fault.family != "partition"]
             if overdue and not _disturbed(others, c, since - self._contact):
-                text = f"{c.leader} added {c.node} at {seconds(c.time)}, which had been down since {seconds(since)}"
+                text = (
+                    f"{c.leader} added {c.node} at {seconds(c.time)}, although {c.node} had been down since "
+                    f"{seconds(since)}"
+                )
                 yield Anomaly(self.anomalies[1], [], [c.event], text, {"member": c.node, "leader": c.leader})
 
     def _not_replaced(self, faults: Sequence[Fault]) -> Iterator[Anomaly]:
@@ -208,8 +209,9 @@ class VoterReplacement(Stepwise):
             if spares and (dead or even) and 2 * len(t.voters.intersection(up)) > len(t.voters):
                 kept = f"the dead voter {dead[0]}" if dead else f"{len(t.voters)} voters"
                 text = (
-                    f"{t.leader} kept {kept} from {seconds(first)} to {seconds(last)}, though a quorum and "
-                    f"{listing(spares)} were up, connected and free of faults; allowed: {seconds(allowed)}"
+                    f"{t.leader} kept {kept} from {seconds(first)} to {seconds(last)}, although a quorum and "
+                    f"the spare nodes ({listing(spares)}) were up, connected and fault-free; the limit is "
+                    f"{seconds(allowed)}"
                 )
                 yield Anomaly(self.anomalies[2], [], [t.event], text, {"leader": t.leader, "dead": dead})
 

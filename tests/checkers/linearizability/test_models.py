@@ -28,7 +28,7 @@ MODEL = Model("swap-register", None, step)
 
 def test_the_example_of_a_model_judges_rightly(tmp_path):
     example = models.__doc__.split("::\n", 1)[1]
-    source = example.split("\nTo judge by it")[0]
+    source = example.split("\nTo use it")[0]
     (tmp_path / "mine.py").write_text(dedent(source))
     model = model_named(f"{tmp_path / 'mine.py'}:MODEL")
     for there in (True, False):

@@ -6,6 +6,7 @@ acted: some bit, some missed, and some were hidden.
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 from typing import Any
 
@@ -25,10 +26,17 @@ STORED = Path(__file__).parent / "earlier"
 SAID: dict[str, Any] = msgspec.json.decode((STORED / "told.json").read_bytes())
 
 
+def facts(result: dict[str, Any]) -> dict[str, Any]:
+    """Reduce a result's messages to the fault types and numbers in them, because their wording may change."""
+    fact = re.compile("|".join([*earlier.EVIDENCE, r"\d+"]))
+    anomalies = [{**one, "explanation": fact.findall(one["explanation"])} for one in result["anomalies"]]
+    return {**result, "why": fact.findall(result["why"]), "anomalies": anomalies}
+
+
 def test_the_verdict_on_its_faults_is_what_it_was() -> None:
     found = msgspec.to_builtins(check(STORED / "history.jsonl", checker="bite"))
     del found["coverage"]["shapes"]  # counted since
-    assert {name: found[name] for name in SAID["bite"]} == SAID["bite"]
+    assert facts({name: found[name] for name in SAID["bite"]}) == facts(SAID["bite"])
     families = SAID["bite"]["coverage"]["families"]
     assert sorted(families) == sorted(earlier.EVIDENCE)
     assert sum(row["hidden"] for row in families.values()) > 2
