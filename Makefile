@@ -1,4 +1,4 @@
-# `make demo` and `make test` need python3 with venv and nothing else; they set up .venv by themselves.
+# `make demo` and `make test` need python3 with venv and nothing else; they create .venv automatically.
 
 PYTHON ?= python3
 VENV := .venv
@@ -14,28 +14,29 @@ BENCH ?= simulation linearizability transactions process_cluster tcp_cluster
 .PHONY: help setup demo fleet-demo test nightly lint bench quick bugs wheel screenshot clean
 
 help:
-	@echo "make demo [SEED=n]  see a cluster split, killed and judged"
-	@echo "make fleet-demo     agents share notes and tasks, and die: is all there in the end? (3 min)"
-	@echo "make test           the tests that each change needs"
+	@echo "make demo [SEED=n]  inject faults into a cluster and check the results"
+	@echo "make fleet-demo     kill agents that share notes and tasks, and check that nothing is lost (3 min)"
+	@echo "make test           run the tests for every change"
 	@echo "make nightly        run the long checks (root on Debian); STEPS='a b' picks from .ci/nightly --list"
-	@echo "make lint           formatter, linter, types, import arrows"
-	@echo "make bench          benchmarks that take minutes; BENCH=growth: that one in benchmarks/"
-	@echo "make quick          the quick campaign;  make bugs: the planted bugs"
-	@echo "make wheel          in dist/, to install without compiling: one for Linux, one for any other machine"
+	@echo "make lint           check formatting, lint rules, types and imports"
+	@echo "make bench          run the benchmarks (minutes); BENCH=growth runs only benchmarks/growth.py"
+	@echo "make quick          run the quick campaign"
+	@echo "make bugs           check that each planted bug is caught"
+	@echo "make wheel          build two wheels in dist/: a compiled one for Linux and a pure-Python one"
 	@echo "make screenshot     regenerate the picture in the README (needs Chromium)"
 
 setup: $(STAMP)
 
-# what is installed is pinned by version and hash; the project itself goes in as it is in this folder, its inner
-# loops compiled where there is a compiler
+# Dependencies are pinned by version and hash. The project is installed in editable mode, and the checkers' inner
+# loops are compiled if a C compiler is available.
 $(STAMP): requirements.lock pyproject.toml setup.py $(wildcard checkers/kernels/*.p*)
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' \
 	  || { echo "splitbrain needs Python 3.11 or later: make PYTHON=python3.12"; exit 1; }
 	@test -x $(BIN)/python || $(PYTHON) -m venv $(VENV) \
-	  || { echo "cannot make a virtual environment: install your system's python3-venv"; exit 1; }
+	  || { echo "cannot create a virtual environment: install your system's python3-venv"; exit 1; }
 	$(BIN)/python -m pip install --quiet --disable-pip-version-check --require-hashes -r requirements.lock
 	$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation -e .
-	@$(BIN)/python -c 'from checkers.kernels import COMPILED; COMPILED or print("no C compiler: checkers run uncompiled, slower")'
+	@$(BIN)/python -c 'from checkers.kernels import COMPILED; COMPILED or print("no C compiler: the checkers will run uncompiled, which is slower")'
 	@touch $@
 
 demo: $(STAMP)

@@ -1,5 +1,5 @@
-# As many members of a chain lie as may, in every way and by one plan, while the network, clocks, processes and disks do
-# their worst: 2,000 runs, half an hour of a processor.
+# Tendermint with as many Byzantine nodes as it tolerates, under network, clock, process and disk faults. The nodes
+# collude and use every kind of Byzantine behaviour. 2,000 runs, about 30 CPU minutes.
 name: byzantine-nightly
 defaults: {system: bft, workload: register, time_limit: 2, interval: 0.5, quiet: 1.5, rate: 30}
 matrix:
@@ -12,5 +12,5 @@ matrix:
     - [byzantine, "byzantine:forge", "byzantine:amnesia", "byzantine:twin", power-loss]
 seeds: {start: 1, count: 100}
 baseline: false
-# a run says nothing where no compare-and-set came through, or every lie fell on a member that was dead
+# a run is unknown if no compare-and-set succeeded, or if every Byzantine fault hit a node that was down
 gate: {invalid: 0, unknown: 40, min_ok_fraction: 0.3, min_bite: 0.5}

@@ -1,5 +1,5 @@
-# The same lies told to Raft and gossip, which believe their members, and to Tendermint, where one of four may lie. With two
-# liars of four Tendermint forks as well: nobody can do better.
+# The same Byzantine faults against Raft and gossip, which trust their nodes, and Tendermint, which tolerates one
+# Byzantine node in four. With two in four, Tendermint forks too; no protocol can tolerate that.
 name: byzantine
 defaults: {nodes: 4, workload: register, time_limit: 5, rate: 60, nemesis: ["byzantine:equivocate"]}
 seeds: {start: 1, count: 5}

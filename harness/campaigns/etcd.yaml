@@ -1,5 +1,5 @@
-# etcd under partition, kill and pause: valid. The same with serializable reads, which etcd says may be stale: invalid.
-# Needs root (networks of their own for the members) and etcd on the PATH.
+# etcd under partitions, kills and pauses. Expected: valid, but invalid with serializable reads, which etcd documents as
+# possibly stale. Needs root (each node gets its own network namespace) and etcd on the PATH.
 name: etcd
 defaults:
   system: etcd
@@ -10,7 +10,7 @@ defaults:
   quiet: 4
   rate: 80
   concurrency: 3n
-  # faults of three families overlap, and of three members two must be up: most of the time may be lost
+  # three fault types overlap, and two of the three nodes must be up, so the cluster may be unavailable most of the time
   options: {checker: {min_ok_fraction: 0.05}}
 runs:
   - name: linearizable

@@ -1,5 +1,5 @@
-# The planted bugs of the board for agents: each must be caught, by the checker that should see it, within 100 seeds; and
-# the sound build is valid under the same faults. Workers that die and come back late are part of the workload.
+# The planted bugs of the task board for agents. The expected checker must catch each bug within 100 seeds, and the
+# correct build must be valid under the same faults. The workload includes workers that die or report late.
 name: fleet-bugs
 defaults: {system: fleet, workload: tasks, nodes: 3, time_limit: 5, interval: 1, rate: 100}
 seeds: {start: 1, count: 100}

@@ -1,5 +1,5 @@
-# Twenty agents work on more than 300 tasks with dependencies, on three members, while the leader is killed, cut off and
-# without power. Agents die, freeze and come back late. Every task must be finished exactly once.
+# Twenty agents work on more than 300 dependent tasks while the leader of three nodes is killed, partitioned and loses
+# power. Agents die, pause and report late. Every task must be completed exactly once.
 name: fleet-tasks
 baseline: false
 defaults:

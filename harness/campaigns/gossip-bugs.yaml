@@ -1,10 +1,10 @@
-# The planted bugs of gossip: each must be caught, by the checker that should see it, within 100 seeds; without faults
-# none of them shows; and the sound build is valid under the same faults.
+# The planted bugs of the gossip protocol. The expected checker must catch each bug within 100 seeds, no bug may appear
+# without faults, and the correct build must be valid under the same faults.
 name: gossip-bugs
 defaults: {system: gossip, nodes: 5, time_limit: 10, interval: 1, rate: 50}
 seeds: {start: 1, count: 100}
 runs:
-  # members come and go; time runs five times as fast as by default, so that the dead are declared dead in time
+  # nodes join and leave; timers run five times as fast as the default, so that failures are detected within the run
   - name: membership
     expect: invalid
     defaults: &membership
@@ -31,7 +31,7 @@ runs:
       rate: 5
       options: {config: *fast}
     matrix: {bug: [refutes-in-vain]}
-  # three of ten have a hundredth of a processor: a tenth of a second is ten probe intervals here
+  # three of ten nodes get 1 % of a CPU; here 0.1 s is ten probe intervals
   - name: slow
     expect: invalid
     defaults: &slow
@@ -111,12 +111,12 @@ runs:
   - {name: sound-long-partitions, defaults: *split, matrix: {}, seeds: *few}
   - {name: sound-doubled, defaults: *doubled, matrix: {}, seeds: *few}
   - {name: sound-skew, defaults: *skew, matrix: {}, seeds: *few}
-  # members leave, come back, and restart all at once: what any of them acknowledged is kept, what was removed stays away
+  # nodes leave, rejoin and restart all at once: acknowledged writes must survive, and removed data must not reappear
   - name: sound-leaving
     defaults: {nemesis: ["kill:leave", power-loss], interval: 3, time_limit: 20}
     matrix: {workload: [g-set, or-set]}
     seeds: *few
-  # disks are lost, too: what others had is kept, and what was removed stays away
+  # disks are lost too: replicated data must survive, and removed data must not reappear
   - name: sound-lost-disks
     defaults: {nemesis: ["disk:lost", partition], interval: 3}
     matrix: {workload: [g-set, or-set, lww-register]}

@@ -1,5 +1,5 @@
-# Twenty members, each group with seeds of its own: 1,001 runs under five families of faults at once, which last long enough
-# for members to be declared dead. Ten minutes of a processor.
+# Twenty gossip nodes under five fault types at once, in 1,001 runs. Faults last long enough for nodes to be declared
+# dead. Each group has its own seeds. About 10 CPU minutes.
 name: gossip-nightly
 defaults:
   system: gossip

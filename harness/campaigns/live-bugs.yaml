@@ -1,5 +1,5 @@
-# Planted bugs 1 and 8 on real processes, under faults that wait for the moment that counts; the sound build valid under
-# the very same ones. Most runs show their bug.
+# Planted bugs 1 and 8 on real processes, with faults triggered at the critical moment. The correct build must be valid
+# under the same faults. Most runs reproduce their bug.
 name: live-bugs
 defaults:
   system: raft
@@ -11,9 +11,9 @@ defaults:
   rate: 160
   concurrency: 12n
   options:
-    # few of the writes of a key overlap, so what is stale shows
+    # few writes to a key overlap, so stale values are detectable
     workload: {keys: 8, ops_per_key: 0, cas_percent: 0}
-    # between an election and what the new leader does with it there is time to act, on a busy machine as well
+    # leaves time to inject a fault between an election and the new leader's first action, even on a busy machine
     latency: {dist: constant, mean_us: 100_000}
     config: {election_ms_min: 600, election_ms_max: 1200, heartbeat_ms: 100}
 seeds: {start: 1, count: 10}
@@ -22,8 +22,8 @@ runs:
     expect: invalid
     signs: ["raft-invariants:SingleVote"]
     defaults: &votes
-      # a new leader is cut off, and those who elected it are killed: they elect another one for the same term, which
-      # commits a little before all are killed. What both wrote looks the same when they meet again
+      # A new leader is partitioned and its voters are killed. They elect another leader for the same term, which
+      # commits a few entries before all nodes are killed. The two leaders' entries then look the same.
       faults:
         - start_ms: 100
           stop_ms: 2500
@@ -47,8 +47,8 @@ runs:
   - name: early-reads
     expect: invalid
     defaults: &reads
-      # a leader that hears and is not heard commits, and tells its clients, what its successor has and does not know
-      # to be committed; on disks that are slow from its election on, the successor's own first entry takes its time
+      # A leader that can receive but not send commits and acknowledges entries that its successor has but does not know
+      # to be committed. Slow disks after the election delay the successor's own first entry.
       faults:
         - &unheard
           start_ms: 1500

@@ -1,5 +1,5 @@
-# Members come and go, alone and amid other faults, in environments that each seed draws: 300 runs of Raft and 100 of
-# gossip. A quarter of an hour of a processor.
+# Membership changes, alone and with other faults, in 300 Raft runs and 100 gossip runs. Each seed chooses its own
+# settings. About 15 CPU minutes.
 name: membership
 vary: true
 runs:

@@ -1,6 +1,6 @@
-# NATS JetStream, a stream on three members. What it acknowledges it syncs every two minutes, unless told otherwise: when
-# all lose power, acknowledged messages are lost, and members may stay different for good. With `sync_interval: always`
-# it is valid under the same losses. Needs nats-server and FUSE (docs/systems.md, "NATS JetStream").
+# A three-node NATS JetStream stream under power loss. By default it syncs acknowledged messages every two minutes, so
+# when all nodes lose power, messages are lost and replicas may diverge permanently. With `sync_interval: always` it is
+# valid under the same faults. Needs nats-server and FUSE (docs/systems.md, "NATS JetStream").
 name: nats
 defaults:
   system: nats
@@ -11,7 +11,7 @@ defaults:
   interval: 12
   quiet: 14
   rate: 60
-  # a stream without a leader gets one after four to nine seconds: much of the time is lost
+  # electing a stream leader takes four to nine seconds, so the stream is unavailable much of the time
   options: {checker: {min_ok_fraction: 0.05}}
 runs:
   - name: as-installed

@@ -1,4 +1,4 @@
-# An hour or so: every workload under every family of faults, alone and together.
+# Every workload under every fault type, alone and combined (about an hour).
 name: nightly
 defaults: {system: raft, nodes: 5, rate: 200}
 runs:

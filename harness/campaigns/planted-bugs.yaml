@@ -1,11 +1,11 @@
-# The harness judged: every planted bug must be caught, by the checker that should see it, within 50 seeds; without
-# faults none of them shows; and the sound build raises nothing in 1,000 seeds of the very same campaign.
+# Tests the harness against the planted bugs. The expected checker must catch each bug within 50 seeds, no bug may
+# appear without faults, and the correct build must pass 1,000 seeds of the same campaign.
 name: planted-bugs
 defaults:
   system: raft
   nodes: 5
   workload: register
-  # each seed plays one of these; a name that stands three times is drawn three times as often
+  # each seed picks one of these; a name listed three times is picked three times as often
   nemesis:
     - partition:successive-leaders
     - partition:successive-leaders
@@ -18,9 +18,9 @@ defaults:
   rate: 200
   concurrency: 4n
   options:
-    # disks that take their time: what is acknowledged too early is often still on its way to them
+    # slow disks: a write that is acknowledged too early is often not yet durable
     disk: {min_us: 3000, max_us: 20000, slow_ppm: 0}
-    # one entry a message: a follower that lags catches up in steps, and a leader can fail between them
+    # one entry per message: a lagging follower catches up in steps, and the leader can fail between them
     config: {append_entries_max: 1}
 seeds: {start: 1, count: 50}
 runs:
@@ -35,7 +35,7 @@ runs:
         - reads-before-own-commit
         - no-sessions
         - acknowledges-before-sync
-  # two leaders of one term do harm only where clients reach both
+  # two leaders in one term do harm only if clients reach both
   - name: caught-while-parted
     expect: invalid
     defaults: &parted {nemesis: ["power-loss:all", partition], swarm: 2}
@@ -66,7 +66,7 @@ runs:
     defaults: {nemesis: [disk, disk:bit-flip]}
     matrix: {}
     seeds: {start: 1, count: 200}
-  # the leader dies while a member joins, so the next one goes on with the change
+  # the leader dies while a member joins, so the next leader continues the change
   - name: caught-while-members-change
     expect: invalid
     defaults: &changes
@@ -91,7 +91,7 @@ runs:
     defaults: *changes
     matrix: {}
     seeds: {start: 1, count: 100}
-  # the followers stand still just when a member joins, and only the leader and the new one have what clients write
+  # the followers pause just as a member joins, so only the leader and the new member have the clients' writes
   - name: caught-while-a-member-joins
     expect: invalid
     defaults: &joins
@@ -116,7 +116,8 @@ runs:
     defaults: *joins
     matrix: {}
     seeds: {start: 1, count: 100}
-  # one of four lies, and messages are lost: heights take many rounds, and what was said in one counts in the next
+  # one of four nodes is Byzantine and messages are lost: heights take many rounds, and votes of one round affect the
+  # next
   - name: caught-among-liars
     expect: invalid
     defaults: &liars
@@ -150,7 +151,7 @@ runs:
     defaults: *liars
     matrix: {}
     seeds: {start: 1, count: 200}
-  # honest members are away for longer than decisions are kept, and come back to a liar that offers them its own state
+  # honest nodes are down for longer than decisions are retained, and a Byzantine node then offers them its own state
   - name: caught-after-an-absence
     expect: invalid
     defaults: &absences

@@ -1,13 +1,13 @@
-# Other people's systems lose power: what they had not fsynced is gone. Needs FUSE (docs/systems.md, "Power losses").
-# etcd syncs what it acknowledges, and so does Redis under appendfsync always: valid. Under everysec and no Redis does
-# not: acknowledged writes are lost when all lose power.
+# etcd and Redis under power loss, which discards data that was not fsynced. etcd, and Redis with appendfsync always,
+# sync before they acknowledge and are valid. With everysec or no, Redis loses acknowledged writes when all nodes lose
+# power. Needs FUSE (docs/systems.md, "Power losses").
 name: power-loss
 defaults:
   env: process
   nodes: 3
   time_limit: 30
   rate: 80
-  # most shapes take a majority down, and of three members two must be up: much of the time is lost
+  # most variants take down a majority, and two of the three nodes must be up, so the cluster is often unavailable
   options: {checker: {min_ok_fraction: 0.05}}
 runs:
   - name: etcd

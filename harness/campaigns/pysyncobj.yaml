@@ -1,5 +1,5 @@
-# PySyncObj with its journal on: a hundred runs of a minute, kills and pauses of all kinds and mixes.
-# SPLITBRAIN_PYSYNCOBJ names an interpreter that has it.
+# PySyncObj with its journal enabled: 100 one-minute runs under every variant and mix of kills and pauses. Set
+# SPLITBRAIN_PYSYNCOBJ to a Python interpreter that has it installed.
 name: pysyncobj
 defaults:
   system: pysyncobj

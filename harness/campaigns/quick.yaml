@@ -1,5 +1,5 @@
-# A few minutes: is this build worth a closer look? 102 simulated runs over three mixes of faults and two
-# workloads, then four runs of real processes.
+# A smoke test that takes a few minutes. 102 simulated runs over three fault mixes and two workloads, then four runs on
+# real processes.
 name: quick
 defaults: {system: raft, nodes: 5, rate: 200}
 runs:

@@ -1,16 +1,17 @@
-# Redis with Sentinel: asynchronous replication, every append fsynced, clients at masters only. Valid without faults;
-# under partitions alone acknowledged writes are lost, and the report says which, and who the masters were.
+# Redis with Sentinel under partitions. Replication is asynchronous, every append is fsynced, and clients use only
+# masters. It is valid without faults; partitions alone lose acknowledged writes, and the report lists those writes and
+# the masters involved.
 name: redis
 defaults:
   system: redis
   env: process
   nodes: 3
   time_limit: 30
-  quiet: 14  # a master that was cut off is made a replica eight seconds or so after it is back
+  quiet: 14  # a partitioned master is demoted to replica about eight seconds after it rejoins
   rate: 80
 runs:
   - name: no-faults
-    # a server that a busy machine stalls for a second is not dead
+    # do not declare a server dead when a busy machine stalls it for a second
     defaults: {nemesis: [], quiet: 1, time_limit: 15, options: {config: {down_after_ms: 10000}}}
     matrix:
       workload: [g-set, register, txn-list-append]

@@ -1,7 +1,6 @@
-# ZooKeeper under partition, kill and pause, where each read comes behind a write through a quorum: valid, but for what
-# docs/systems.md says of leaders in trouble. The same with reads as a server gives them by itself, which may be stale:
-# invalid.
-# Needs root (networks of their own for the members), Debian's zookeeper and Java.
+# ZooKeeper under partitions, kills and pauses. Expected: valid if each read follows a quorum write (docs/systems.md
+# describes the exception), and invalid with local reads, which may be stale. Needs root (each node gets its own network
+# namespace), Java and Debian's zookeeper package.
 name: zookeeper
 defaults:
   system: zookeeper
@@ -10,7 +9,7 @@ defaults:
   workload: register
   time_limit: 30
   interval: 6
-  quiet: 10  # a member may first wait in vain for followers, and elections have time-outs of seconds
+  quiet: 10  # a node may first time out waiting for followers, and election timeouts last seconds
   rate: 60
   concurrency: 3n
   options: {checker: {min_ok_fraction: 0.05}}
