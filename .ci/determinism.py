@@ -61,7 +61,9 @@ def worth_comparing(folder: Path) -> str:
         or len(bitten) < 6
     ):
         sys.exit(f"{folder}: too little happened: {summary['ops']} ops, bitten {bitten}")
-    return f"{summary['ops']} ops, {summary['leader_changes']} leader changes, faults that bit {bitten}"
+    return (
+        f"{summary['ops']} ops, {summary['leader_changes']} leader changes, faults that took effect: {bitten}"
+    )
 
 
 def main() -> None:

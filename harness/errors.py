@@ -47,7 +47,7 @@ def nearest(name: str, known: Iterable[str]) -> str:
     close = get_close_matches(name, names, n=1, cutoff=0.6)
     if close:
         return f"; did you mean {close[0]!r}?"
-    return f"; known are {', '.join(names)}" if names else "; none are known"
+    return f"; available: {', '.join(names)}" if names else "; none are available"
 
 
 def one_line(text: str) -> str:

@@ -24,19 +24,19 @@ FILE_BYTES_MAX = 16 << 20
 
 # type names in msgspec's error messages -> the wording shown to users
 WORDS = {
-    "`str` matching regex '^[1-9][0-9]*n?$'": "a number of clients, or 2n for two of each node",
-    "`str` matching regex '^[A-Za-z0-9][A-Za-z0-9._-]{0,79}$'": "a name of letters, digits, dots, dashes and _",
+    "`str` matching regex '^[1-9][0-9]*n?$'": "a number of clients, or 2n for two per node",
+    "`str` matching regex '^[A-Za-z0-9][A-Za-z0-9._-]{0,79}$'": "a name made of letters, digits, '.', '-' and '_'",
     "`object | null`": "a mapping",
     "`array | null`": "a list",
     "`object`": "a mapping",
     "`array`": "a list",
-    "`str`": "a text",
+    "`str`": "a string",
     "`int`": "an integer",
     "`float`": "a number",
     "`bool`": "true or false",
     "`null`": "nothing",
-    "`int | str`": "an integer or a text",
-    "`str | null`": "a text",
+    "`int | str`": "an integer or a string",
+    "`str | null`": "a string",
     "`float | null`": "a number",
     "`object | array | null`": "a mapping or a list",
     "`float | object`": "a number or a mapping",
@@ -52,13 +52,13 @@ def read_text(path: Path, what: str) -> str:
     """Read a text file that a user named. ``what``: the expected content, for error messages."""
     try:
         if path.is_dir():
-            raise UsageError(f"{path}: is a folder; expected {what}")
+            raise UsageError(f"{path}: is a directory; expected {what}")
         with path.open("rb") as file:
             data = file.read(FILE_BYTES_MAX + 1)
     except OSError as e:
         raise refused_file(path, e, what) from e
     except ValueError as e:  # a NUL in the name
-        raise UsageError(one_line(f"{path}: not the name of a file: {e}")) from e
+        raise UsageError(one_line(f"{path}: invalid file name: {e}")) from e
     if len(data) > FILE_BYTES_MAX:
         raise UsageError(f"{path}: larger than {FILE_BYTES_MAX >> 20} MiB; expected {what}")
     try:
@@ -76,11 +76,13 @@ def load_yaml(path: Path, what: str) -> Any:
     except yaml.MarkedYAMLError as e:
         mark = e.problem_mark or e.context_mark
         line = f":{mark.line + 1}" if mark else ""
-        raise UsageError(one_line(f"{path}{line}: not YAML: {e.problem or e.context or 'malformed'}")) from e
+        raise UsageError(
+            one_line(f"{path}{line}: invalid YAML: {e.problem or e.context or 'malformed'}")
+        ) from e
     except (yaml.YAMLError, ValueError, TypeError, ArithmeticError) as e:
-        raise UsageError(one_line(f"{path}: not YAML: {e}")) from e
+        raise UsageError(one_line(f"{path}: invalid YAML: {e}")) from e
     except RecursionError as e:
-        raise UsageError(f"{path}: nested too deeply, or a part contains itself") from e
+        raise UsageError(f"{path}: nested too deeply, or contains a circular reference") from e
 
 
 def decode(data: Any, kind: type[T], source: str, fields: Callable[[str], Iterable[str]]) -> T:
@@ -94,7 +96,7 @@ def decode(data: Any, kind: type[T], source: str, fields: Callable[[str], Iterab
     except msgspec.ValidationError as e:
         raise UsageError(one_line(f"{source}: {in_words(str(e), fields)}")) from e
     except RecursionError as e:
-        raise UsageError(f"{source}: nested too deeply, or a part contains itself") from e
+        raise UsageError(f"{source}: nested too deeply, or contains a circular reference") from e
     except (ValueError, TypeError, OverflowError) as e:
         raise UsageError(one_line(f"{source}: {e}")) from e
 
@@ -108,7 +110,7 @@ def in_words(message: str, fields: Callable[[str], Iterable[str]]) -> str:
     place = at.removeprefix("`key` in ").strip("`").removeprefix("$").removeprefix(".")
     prefix = f"{place}: " if place else ""
     if key_of:
-        return f"{prefix}a key is not a text (quote it)"
+        return f"{prefix}a key is not a string (quote it)"
     if unknown := _UNKNOWN.fullmatch(what):
         return f"{prefix}unknown key {unknown['field']!r}{nearest(unknown['field'], fields(place))}"
     if missing := _MISSING.fullmatch(what):

@@ -276,9 +276,9 @@ def parse_yaml(text: str | bytes, source: str = "schedule") -> Schedule:
         mark = e.problem_mark or e.context_mark
         line = f":{mark.line + 1}" if mark else ""
         why = " ".join((e.problem or e.context or "malformed").split())
-        raise MalformedScheduleError(f"{source}{line}: not YAML: {why}") from e
+        raise MalformedScheduleError(f"{source}{line}: invalid YAML: {why}") from e
     except (yaml.YAMLError, UnicodeDecodeError) as e:
-        raise MalformedScheduleError(f"{source}: not YAML: {_one_line(e)}") from e
+        raise MalformedScheduleError(f"{source}: invalid YAML: {_one_line(e)}") from e
     try:
         schedule = strict_yaml.convert(data, Schedule)
     except msgspec.ValidationError as e:

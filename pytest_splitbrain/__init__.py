@@ -57,7 +57,7 @@ def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginMa
         type=float,
         default=1.0,
         metavar="X",
-        help="multiply seeds and hunts by X (default: 1)",
+        help="multiply the number of seeds and the length of hunts by X (default: 1)",
     )
     # pytest rewrites the assertions of all packages of a plugin's distribution. That would slow down their import,
     # make runs differ from those of the command line, and reach users' modules of the same names.
@@ -77,7 +77,7 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line(
-        "markers", f"splitbrain(seeds={SEEDS}): run the test once for each of so many seeds"
+        "markers", f"splitbrain(seeds={SEEDS}): run the test with this many seeds, once per seed"
     )
     given = getattr(config, "workerinput", {}).get("splitbrain_seed", config.getoption("splitbrain_seed"))
     if not re.fullmatch(r"random|[0-9]{1,18}", given):

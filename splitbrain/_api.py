@@ -141,7 +141,8 @@ class Outcome:
         """Yield the run's directory, from the working directory to which the run's file names are relative."""
         if self.directory is None:
             raise UsageError(
-                "this outcome has no run to replay; expected that of run, a failed hunt or a run's directory"
+                "this outcome has no run to replay; only run(), a failed hunt() and check() of a run "
+                "directory have one"
             )
         with own_packages(), in_original_directory(load_spec(self.directory)[1]):
             yield self.directory
@@ -205,7 +206,8 @@ def hunt(
         base = spec_of(system, invariants, {**fields, "seed": _seed(seed)}, "hunt")
         if jobs > 1 and not _is_named(base):
             raise UsageError(
-                "hunt: --jobs: workers load the system and invariants; expected top-level names in modules"
+                "hunt: --jobs: worker processes must import the system and invariants; define them at the "
+                "top level of a module"
             )
         if "env" not in fields:
             base = msgspec.structs.replace(base, env=test_command.default_env(base.system, base.bin))
@@ -364,7 +366,7 @@ def _of_failure(folder: Path, until: float) -> Outcome:
     spec = load_spec(folder)[0]
     first = f"the {'smallest ' if smallest else ''}failing run has {size(spec)}"
     if ends() and _is_named(spec):
-        first += f"; to make it smaller: splitbrain shrink {folder}"
+        first += f"; to shrink it further: splitbrain shrink {folder}"
     return _of_run(folder, "invalid", run_reader.read(folder).results, [first])
 
 

@@ -35,7 +35,7 @@ def faults(system: Any = "raft", *, max_size: int = 4, **fields: Any) -> st.Sear
         ]
     if not pool:
         raise UsageError(
-            "faults: no fault fits; expected nemesis=[...] and a time_limit that has room for one"
+            "faults: no fault can be scheduled; expected nemesis=[...] and a time_limit long enough for one fault"
         )
     limit_ms = int(spec.time_limit * 1000)
 
@@ -67,7 +67,9 @@ def operations(
     with own_packages():
         spec = spec_of(system, (), fields)
         if not spec.simulated:
-            raise UsageError(f"operations: are sampled in simulation; expected env: sim, not {spec.env}")
+            raise UsageError(
+                f"operations: sampling requires the simulator; expected env: sim, not {spec.env}"
+            )
         sample = replace(spec, nemesis=[], faults=[], heal="all", time_limit=1.0, rate=3.0 * max_size)
         recording = Recording(plan_of(sample), None)
         recording.make(None)

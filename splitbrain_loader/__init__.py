@@ -104,7 +104,10 @@ def _execute(module: ModuleType, path: Path) -> None:
         try:
             exec(code, vars(module))  # noqa: S102
         except ImportError:
-            remedy = f"{theirs[name]} has the name of a package of Splitbrain: rename it, or import only splitbrain"
+            remedy = (
+                f"{theirs[name]} has the same name as one of Splitbrain's packages: rename it, or import "
+                "only splitbrain"
+            )
             raise ImportError(f"{e}; {remedy}").with_traceback(e.__traceback__) from e
 
 
@@ -121,8 +124,9 @@ def check_late_imports(name: str) -> None:
                 if top in theirs and not (rest and theirs[top].is_file()):
                     line = step.positions.lineno if step.positions else code.co_firstlineno
                     raise OwnFileError(
-                        f"{file}:{line}: imports {top} inside a function, where that name is Splitbrain's; "
-                        f"import it at the top of the file, or rename {theirs[top]}"
+                        f"{file}:{line}: imports {top} inside a function, where that name refers to "
+                        "Splitbrain's own package; import it at the top of the file, or rename "
+                        f"{theirs[top]}"
                     )
 
 
@@ -132,7 +136,7 @@ def _declared(name: str, given: Any) -> Mapping[str, Any]:
     for key in given:
         if key not in SETTINGS:
             close = get_close_matches(str(key), SETTINGS, n=1)
-            hint = f"did you mean {close[0]!r}?" if close else f"known are {', '.join(sorted(SETTINGS))}"
+            hint = f"did you mean {close[0]!r}?" if close else f"available: {', '.join(sorted(SETTINGS))}"
             raise OwnFileError(f"{name}: {DECLARATIONS}: unknown setting {key!r}; {hint}")
     return given
 

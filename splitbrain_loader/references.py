@@ -109,12 +109,13 @@ def resolve(reference: str) -> Any:
         return _given[key]
     if is_local(reference):
         raise OwnFileError(
-            f"{reference} was an object of a Python program, without a name in a module; expected FILE.py:NAME. "
-            "Define it at the top level of an imported module, or repeat the run from that program"
+            f"{reference} was an in-memory Python object that cannot be imported by name; expected "
+            "FILE.py:NAME. Define it at the top level of an imported module, or repeat the run from that "
+            "program"
         )
     if not is_file(reference) or not name:
         raise OwnFileError(f"expected FILE.py:NAME, got {reference!r}")
     try:
         return getattr(module_of(file), name)
     except AttributeError:
-        raise OwnFileError(f"{file}: defines no {name!r}") from None
+        raise OwnFileError(f"{file}: does not define {name!r}") from None

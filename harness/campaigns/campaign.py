@@ -143,13 +143,13 @@ def load(path: Path) -> Campaign:
     """Load a campaign from a file, or a built-in campaign by name. Raises UsageError if it is invalid."""
     if path.name == str(path) and not path.suffix and not path.exists():
         if path.name not in ready():
-            raise UsageError(f"no campaign is called {path.name!r}{nearest(path.name, ready())}")
+            raise UsageError(f"unknown campaign {path.name!r}{nearest(path.name, ready())}")
         path = ready()[path.name]
     data = load_yaml(path, "a campaign file")
     if not isinstance(data, dict):
-        raise UsageError(f"{path}: a campaign is a mapping with name, matrix, seeds and gate")
+        raise UsageError(f"{path}: expected a mapping with the keys name, matrix, seeds and gate")
     if "name" not in data:
-        raise UsageError(f"{path}: name is missing: what is the campaign called?")
+        raise UsageError(f"{path}: name is missing; every campaign needs a name")
     content = decode(data, Campaign, str(path), _known)
     for family in content.gate.min_bite if isinstance(content.gate.min_bite, dict) else ():
         if family not in nemeses.names() and not family.endswith(".py"):
@@ -163,7 +163,9 @@ def _fields(given: dict[str, Any], place: str, source: str) -> None:
     """Validate the fields of ``given`` one at a time, so that an error can name the invalid field."""
     for name, value in given.items():
         if name in FIXED:
-            raise UsageError(f"{source}: {place}.{name}: is set by the campaign itself")
+            raise UsageError(
+                f"{source}: {place}.{name}: this field cannot be set, because the campaign assigns it"
+            )
         if name not in _SPEC_FIELDS:
             raise UsageError(f"{source}: {place}: unknown key {name!r}{nearest(name, _SPEC_FIELDS)}")
         try:
@@ -178,7 +180,7 @@ def _cells(matrix: dict[str, Any], place: str, source: str) -> list[dict[str, An
         if not isinstance(values, list):
             raise UsageError(f"{source}: {place}.{name}: expected a list of values, got {values!r}")
         if not values:
-            raise UsageError(f"{source}: {place}.{name}: is empty; a matrix needs at least one value of each")
+            raise UsageError(f"{source}: {place}.{name}: the list is empty; expected at least one value")
         for value in values:
             _fields({name: value}, place, source)
         cells *= len(values)
@@ -193,10 +195,10 @@ def _names(campaign: Campaign, groups: Sequence[Group], overrides: Overrides, so
     names = [group.name or (str(n) if campaign.runs is not None else "") for n, group in enumerate(groups, 1)]
     for name in overrides.groups:
         if name not in names:
-            raise UsageError(f"{source}: no group {name!r}{nearest(name, [n for n in names if n])}")
+            raise UsageError(f"{source}: unknown group {name!r}{nearest(name, [n for n in names if n])}")
     for name in names:
         if names.count(name) > 1:
-            raise UsageError(f"{source}: runs: two groups are called {name!r}")
+            raise UsageError(f"{source}: runs: two groups are named {name!r}")
     return names
 
 
@@ -204,9 +206,12 @@ def _seeds(campaign: Campaign, group: Group, overrides: Overrides, place: str, s
     """Return the seeds for a group of runs. The command line takes precedence over the group, then the campaign."""
     seeds = _counted(campaign.seeds if group.seeds is None else group.seeds, overrides)
     if not seeds:
-        raise UsageError(f"{source}: {place if group.seeds is not None else ''}seeds: is empty")
+        raise UsageError(
+            f"{source}: {place if group.seeds is not None else ''}seeds: the list is empty; expected at "
+            "least one seed"
+        )
     if seeds[-1] >= 1 << 63:
-        raise UsageError(f"{source}: seeds: the last one, {seeds[-1]}, is beyond 2**63 - 1")
+        raise UsageError(f"{source}: seeds: the last seed, {seeds[-1]}, exceeds 2**63 - 1")
     return seeds
 
 
@@ -269,7 +274,7 @@ def plan(campaign: Campaign, overrides: Overrides, source: str) -> list[Planned]
                 for i, one in enumerate(seeded)
             ]
     if not planned:
-        raise UsageError(f"{source}: no runs: every campaign needs at least one")
+        raise UsageError(f"{source}: the campaign has no runs; expected at least one")
     return planned
 
 
@@ -279,7 +284,7 @@ def _signs(campaign: Campaign, group: Group, place: str, source: str) -> list[st
     signs = group.signs if own else campaign.signs
     at = f"{source}: {place if own else ''}signs"
     if signs and (group.expect or campaign.expect) == "valid" and (own or campaign.runs is None):
-        raise UsageError(f"{at}: go with expect: invalid; alone they would do nothing")
+        raise UsageError(f"{at}: this key requires expect: invalid")
     for sign in signs or ():
         name, _, anomaly = sign.partition(":")
         try:
@@ -287,7 +292,7 @@ def _signs(campaign: Campaign, group: Group, place: str, source: str) -> list[st
         except LookupError as e:
             raise UsageError(f"{at}: {sign!r}: {e}") from e
         if anomaly not in found:
-            raise UsageError(f"{at}: {name} finds no {anomaly!r}{nearest(anomaly, found)}")
+            raise UsageError(f"{at}: checker {name} has no anomaly type {anomaly!r}{nearest(anomaly, found)}")
     return signs
 
 

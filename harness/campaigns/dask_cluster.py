@@ -84,7 +84,7 @@ async def installed() -> str:
 
 
 async def obstacle(request: RunRequest) -> str:
-    """Return why this worker cannot make a run on a real cluster, or "" if it can."""
+    """Return why this worker cannot execute a run on a real cluster, or "" if it can."""
     return await asyncio.to_thread(_processes.call, _obstacle, request)
 
 
@@ -155,7 +155,7 @@ class DaskCluster:
         try:
             from distributed import Client  # noqa: PLC0415 (an extra)
         except ImportError as e:
-            raise UsageError("--dask: Dask is not installed here: pip install distributed") from e
+            raise UsageError("--dask: Dask is not installed; run: pip install distributed") from e
         # Dask would print tracebacks when the scheduler is gone; our own error says so in one line
         logging.getLogger("distributed.client").setLevel(logging.CRITICAL)
         self._address = address
@@ -167,11 +167,11 @@ class DaskCluster:
             self._client.__init__(address, timeout=CONNECT_S, set_as_default=False)
         except Exception as e:  # TypeError, if certificates are missing or the scheduler is too old
             self._client.status = "closed"  # or its finalizer waits 20 s for a connection that never opened
-            why = f"no Dask scheduler answers at {address}; expected tcp://HOST:PORT of one"
+            why = f"no Dask scheduler responds at {address}; expected a scheduler address such as tcp://HOST:PORT"
             if not isinstance(e, OSError | ValueError):
                 why = (
-                    f"cannot connect to {address}: {type(e).__name__}: {e}; expected the same version of Dask "
-                    "there as here, and certificates in Dask's configuration for tls://"
+                    f"cannot connect to {address}: {type(e).__name__}: {e}; the scheduler must run the same "
+                    "Dask version as this machine, and tls:// needs certificates in Dask's configuration"
                 )
             raise UsageError(one_line(f"--dask: {why}")) from e
         try:
@@ -181,7 +181,7 @@ class DaskCluster:
             self._client.close()
             if isinstance(e, UsageError) or not isinstance(e, Exception):
                 raise
-            why = f"{address}: {type(e).__name__}: {e}; expected the same version of Dask there as here"
+            why = f"{address}: {type(e).__name__}: {e}; the scheduler must run the same Dask version as this machine"
             raise UsageError(one_line(f"--dask: {why}")) from e
 
     def _check(self) -> None:
@@ -189,7 +189,8 @@ class DaskCluster:
             self._client.wait_for_workers(1, CONNECT_S)
         except TimeoutError as e:
             raise UsageError(
-                f"--dask: the scheduler at {self._address} has no worker; start one: dask worker {self._address}"
+                f"--dask: the scheduler at {self._address} has no workers; start one with: dask worker "
+                f"{self._address}"
             ) from e
         with self._connected():
             builds = self._client.run(installed, on_error="return")
@@ -207,12 +208,15 @@ class DaskCluster:
             raise self._gone() from e
 
     def _gone(self) -> UsageError:
-        return UsageError(f"--dask: the scheduler at {self._address} is gone; --resume goes on")
+        return UsageError(
+            f"--dask: the scheduler at {self._address} is no longer reachable; use --resume to continue"
+        )
 
     def _compare(self, worker: str, found: str) -> None:
         if found != build():
             raise UsageError(
-                f"--dask: {worker} has {found}; expected {build()}, as here: install that, and start the worker again"
+                f"--dask: {worker} has {found}; expected {build()}, as on this machine; install that build "
+                "and restart the worker"
             )
 
     def __enter__(self) -> Self:
@@ -276,10 +280,10 @@ class DaskCluster:
         except CancelledError as e:
             raise self._gone() from e
         except KilledWorker as e:
-            raise DiedError("the Dask worker that made it died") from e
+            raise DiedError("the Dask worker executing this run died") from e
         except Exception as e:
             raise UsageError(one_line(f"--dask: a worker cannot run Splitbrain: {e}")) from e
-        self._compare("a worker that came later", response.build)
+        self._compare("a worker that joined later", response.build)
         if isinstance(job, Batch):
             return response.outcome
         folder = Path(job.folder)
@@ -303,5 +307,8 @@ def _request(job: Job | Batch) -> RunRequest:
 def _read(name: str) -> tuple[str, bytes]:
     path = PurePath(name)
     if path.is_absolute() or ".." in path.parts:
-        raise UsageError(f"--dask: {name}: expected a file below this folder, as workers get it by its path")
+        raise UsageError(
+            f"--dask: {name}: expected a relative path inside the current directory, because the file is "
+            "copied to the workers under that path"
+        )
     return name, Path(name).read_bytes()

@@ -66,7 +66,7 @@ class PlainProgress:
         self._under_way.append(folder)
 
     def waiting(self) -> None:
-        print(f"       under way: {', '.join(self._under_way)}", file=self._out, flush=True)
+        print(f"       running: {', '.join(self._under_way)}", file=self._out, flush=True)
 
     def note(self, text: str, ended: str = "") -> None:
         self._under_way = [folder for folder in self._under_way if folder != ended]
@@ -110,7 +110,7 @@ class LiveProgress:
             self._live.update(self._draw())
 
     def waiting(self) -> None:
-        """Do nothing: the table always shows the runs under way."""
+        """Do nothing: the table always shows the runs in progress."""
 
     def _add(self, entry: Entry) -> None:
         self._done += 1
@@ -146,11 +146,11 @@ class LiveProgress:
             table.add_column(head, overflow="fold")
         for head in ("valid", "invalid", "unknown", "operations", "ok"):
             table.add_column(head, justify="right")
-        table.add_column("faults bit", overflow="fold")
+        table.add_column("effective faults", overflow="fold")
         for key, entries in self._rows.items():
             table.add_row(*key, *_cells(figures(entries)))
         shown = ", ".join(self._under_way[:UNDER_WAY_MAX])
-        return Group(table, Text(f"under way: {shown}" if shown else "", style="dim"))
+        return Group(table, Text(f"running: {shown}" if shown else "", style="dim"))
 
 
 def _cells(total: Figures) -> list[RenderableType]:

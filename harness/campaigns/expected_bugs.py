@@ -59,5 +59,5 @@ def describe(hunt: Hunt) -> str:
     if hunt.caught:
         return f"{hunt.name} caught by {seen}, in {runs}" if seen else f"{hunt.name} caught in {runs}"
     if not missing:
-        return f"{hunt.name} caught in none of {runs}"
-    return f"{hunt.name}: {missing} seen in none of {runs}" + (f" (but {seen})" if seen else "")
+        return f"{hunt.name} not caught in {runs}"
+    return f"{hunt.name}: {missing} not found in {runs}" + (f" (found {seen})" if seen else "")

@@ -32,7 +32,7 @@ def said(failed: int, judged: int) -> str:
     counted, most = f"{failed:,} of {judged:,} failed", bound(failed, judged)
     if failed and most > USEFUL_BOUND:
         return counted
-    return f"{counted}: below {_percent(most)} % with 95 % confidence"
+    return f"{counted}: the failure rate is below {_percent(most)} % with 95 % confidence"
 
 
 def bound(failed: int, judged: int) -> float:

@@ -82,30 +82,35 @@ def judge(
     codes: list[int] = []
 
     def demand(met: bool, name: str, text: str, code: int) -> None:
-        names.append(name)
+        names.append(name)  # a JUnit test case's name: CI servers track it, so it stays when ``text`` changes
         lines.append(f"{'met' if met else 'NOT MET'}: {text}")
         if not met:
             codes.append(code)
 
     broken = sum(e.failed for e in (*entries, *baseline))
     if broken:
-        demand(False, "sound harness", f"{_runs(broken)} spoiled by a defect of splitbrain itself", FAILED)
+        demand(False, "sound harness", f"{_runs(broken)} failed because of a bug in splitbrain", FAILED)
     barred = sum(e.refused for e in (*entries, *baseline))
     if barred:
-        demand(False, "all runs could start", f"{_runs(barred)} could not run", USAGE)
+        demand(False, "all runs could start", f"{_runs(barred)} could not start", USAGE)
     if missing:
-        demand(False, "all runs made", f"{_runs(missing)} not made", FAILED)
+        demand(False, "all runs made", f"{_runs(missing)} not executed", FAILED)
     for entry in baseline:
         if entry.verdict != "valid" and not (entry.failed or entry.refused):
             name = f"without faults {entry.system} {entry.workload}"
-            demand(False, name, f"{name} is {entry.verdict}", VERDICT_CODES[entry.verdict])
+            demand(
+                False,
+                name,
+                f"{entry.system} {entry.workload} is {entry.verdict} without faults",
+                VERDICT_CODES[entry.verdict],
+            )
     any_short = short is not None and short.runs > 0
     if sound or any_short:
         for name, count, most, code in (
             ("invalid runs", total.invalid, gate.invalid, INVALID),
             ("unknown runs", total.unknown, gate.unknown, UNKNOWN),
         ):
-            demand(count <= most, name, f"{name} {count}, at most {most}", code)
+            demand(count <= most, name, f"{name}: {count} (maximum {most})", code)
     if sound:
         _check_totals(gate, total, demand)
         _check_convergence(gate, total, sound, demand)
@@ -114,11 +119,16 @@ def judge(
     if counted:
         again = sum(one.state == "again" for one in counted)
         name = "known failures that show again"
-        demand(again <= gate.invalid, name, f"{name} {again}, at most {gate.invalid}", INVALID)
+        demand(
+            again <= gate.invalid,
+            name,
+            f"known failures that recurred: {again} (maximum {gate.invalid})",
+            INVALID,
+        )
     for hunt in hunts(entries):
         demand(hunt.caught, f"{hunt.name} caught", describe(hunt), INVALID)
     if not (entries or any_short):
-        demand(False, "something ran", "nothing ran", UNKNOWN)
+        demand(False, "something ran", "no runs were executed", UNKNOWN)
     # The most severe exit code wins: internal error, invalid, could not start, unknown.
     code = next((code for code in (FAILED, INVALID, USAGE, UNKNOWN) if code in codes), OK)
     return Judgement(not codes, lines, code, names)
@@ -131,10 +141,20 @@ def _check_leader_changes(
     least, most = gate.min_leader_changes, gate.max_leader_changes
     if least is not None:
         name = "fewest changes of the leader in a run"
-        demand(min(changes) >= least, name, f"{name} {min(changes)}, at least {least}", UNKNOWN)
+        demand(
+            min(changes) >= least,
+            name,
+            f"fewest leader changes in a run: {min(changes)} (minimum {least})",
+            UNKNOWN,
+        )
     if most is not None:
         name = "most changes of the leader in a run"
-        demand(max(changes) <= most, name, f"{name} {max(changes)}, at most {most}", INVALID)
+        demand(
+            max(changes) <= most,
+            name,
+            f"most leader changes in a run: {max(changes)} (maximum {most})",
+            INVALID,
+        )
 
 
 def _check_totals(gate: Gate, total: Figures, demand: Callable[[bool, str, str, int], None]) -> None:
@@ -142,14 +162,14 @@ def _check_totals(gate: Gate, total: Figures, demand: Callable[[bool, str, str, 
         demand(
             total.ok_fraction >= gate.min_ok_fraction,
             "operations that succeeded",
-            f"operations that succeeded {total.ok_fraction:.3f}, at least {gate.min_ok_fraction:g}",
+            f"fraction of operations that succeeded: {total.ok_fraction:.3f} (minimum {gate.min_ok_fraction:g})",
             UNKNOWN,
         )
     if gate.max_recovery_s is not None and total.max_recovery_s is not None:
         demand(
             total.max_recovery_s <= gate.max_recovery_s,
             "longest recovery",
-            f"longest recovery {total.max_recovery_s:.3f} s, at most {gate.max_recovery_s:g} s",
+            f"longest recovery: {total.max_recovery_s:.3f} s (maximum {gate.max_recovery_s:g} s)",
             INVALID,
         )
     wanted = gate.min_bite if isinstance(gate.min_bite, dict) else dict.fromkeys(total.bite, gate.min_bite)
@@ -158,8 +178,8 @@ def _check_totals(gate: Gate, total: Figures, demand: Callable[[bool, str, str, 
         demand(
             rate is not None and rate >= wanted[family],
             f"faults of {family} that bit",
-            f"faults of {family} that bit {'none applied' if rate is None else f'{rate:.3f}'}, "
-            f"at least {wanted[family]:g}",
+            f"fraction of {family} faults that took effect: "
+            f"{'none injected' if rate is None else f'{rate:.3f}'} (minimum {wanted[family]:g})",
             UNKNOWN,
         )
 
@@ -174,14 +194,14 @@ def _check_convergence(
     if total.max_convergence_s is not None:
         name = "longest convergence"
         met = total.max_convergence_s <= most
-        demand(met, name, f"{name} {total.max_convergence_s:.3f} s, at most {most:g} s", INVALID)
+        demand(met, name, f"{name}: {total.max_convergence_s:.3f} s (maximum {most:g} s)", INVALID)
     elif any(entry.compared for entry in entries):
         name = "runs with reads that were too old"
         late = sum("convergence:too-late" in entry.anomalies for entry in entries)
         demand(
             late <= gate.invalid,
             name,
-            f"{name} (more than {most:g} s) {late}, at most {gate.invalid}",
+            f"runs with reads more than {most:g} s stale: {late} (maximum {gate.invalid})",
             INVALID,
         )
 

@@ -73,7 +73,7 @@ def campaign_report(folder: Path) -> Path:
         ("campaign.js",),
         title=f"{'Passed' if passed else 'Not passed'}: {state.get('name', folder.name)}",
         name=str(state.get("name", folder.name)),
-        started=str(state.get("started", "not known")),
+        started=str(state.get("started", "unknown")),
         seeds=str(state.get("seeds") or ""),
         passed=passed,
         running=state.get("state") == "running",
@@ -110,7 +110,7 @@ def _read(path: Path) -> dict[str, Any]:
     try:
         found = msgspec.json.decode(path.read_bytes())
     except (FileNotFoundError, NotADirectoryError) as e:
-        raise UsageError(f"{path.parent}: not a campaign's folder: it holds no campaign.json") from e
+        raise UsageError(f"{path.parent}: not a campaign directory: campaign.json is missing") from e
     except msgspec.MsgspecError as e:
         raise UsageError(f"{path}: not a campaign: {e}") from e
     if not isinstance(found, dict):
@@ -138,7 +138,7 @@ def _expected(run: dict[str, Any], caught: AbstractSet[Any]) -> bool:
 def sentence(runs: Sequence[dict[str, Any]], hunted: Sequence[dict[str, Any]]) -> str:
     """Summarize the campaign's runs in one sentence, which the page prints after "Passed:" or "Not passed:"."""
     if not runs:
-        return "no run has ended yet."
+        return "no run has finished yet."
     counts = {verdict: sum(run.get("verdict") == verdict for run in runs) for verdict in VERDICTS}
     parts = [f"{n:,} {verdict}" for verdict, n in counts.items() if n]
     operations = sum(_int(run.get("operations")) for run in runs)
@@ -148,7 +148,7 @@ def sentence(runs: Sequence[dict[str, Any]], hunted: Sequence[dict[str, Any]]) -
     bugs = "planted bug" if all(hunt.get("bug") for hunt in hunted) else "broken system"
     hunting = f"; {caught} of {words.count(len(hunted), bugs)} caught" if hunted else ""
     failed = sum(bool(run.get("failed")) for run in runs)
-    harness_errors = f"; the harness itself failed in {failed}" if failed else ""
+    harness_errors = f"; the harness itself failed in {words.count(failed, 'run')}" if failed else ""
     head = f"{words.count(len(runs), 'run')}: {words.listing(parts)}"
     return f"{head}; {words.count(operations, 'operation')}{share}{hunting}{harness_errors}."
 
@@ -321,9 +321,9 @@ def _coverage(found: Any) -> dict[str, Any] | None:
     judged, bit = (sum(count > 0 for _, count in counted) for counted in (workloads, shapes))
     changes = _int(found.get("leader_changes"))
     done = (
-        f"{judged} of {words.count(len(workloads), 'workload')} had a run that could be judged",
-        f"{bit} of {words.count(len(shapes), 'kind')} of faults had an effect",
-        *([f"another member took the lead {words.count(changes, 'time')}"] if changes else []),
+        f"{judged} of {words.count(len(workloads), 'workload')} had a run with a definite verdict",
+        f"{bit} of {words.count(len(shapes), 'fault variant')} took effect",
+        *([f"the leader changed {words.count(changes, 'time')}"] if changes else []),
     )
     return {
         "workloads": workloads,
@@ -346,7 +346,7 @@ def _families(runs: Sequence[dict[str, Any]]) -> list[tuple[str, int, int, int, 
     for family in sorted(sums):
         row = sums[family]
         applied = row["bit"] + row["did_not_bite"]
-        share = f"{100 * row['bit'] / applied:.1f} %" if applied else "none applied"
+        share = f"{100 * row['bit'] / applied:.1f} %" if applied else "none injected"
         out.append((family, row["bit"], row["did_not_bite"], row["unfired"], share))
     return out
 

@@ -315,5 +315,5 @@ def results(
                 if tries < TRIES:
                     under_way[place.begin(job)] = job, tries + 1
                     continue
-                result = Failure(f"{e}, {TRIES} times", "")
+                result = Failure(f"{e} (tried {TRIES} times)", "")
             yield job, result

@@ -82,7 +82,7 @@ class Entry(msgspec.Struct, kw_only=True):
     max_recovery_s: float | None = None
     max_convergence_s: float | None = None
     compared: bool = False
-    """whether the checker ``convergence`` judged how old the members' answers were"""
+    """whether the checker ``convergence`` checked the staleness of reads"""
     elapsed_s: float = 0.0
     use: Use | None = None
     """the CPU time and memory of a run on a real cluster"""

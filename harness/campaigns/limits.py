@@ -43,9 +43,9 @@ def within(limits: Limits) -> Iterator[None]:
 
     def look(*_: object) -> None:
         if time.monotonic() >= end:
-            raise SpentError(f"it took more than {limits.real_s} s, and was ended")
+            raise SpentError(f"the run was aborted after exceeding its time limit of {limits.real_s} s")
         if resident_mb() - had_mb > limits.memory_mb:
-            raise SpentError(f"it took more than {limits.memory_mb} MB of memory, and was ended")
+            raise SpentError(f"the run was aborted after exceeding its memory limit of {limits.memory_mb} MB")
 
     before = signal.signal(signal.SIGALRM, look)
     signal.setitimer(signal.ITIMER_REAL, 1, 1)

@@ -13,10 +13,19 @@ FAILURES_MAX = 20
 TREND_MAX = 10
 
 VERDICTS = "valid / invalid / unknown"
-KINDS = ("group", "system", "workload", "nemesis", "env", "runs", VERDICTS, "ok", "faults bit")
+KINDS = ("group", "system", "workload", "nemesis", "env", "runs", VERDICTS, "ok", "effective faults")
 FAILURES = ("verdict", "group", "workload", "seed", "why", "replay")
 BASELINE = ("system", "workload", "env", "verdict", "operations", "ok")
-TREND = ("started", "runs", VERDICTS, "operations", "ok", "recovery s", "convergence s", "faults bit")
+TREND = (
+    "started",
+    "runs",
+    VERDICTS,
+    "operations",
+    "ok",
+    "recovery (s)",
+    "convergence (s)",
+    "effective faults",
+)
 
 
 def _cell(text: str) -> str:
@@ -35,7 +44,7 @@ def bite_text(total: Figures) -> str:
         rate = total.bite_rate(family)
         applied = counts.bit + counts.did_not_bite
         parts.append(
-            f"{family} {100 * rate:.0f} % of {applied}" if rate is not None else f"{family}: none applied"
+            f"{family} {100 * rate:.0f} % of {applied}" if rate is not None else f"{family}: none injected"
         )
     return ", ".join(parts)
 
@@ -106,7 +115,7 @@ def summary(
         ),
         *([f"{said}."] if (said := odds(entries)) else []),
         *(
-            [f"Without a fault updates reached every member within {total.max_convergence_s:.3f} s."]
+            [f"Without faults, updates reached every node within {total.max_convergence_s:.3f} s."]
             if total.max_convergence_s is not None
             else []
         ),
@@ -120,7 +129,7 @@ def summary(
     lines += _table(KINDS, kind_rows(entries))
     bad = [e for e in entries if e.failed or (e.expect == "valid" and e.verdict != "valid")]
     if bad:
-        lines += [f"## Runs to look at ({len(bad)})", ""]
+        lines += [f"## Runs to investigate ({len(bad)})", ""]
         shown = [
             [
                 e.verdict,

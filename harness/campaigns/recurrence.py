@@ -28,14 +28,16 @@ class Recurrence(msgspec.Struct, kw_only=True):
 
     @property
     def line(self) -> str:
-        """A one-line status, such as ``gone since 20261223T084000Z: linearizability:nonlinearizable (raft,
+        """A one-line status, such as ``new: linearizability:nonlinearizable (raft,
         register)``.
         """
         words = {
-            "again": f"again, known since {self.since}",
-            "gone": f"gone since {self.since}",
+            "again": f"recurred, known since {self.since}",
+            "gone": f"not reproduced since {self.since}",
             "new": "new",
-            "untried": "could not be tried",
+            "untried": "could not be retried",
         }[self.state]
-        aside = "" if self.counts else "; not counted, as this campaign does not ask for it"
+        aside = (
+            "" if self.counts else "; not counted, because this campaign does not include that configuration"
+        )
         return f"{words}: {self.sign} ({self.system}, {self.workload}){aside}"

@@ -190,7 +190,7 @@ class Conductor:
         self._lane_by_number = {run.number: self._lanes[_lane_of(run)] for run in everything}
         self.clusters = SideBySide(campaign.clusters)
         self._restarts: deque[Planned] = deque()
-        """runs whose cluster did not start beside others, and that wait for another try"""
+        """runs whose cluster failed to start alongside others, waiting for a retry"""
         self._failed_starts: Counter[int] = Counter()
         self._doubtful: dict[int, tuple[Job, Entry]] = {}
         """by their numbers, the runs whose timing anomalies wait for confirmation"""
@@ -287,7 +287,7 @@ class Conductor:
         return msgspec.structs.replace(job, delay_s=delay_s) if isinstance(job, Job) else job
 
     def _next_alone(self) -> Job | Batch | None:
-        """Return the next job for this process. Confirmations come last, as no other run may go on beside them."""
+        """Return the next job for this process. Confirmations come last, because they must run alone."""
         job = self._job(self._restarts.popleft()) if self._restarts else self._next(live=True)
         while job is None and self._doubtful:
             first, entry = next(iter(self._doubtful.values()))
@@ -325,7 +325,8 @@ class Conductor:
             if first is not None and result.verdict == "valid":
                 result.reason = "starved"
                 result.why = (
-                    f"{first[1].sign} in {first[1].folder}, which lacked CPU, did not recur in a run alone"
+                    f"{first[1].sign} occurred in {first[1].folder} under CPU starvation, but did not recur "
+                    "when run alone"
                 )
             self._finished(job, result)
 
@@ -334,13 +335,15 @@ class Conductor:
         self.progress.note(why, job.relative)
 
     def _restart(self, job: Job, failure: Failure) -> None:
-        """Try a run again whose cluster did not start beside others: first beside fewer, then alone."""
+        """Retry a run whose cluster failed to start alongside others: first with fewer clusters, then alone."""
         self._failed_starts[job.planned.number] += 1
         self._restarts.append(job.planned)
         text = ""
         if self.clusters.halve(job.name):
             pace = "one at a time" if self.clusters.limit == 1 else f"{self.clusters.limit} at once"
-            text = f"a cluster did not start beside others, so they now run {pace}: {failure.message}"
+            text = (
+                f"a cluster failed to start alongside others, so clusters now run {pace}: {failure.message}"
+            )
         self.progress.note(text, job.relative)
 
     def _postpone(self, job: Job, entry: Entry) -> None:
@@ -348,7 +351,9 @@ class Conductor:
             self._finished(job, entry)
             return
         self.progress.note(
-            f"{job.relative}: {entry.sign} while short of CPU; to be confirmed alone", job.relative
+            f"{job.relative}: {entry.sign} occurred under CPU starvation; the run will be repeated alone to "
+            "confirm it",
+            job.relative,
         )
         shutil.rmtree(job.folder + STARVED, ignore_errors=True)
         Path(job.folder).replace(job.folder + STARVED)
@@ -361,7 +366,7 @@ class Conductor:
 
     def _unconfirmed(self, job: Job, entry: Entry) -> None:
         self._doubtful.pop(entry.number, None)
-        entry.why = f"{entry.sign} while short of CPU, and no run alone has confirmed it"
+        entry.why = f"{entry.sign} occurred under CPU starvation and was not confirmed by an isolated run"
         entry.verdict, entry.undecided, entry.sign = "unknown", "starved", ""
         entry.anomalies, entry.caught, entry.caught_by = [], False, []
         self._finished(job, entry)
@@ -438,7 +443,7 @@ class Conductor:
         if isinstance(result, Failure):
             entry = blank(job)
             entry.failed, entry.refused = not result.usage, result.usage
-            blamed = "it could not run" if result.usage else "splitbrain itself failed"
+            blamed = "the run could not start" if result.usage else "internal error in splitbrain"
             entry.why = f"{blamed}: {result.message}"
             Path(job.folder).mkdir(parents=True, exist_ok=True)
             write_atomic(Path(job.folder) / "error.txt", result.traceback or result.message)

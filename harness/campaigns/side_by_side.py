@@ -1,7 +1,7 @@
 """Decides how many runs on real clusters execute at once, and which results need a run alone.
 
 Such runs mostly wait, and each has its own network. They still compete for CPU and memory, and a system may use
-a fixed port or path, so a failure beside other clusters is not always the system's.
+a fixed port or path, so a failure while other clusters run is not always the system's fault.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ class SideBySide:
         self._uses = deque([use] if use is not None else [], RECENT)
         self._cores, self._memory_mb = (cores(), free_memory_mb()) if clusters is None else (1.0, 0)
         self._running: dict[str, bool] = {}
-        """name of a job -> whether another cluster has run beside it"""
+        """name of a job -> whether another cluster ran at the same time"""
         self._before_cut: set[str] = set()
         """the jobs that began before the limit was last lowered, and so say nothing about the new one"""
         self._next_start = 0.0
@@ -91,7 +91,10 @@ class SideBySide:
         if self._stated is not None or self._most == 1 or not self._uses:
             return pace
         use = self._uses[-1]
-        return f"{pace}, as one used {use.load:.2f} CPUs and {use.memory_mb} MB (--clusters sets the number)"
+        return (
+            f"{pace}, because one cluster used {use.load:.2f} CPUs and {use.memory_mb} MB (--clusters sets "
+            "the number)"
+        )
 
     @property
     def is_busy(self) -> bool:
@@ -115,7 +118,7 @@ class SideBySide:
         return wait_s
 
     def end(self, name: str, use: Use | None = None) -> bool:
-        """Note that a cluster has ended, and return whether another one has run beside it."""
+        """Note that a cluster has ended, and return whether another one ran at the same time."""
         if use is not None and self._stated is None:
             self._uses.append(use)
         return self._running.pop(name, False)

@@ -63,7 +63,7 @@ class RunProcess:
         except (EOFError, OSError) as e:
             status = self._process.wait()
             error = DiedError if status else IdleExitError
-            raise error(f"the process that made it died with exit status {status}") from e
+            raise error(f"the worker process executing this run died with exit status {status}") from e
         return result
 
     def end(self) -> None:

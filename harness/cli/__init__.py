@@ -141,10 +141,10 @@ def _run(argv: list[str]) -> int:
         say_error(str(e))
         return USAGE
     except (KeyboardInterrupt, typer.Abort):
-        say_error("interrupted: what was recorded so far stays in the store")
+        say_error("interrupted; the results so far are kept in the store")
         return INTERRUPTED
     except HarnessError as e:
-        say_error(f"{e}: this is a defect of splitbrain itself")
+        say_error(f"{e}: this is a bug in splitbrain")
         return FAILED
     except BrokenPipeError:
         raise
@@ -166,7 +166,7 @@ def _format_parser_error(error: Exception) -> str:
     known = getattr(getattr(context, "command", None), "commands", None)
     text = one_line(error.format_message())  # type: ignore[attr-defined]
     if known and text.endswith("."):
-        text = f"{text[:-1]}; there are {', '.join(known)}"
+        text = f"{text[:-1]}; available commands: {', '.join(known)}"
     return f"{path}: {text}" if path else text
 
 
@@ -187,5 +187,5 @@ def _crash(error: Exception, argv: Sequence[str]) -> int:
         where = f"; the traceback is in {path}"
     except OSError:
         where = ""
-    say_error(f"{text}: this is a defect of splitbrain itself{where}")
+    say_error(f"{text}: this is a bug in splitbrain{where}")
     return FAILED

@@ -19,7 +19,7 @@ OTHERS = {
 
 # names of other tools' models for which no single checker exists here -> what to use instead
 INSTEAD = {
-    "sequential": "expected --workload sessions, or of transactions --model strong-session-serializable",
+    "sequential": "use --workload sessions, or --model strong-session-serializable for transactions",
 }
 
 MEASURES = frozenset({"stats", "availability", "bite"})
@@ -36,7 +36,7 @@ def named(model: str | None, workload: str | None) -> tuple[str | None, str | No
 
     for flag, name in (("--model", model), ("--workload", workload)):
         if name in INSTEAD:
-            raise UsageError(f"check: {flag}: there is no {name!r} here; {INSTEAD[name]}")
+            raise UsageError(f"check: {flag}: {name!r} is not supported; {INSTEAD[name]}")
     name = workload if model is None else model
     if name is None or own.is_in_file(name):
         return model, workload

@@ -25,7 +25,7 @@ from nodes.description import System
 from nodes.systems import SYSTEMS
 
 CAMPAIGNS = (Path("planted-bugs"), Path("gossip-bugs"), Path("fleet-bugs"), Path("hybrid-bugs"))
-"""the ready campaigns that plant bugs"""
+"""the built-in campaigns that enable planted bugs"""
 
 HEAD = ("bug", "no", "defect", "caught by", "fault", "seeds", "history alone", "without faults")
 
@@ -63,9 +63,9 @@ def bugs(
             break
     else:
         raise UsageError(
-            f"{campaign}: plants no such bug, or not all of them"
+            f"{campaign}: this campaign does not enable all of the requested bugs"
             if campaign
-            else "bugs: no ready campaign plants all of these"
+            else "bugs: no built-in campaign enables all of the requested bugs"
         )
     check_plan(planned, str(path))
     conductor = Conductor(content, planned, str(path), open_store(store), progress(console()))
@@ -91,7 +91,7 @@ def bugs(
 def _row(system: System, name: str, hunt: Hunt, entries: Sequence[Entry], folder: Path) -> tuple[str, ...]:
     bug = system.bugs[name]
     seen = [(sign, seed) for sign, seed in hunt.seeds.items() if seed is not None]
-    missed = [f"NOT by {sign}" for sign, seed in hunt.seeds.items() if seed is None]
+    missed = [f"NOT caught by {sign}" for sign, seed in hunt.seeds.items() if seed is None]
     by_history = next(
         (
             e

@@ -63,8 +63,8 @@ def _models() -> Rows:
     from checkers.models import MODELS  # noqa: PLC0415
     from checkers.txn.isolation import FORBIDDEN  # noqa: PLC0415
 
-    consistency = [(name, "of transactions") for name in FORBIDDEN]
-    return [*((name, "sequential: of one object") for name in sorted(MODELS)), *consistency]
+    consistency = [(name, "consistency model for transactions") for name in FORBIDDEN]
+    return [*((name, "sequential specification of one object") for name in sorted(MODELS)), *consistency]
 
 
 def _bugs() -> Rows:
@@ -119,7 +119,7 @@ def catalogue(
 ) -> int:
     """Print the available items of the category ``what``, one per line."""
     if what not in LISTINGS:
-        raise UsageError(f"list: nothing is called {what!r}{nearest(what, LISTINGS)}")
+        raise UsageError(f"list: unknown category {what!r}{nearest(what, LISTINGS)}")
     if selftest:
         return _selftest(what)
     if markdown or into is not None:
@@ -133,14 +133,14 @@ def _markdown(what: str, into: Path | None) -> int:
     from checkers import catalogue as table  # noqa: PLC0415
 
     if what != "checkers":
-        raise UsageError(f"list: --markdown is for checkers, not for {what}")
+        raise UsageError(f"list: --markdown applies only to checkers, not to {what}")
     if into is None:
         say(table.markdown())
         return 0
     try:
         write_atomic(into, table.rewrite(into.read_text(encoding="utf-8")).encode())
     except OSError as e:
-        raise refused_file(into, e, "a page with a table of checkers") from e
+        raise refused_file(into, e, "a Markdown file with a table of checkers") from e
     except ValueError as e:
         raise UsageError(f"{into}: {e}") from e
     return 0
@@ -157,13 +157,13 @@ def _selftest(what: str) -> int:
     from checkers import registry, selftest  # noqa: PLC0415
 
     if what != "checkers":
-        raise UsageError(f"list: --selftest is for checkers, not for {what}")
+        raise UsageError(f"list: --selftest applies only to checkers, not to {what}")
     outcomes = [outcome for name in registry.names() for outcome in selftest.run(name)]
     for line in columns([(o.checker, o.case, o.problem or "ok") for o in outcomes]):
         say(line)
     wrong = sum(1 for o in outcomes if o.problem)
     say(
-        f"{len(outcomes)} pairs, {wrong} judged wrongly or missing"
+        f"{len(outcomes)} pairs, {wrong} misclassified or missing"
         if wrong
         else f"{len(outcomes)} pairs, all ok"
     )

@@ -21,6 +21,7 @@ from harness.cli.common import VerboseOption, say, say_results
 from harness.cli.histories import FORMATS
 from harness.errors import VERDICT_CODES, UsageError, nearest
 from harness.printable import printable
+from nemeses.words import count
 
 
 def register(app: typer.Typer) -> None:
@@ -28,9 +29,7 @@ def register(app: typer.Typer) -> None:
 
 
 def check(
-    history: Annotated[
-        Path, typer.Argument(help="A file with a history, or the folder of a run.", metavar="HISTORY")
-    ],
+    history: Annotated[Path, typer.Argument(help="History file, or run directory.", metavar="HISTORY")],
     model: Annotated[
         str | None,
         typer.Option(
@@ -43,17 +42,18 @@ def check(
         typer.Option(
             "--workload",
             "--checker",
-            help="Use the checkers of this workload, or the checker of this name.",
+            help="Use this workload's checkers, or the checker with this name.",
             metavar="NAME",
         ),
     ] = None,
     json: Annotated[bool, typer.Option("--json", help="Print one JSON object.")] = False,
     budget_s: Annotated[
         float | None,
-        typer.Option(help="Time limit in seconds; beyond it the verdict is unknown.", metavar="S"),
+        typer.Option(help="Time limit in seconds; if it is exceeded, the verdict is unknown.", metavar="S"),
     ] = None,
     budget_mb: Annotated[
-        float | None, typer.Option(help="Memory limit in MB; beyond it the verdict is unknown.", metavar="MB")
+        float | None,
+        typer.Option(help="Memory limit in MB; if it is exceeded, the verdict is unknown.", metavar="MB"),
     ] = None,
     engine: Annotated[
         str | None, typer.Option(help="Use only this algorithm to check linearizability.", metavar="NAME")
@@ -62,7 +62,8 @@ def check(
     trace: Annotated[
         Path | None,
         typer.Option(
-            help="File of the nodes' events, as JSON lines (default: the run's own trace).", metavar="FILE"
+            help="Trace of the nodes' events, in JSON Lines format (default: the run's own trace).",
+            metavar="FILE",
         ),
     ] = None,
     option: Annotated[
@@ -74,7 +75,7 @@ def check(
     ] = None,
     verbose: VerboseOption = False,
 ) -> int:
-    """Judge a history and print the verdict. Returns the verdict's exit code."""
+    """Check a history and print the verdict. Returns the verdict's exit code."""
     request = Request(history, model, workload, format, trace, engine, budget_s, budget_mb, option, report)
     found = checked(request)
     if json:
@@ -90,15 +91,17 @@ def checked(request: Request) -> Found:
     if form not in FORMATS:
         raise UsageError(f"check: --format: unknown format {form!r}{nearest(form, FORMATS)}")
     if model is not None and workload is not None:
-        raise UsageError("check: --model and --workload exclude each other")
+        raise UsageError("check: --model and --workload are mutually exclusive")
     for flag, value in (("--budget-s", request.budget_s), ("--budget-mb", request.budget_mb)):
         if value is not None and not value > 0:
-            raise UsageError(f"check: {flag}: expected more than 0, got {value:g}")
+            raise UsageError(f"check: {flag}: expected a number greater than 0, got {value:g}")
     model, workload = named(model, workload)
     if model is not None:
         checker_of_model(model, "")
     if request.trace is not None and not request.trace.is_file():
-        raise UsageError(f"check: --trace: {request.trace}: no such file; expected a trace, JSON lines")
+        raise UsageError(
+            f"check: --trace: {request.trace}: no such file; expected a trace in JSON Lines format"
+        )
     if request.report is not None:
         check_report_path(request.report)
     from harness.cli.checker_choice import judge  # noqa: PLC0415 (it needs numpy, which the other commands do not)
@@ -110,13 +113,13 @@ def say_found(found: Found, report: Path | None, *, verbose: bool = False) -> No
     """Print the result in human-readable form, followed by the path of the HTML report, if any."""
     seconds = f"loaded in {found.load_s:.2f} s, checked in {found.check_s:.2f} s"
     names = ", ".join(found.checkers)
-    say(f"{found.path}: {found.operations:,} operations, checked by {names}; {seconds}")
+    say(f"{found.path}: {count(found.operations, 'operation')}, checked by {names}; {seconds}")
     for note in found.notes:
         say("  " + note.replace("\n", "\\n"))
     if not COMPILED:
         say(
-            "the checkers' inner loops are not compiled here (installed without a C compiler, or with "
-            "SPLITBRAIN_PURE=1): the same verdicts, slower"
+            "the checkers are not compiled (installed without a C compiler, or with SPLITBRAIN_PURE=1); "
+            "verdicts are the same, but checking is slower"
         )
     verdict, first = merge(found.results), []
     if verdict == "invalid" and found.history is not None:
@@ -132,13 +135,13 @@ def check_report_path(path: Path) -> None:
     """Raise UsageError if the HTML report cannot be written to ``path``, before a long check is started."""
     if not path.parent.is_dir():
         raise UsageError(
-            f"check: --report: {path.parent}: no such folder; expected one to write {path.name} to"
+            f"check: --report: {path.parent}: no such directory, so {path.name} cannot be written"
         )
     if path.exists() and not path.is_file():
-        raise UsageError(f"check: --report: {path}: not a file; expected the name of one, as report.html")
+        raise UsageError(f"check: --report: {path}: not a file; expected a file name such as report.html")
     if not os.access(path.parent, os.W_OK):
         raise UsageError(
-            f"check: --report: {path.parent}: not writable; expected a folder to write {path.name} to"
+            f"check: --report: {path.parent}: the directory is not writable, so {path.name} cannot be written"
         )
 
 

@@ -28,7 +28,7 @@ class Request(NamedTuple):
 
 
 class Found(NamedTuple):
-    """The result of a check. ``path``: the file that was judged; ``operations``: the number of operations that
+    """The result of a check. ``path``: the file that was checked; ``operations``: the number of operations that
     clients invoked.
     """
 

@@ -30,14 +30,14 @@ from harness.errors import UsageError, refused_file
 from harness.storage.trace_file import load_trace
 
 RUN_CHECKERS = frozenset({"stats", "availability", "progress", "bite"})
-"""Checkers that judge how a run went, not whether answers were right. They are left out if there is only a
+"""Checkers that assess the quality of a run, not the correctness of responses. They are left out if there is only a
 history."""
 
 TRACE_FILE = "trace.jsonl"
 
 UNWRITTEN = (
-    "nothing in this history writes what was read, so it is of no register; --workload monotonic judges numbers that "
-    "only grow, --workload unique-ids those that must differ"
+    "no operation writes the values that were read, so this is not a register history; use --workload "
+    "monotonic for values that must increase, or --workload unique-ids for values that must be unique"
 )
 
 
@@ -175,7 +175,9 @@ def _sees(request: Request) -> dict[str, Callable[[Op], bool]]:
 def check_options(request: Request, given: dict[str, Any], names: Sequence[str]) -> None:
     """Raise UsageError for an option that none of these checkers reads."""
     if request.engine is not None and "linearizability" not in names:
-        raise UsageError(f"check: --engine: only linearizability has engines; asked here: {', '.join(names)}")
+        raise UsageError(
+            f"check: --engine: applies only to linearizability, but the selected checkers are {', '.join(names)}"
+        )
     try:
         of_checkers.check(given, names)
         of_checkers.check_read(given, names)
@@ -213,11 +215,11 @@ def write_page(
     try:
         history_report(path, ops, results, name=str(history), command=command, trace=trace)
     except OSError as e:
-        raise refused_file(path, e, "a file to write the page to") from e
+        raise refused_file(path, e, "a writable file for the report") from e
 
 
 def command_of(request: Request) -> str:
-    """Return the command that judges the history in the same way again."""
+    """Return the command that repeats this check."""
     words = ["splitbrain", "check", str(request.history)]
     for name in ("model", "workload", "form", "trace", "engine", "budget_s", "budget_mb", "option"):
         flag = "--" + {"form": "format"}.get(name, name).replace("_", "-")
@@ -272,7 +274,7 @@ def checkers_of(workload: str, ops: History, *, traced: bool = False) -> tuple[s
     if workload not in workloads.names() and workload in registry.names() and workload not in MEASURES:
         if is_traced(workload) and not traced:
             raise UsageError(
-                f"check: --workload: {workload!r} looks at a trace; expected --trace FILE, or the folder of a run"
+                f"check: --workload: {workload!r} needs a trace; pass --trace FILE or a run directory"
             )
         return (workload,)
     try:

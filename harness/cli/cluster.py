@@ -31,7 +31,7 @@ EnvOption = Annotated[str, typer.Option(help="Where the nodes run: docker or pro
 
 def register(app: typer.Typer) -> None:
     group = typer.Typer(
-        help="Start and manage a local cluster for experiments by hand.", rich_markup_mode=None
+        help="Start and manage a local cluster for manual experiments.", rich_markup_mode=None
     )
     group.command("up", help="Start a cluster.")(up)
     group.command("add", help="Start a new node and add it to the cluster.")(add)
@@ -78,7 +78,7 @@ def up(
         found = await_ready(play, wanted.name, led=described.roles.leader is not None)
     show(found)
     if parting := described.cuts(tuple(wanted.names()), wanted.config):
-        say(f"the loss of one of these would part the others: {', '.join(parting)}")
+        say(f"losing any one of these nodes would partition the rest: {', '.join(parting)}")
     if "write" not in described.requests or described.translate is not None:
         return 0
     say()
@@ -178,7 +178,7 @@ def down(
 ) -> int:
     with place(env, store) as play:
         count = play.down(slug(name))
-    say(f"{count} nodes removed" if count else f"there was no cluster {slug(name)!r}")
+    say(f"{count} nodes removed" if count else f"no cluster named {slug(name)!r} exists")
     return 0
 
 
@@ -219,12 +219,12 @@ def sweep(
     if hosts is not None:
         return sweep_over_ssh(hosts, force=force)
     if force:
-        raise UsageError("cluster sweep: --force goes with --hosts FILE")
+        raise UsageError("cluster sweep: --force requires --hosts FILE")
     files, mounts = sweep_files(), lazyfs.sweep()
     swept = _sweep_engine() if engine.is_there() else engine.Swept()
     say(
-        f"removed: {swept.containers} containers, {swept.networks} networks, "
-        f"{swept.folders + files} temporary folders" + (f", {mounts} mounts" if mounts else "")
+        f"removed: {swept.containers} containers, {swept.networks} networks, {swept.folders + files} "
+        "temporary directories" + (f", {mounts} mounts" if mounts else "")
     )
     return 0
 
@@ -266,7 +266,7 @@ def place(env: str, store: Path) -> Iterator[Play]:
     try:
         made = DockerPlay(store / "clusters")
     except UsageError as e:
-        raise UsageError(f"{e}; --env process needs none") from e
+        raise UsageError(f"{e}; --env process works without a container engine") from e
     with closing(made) as play:
         yield play
 

@@ -15,14 +15,14 @@ COLOURS = {"worse": "red", "better": "green", "unsure": "yellow", "same": ""}
 
 
 def register(app: typer.Typer) -> None:
-    app.command("compare", help="Compare two campaigns: is the second worse?")(compare)
+    app.command("compare", help="Compare two campaigns and report regressions in the second.")(compare)
 
 
 def compare(
     first: Annotated[
         str,
         typer.Argument(
-            help="The baseline: a campaign's name or folder, latest, or CAMPAIGN:FIELD=VALUE.",
+            help="The baseline: a campaign's name or directory, latest, or CAMPAIGN:FIELD=VALUE.",
             metavar="FIRST",
         ),
     ],

@@ -20,7 +20,10 @@ ClustersOption = Annotated[
     typer.Option(
         min=1,
         max=CLUSTERS_MAX,
-        help="Number of parallel runs on real clusters (default: 1 in a campaign, by CPU and memory in a hunt).",
+        help=(
+            "Number of parallel runs on real clusters (default: 1 in a campaign; as many as CPU and memory "
+            "allow in a hunt)."
+        ),
         metavar="N",
     ),
 ]

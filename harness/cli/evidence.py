@@ -15,18 +15,18 @@ BYTES_MAX = 10_000_000
 
 
 def register(app: typer.Typer) -> None:
-    group = typer.Typer(help="Verify signed proof that members of a cluster lied.", rich_markup_mode=None)
+    group = typer.Typer(help="Verify signed evidence of Byzantine behaviour.", rich_markup_mode=None)
     # Without a callback, typer would run a lone subcommand directly and reject its name as an argument.
     group.callback()(lambda: None)
     group.command(
         "verify",
-        help="Verify the signatures and name the guilty members. Exit with 1 if the file proves nothing.",
+        help="Verify the signatures and identify the Byzantine nodes. Exit with 1 if the file proves nothing.",
     )(verify)
     app.add_typer(group, name="evidence")
 
 
 def verify(
-    file: Annotated[Path, typer.Argument(help="The evidence.json of a run.", metavar="FILE")],
+    file: Annotated[Path, typer.Argument(help="A run's evidence.json file.", metavar="FILE")],
 ) -> int:
     """Print each cluster member that the file proves to be Byzantine, or the reason why the proof fails."""
     from checkers.byzantine import evidence  # noqa: PLC0415
@@ -36,7 +36,7 @@ def verify(
         with file.open("rb") as opened:
             data = opened.read(BYTES_MAX)
     except OSError as e:
-        raise refused_file(file, e, "the evidence.json of a run") from e
+        raise refused_file(file, e, "a run's evidence.json file") from e
     try:
         proved = evidence.verify(data)
     except evidence.NotProvedError as e:
@@ -45,5 +45,5 @@ def verify(
     except (evidence.NoEvidenceError, NoCryptographyError) as e:
         raise UsageError(f"{file}: {e}") from e
     for guilty, proof in proved:
-        say(f"proved: {one_line(guilty.member)} lied: it {proof}; its key is {guilty.key}")
+        say(f"proved: {one_line(guilty.member)} is Byzantine: it {proof}; its key is {guilty.key}")
     return OK

@@ -26,9 +26,7 @@ def register(app: typer.Typer) -> None:
 
 
 def export(
-    history: Annotated[
-        Path, typer.Argument(help="A file with a history, or the folder of a run.", metavar="HISTORY")
-    ],
+    history: Annotated[Path, typer.Argument(help="History file, or run directory.", metavar="HISTORY")],
     format: Annotated[str, typer.Option(help=f"Output format: {', '.join(FORMATS)}.", metavar="NAME")],  # noqa: A002
     output: Annotated[
         Path | None,
@@ -42,7 +40,7 @@ def export(
     if from_ not in histories.FORMATS:
         raise UsageError(f"export: --from: unknown format {from_!r}{nearest(from_, histories.FORMATS)}")
     if output is None and format == "columns":
-        raise UsageError("export: --format columns writes a binary file: say where to with -o FILE")
+        raise UsageError("export: --format columns writes a binary file; specify its path with -o FILE")
     path, found = histories.load(history, from_)
     name = _MODULES.get(format, format)
     try:
@@ -67,6 +65,6 @@ def export(
     except BrokenPipeError:
         raise
     except OSError as e:
-        raise refused_file(output or "standard output", e, "a file to write to") from e
+        raise refused_file(output or "standard output", e, "a writable file") from e
     say_error(f"{output}: {len(found):,} ops")
     return 0

@@ -43,7 +43,7 @@ STARTS = {
     **dict.fromkeys(("list-append", "set", "set-full", "total-queue", "unordered-queue"), "empty"),
     **dict.fromkeys(("causal", "long-fork", "rw-register", "sessions"), "nil"),
     **dict.fromkeys(("fenced-mutex", "lock", "reentrant-fenced-mutex"), "free"),
-    **dict.fromkeys(("bank", "multi-register"), "what the first read shows"),
+    **dict.fromkeys(("bank", "multi-register"), "the result of the first read"),
 }
 """model or checker -> its initial state in words"""
 
@@ -53,7 +53,7 @@ def alternatives(checker: str, model: str | None, history: History, given: Optio
     if (model or checker) in WEAKER:
         yield Unused("a weaker model fits these operations", INVALID, Then.HINT, WEAKER[model or checker])
     if checker == "rw-register" and "initial" not in given and (first := _read_first(history)) is not None:
-        what = f"{value(first)} is read before any write has ended, so it may be the initial value"
+        what = f"{value(first)} is read before any write has completed, so it may be the initial value"
         yield Unused(what, INVALID, Then.ASK, [{"initial": first}], quiet=True)
     if checker in STRONGER:
         what, stronger = STRONGER[checker]

@@ -39,13 +39,18 @@ def hunt(
     env: Annotated[
         str | None,
         typer.Option(
-            help="sim, process, docker or ssh (default: sim if the system allows it, else process).",
+            help="Where the nodes run: sim, process, docker or ssh (default: sim if possible, else process).",
             metavar="ENV",
         ),
     ] = None,
     minutes: Annotated[
         float,
-        typer.Option(min=0.01, max=10_000, help="Total time, with preparation and shrinking.", metavar="N"),
+        typer.Option(
+            min=0.01,
+            max=10_000,
+            help="Total time in minutes, including preparation and shrinking.",
+            metavar="N",
+        ),
     ] = 10.0,
     seed: Annotated[
         int | None, typer.Option(min=0, help="Seed of the first run (default: random).", metavar="N")
@@ -79,7 +84,7 @@ def hunt(
         int | None,
         typer.Option(
             min=0,
-            help="Maximum number of short simulated runs (default with --runs: 25 for each).",
+            help="Maximum number of short simulated runs (default with --runs: 25 per long run).",
             metavar="N",
         ),
     ] = None,
@@ -110,7 +115,9 @@ def hunt(
     name = slug(Path(binary or system).stem + (f"-{bug}" if bug else ""))
     base = spec_of({**stated, "name": name}, "hunt")
     if runs == 0 and (short_runs == 0 or not base.simulated):
-        raise UsageError("hunt: --runs: 0 leaves nothing to run; expected short runs, which need --env sim")
+        raise UsageError(
+            "hunt: --runs: 0 leaves nothing to run; it is allowed only with short runs, which need --env sim"
+        )
     place = place_of(dask, jobs)
     with preparing(console()) as on_step:
         prepared = prepare(base, until, say, on_step)
@@ -143,8 +150,10 @@ def hunt(
     for line in lines(hunter.state.runs, hunter.tried()):
         say(line)
     say_known(hunter.state, hunter.folder)
-    word = {0: "nothing failed", 1: "something failed"}.get(judgement.code, "too little could be judged")
+    word = {0: "no failures found", 1: "failures found"}.get(
+        judgement.code, "inconclusive: too few runs could be checked"
+    )
     if hunter.interrupted:
-        word = f"interrupted after {count(len(hunter.state.runs), 'run')}; until then {word}"
+        word = f"interrupted after {count(len(hunter.state.runs), 'run')}; {word}"
     say(f"{word}; report: {page}", STYLES["valid" if judgement.passed else "invalid"])
     return judgement.code

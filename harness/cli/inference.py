@@ -136,17 +136,17 @@ def workload_of(path: Path, ops: History) -> str:
             return "causal-reverse"
         return workload
     if not seen:
-        raise UsageError(f"{path}: no client did anything; expected a history")
+        raise UsageError(f"{path}: no client operations found; expected a history")
     if seen == {"push", "pop"}:
         raise UsageError(
-            f"{path}: a stack or a queue? Give --model stack, or if push and pop are a queue's, say what they are: "
-            + flags({}, {"names": {f: LIKELY[f] for f in sorted(seen)}})
+            f"{path}: push and pop could belong to a stack or a queue; pass --model stack, or for a queue "
+            "map them to known functions: " + flags({}, {"names": {f: LIKELY[f] for f in sorted(seen)}})
         )
     what = ", ".join(sorted(seen)[:8])
     unknown = [f for f in sorted(seen - KNOWN) if meant(f, KNOWN)] or [min(seen - KNOWN or seen)]
     raise UsageError(
-        f"{path}: cannot tell the workload from its functions ({what}); give --workload or --model, "
-        f"or say what they are: {proposal(unknown, KNOWN)}"
+        f"{path}: cannot infer the workload from its functions ({what}); pass --workload or --model, or map "
+        f"them to known functions: {proposal(unknown, KNOWN)}"
     )
 
 

@@ -19,29 +19,30 @@ def register(app: typer.Typer) -> None:
 
 def init(
     folder: Annotated[
-        Path, typer.Argument(help="Target folder (default: the current one).", metavar="FOLDER")
+        Path, typer.Argument(help="Target directory (default: the current one).", metavar="DIR")
     ] = Path(),
     workload: Annotated[
         bool, typer.Option("--workload", help="Create only an example workload with its checker.")
     ] = False,
     protocol: Annotated[
-        bool, typer.Option("--protocol", help="Create only a small protocol with a bug, and its pytest gate.")
+        bool,
+        typer.Option("--protocol", help="Create only a small protocol with a bug, and pytest tests for it."),
     ] = False,
 ) -> int:
     """Write the files of an example project into ``folder``. Write nothing if any of them already exists."""
     if workload and protocol:
-        raise UsageError("init: --workload and --protocol exclude each other")
+        raise UsageError("init: --workload and --protocol are mutually exclusive")
     files = OWN_WORKLOAD if workload else OWN_PROTOCOL if protocol else FILES
     there = [path for path in files if (folder / path).exists()]
     if there:
-        raise UsageError(f"init: {folder / there[0]} is there already; nothing was written")
+        raise UsageError(f"init: {folder / there[0]} already exists; nothing was written")
     found = origin()
     for path, content in files.items():
         try:
             (folder / path).parent.mkdir(parents=True, exist_ok=True)
             (folder / path).write_text(content.replace(INSTALLED, found.requirement))
         except OSError as e:
-            raise refused_file(folder / path, e, "a place to write to") from e
+            raise refused_file(folder / path, e, "a writable location") from e
         say(f"wrote {folder / path}")
     inside = "" if folder == Path() else f"cd {folder}; "
     if protocol:
@@ -50,5 +51,5 @@ def init(
     once = "test --system splitbrain/client.py --env process --nodes 2 --workload splitbrain/workload.py"
     say(f"next: {inside}splitbrain {once if workload else 'run splitbrain/campaign.yaml'}")
     if found.path is not None and not workload:
-        say(f"for the workflow, first: {inside}{wheel_command(found.path)}")
+        say(f"before using the GitHub workflow, run: {inside}{wheel_command(found.path)}")
     return 0

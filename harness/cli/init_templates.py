@@ -1,7 +1,7 @@
 """The files that ``splitbrain init`` writes, by path. They run as they are, without root."""
 
 SERVICE = '''\
-"""A small store over HTTP, to be broken: a primary takes the writes, and a backup copies them ten times a second."""
+"""A small HTTP key-value store to test. The primary accepts writes; a backup copies them every 100 ms."""
 
 import json
 import os
@@ -12,7 +12,7 @@ from http.client import HTTPException
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.request import urlopen
 
-BACKUP_READS = True  # the backup answers reads, from its copy
+BACKUP_READS = True  # the backup serves reads from its own copy
 
 address, primary, folder = sys.argv[1:]
 journal = open(f"{folder}/journal", "a+")
@@ -78,7 +78,7 @@ ThreadingHTTPServer((address, 8080), Handler).serve_forever()
 '''
 
 CLIENT = '''\
-"""How a member of the service is started, and what a client asks it."""
+"""Tells Splitbrain how to start a node of the service and how to send it requests."""
 
 import http.client
 import json
@@ -114,7 +114,7 @@ class Client:
 '''
 
 CAMPAIGN = """\
-# Five runs of a two-member service whose processes are killed; each must be linearizable.
+# Five runs of a two-node service with kill faults; each history must be linearizable.
 name: service
 defaults:
   system: splitbrain/client.py
@@ -128,14 +128,14 @@ defaults:
   quiet: 1
 seeds: {start: 1, count: 5}
 baseline: false
-gate: {invalid: 0, unknown: 0, min_ok_fraction: 0.05}  # requests to the backup or to a killed member fail
+gate: {invalid: 0, unknown: 0, min_ok_fraction: 0.05}  # requests to the backup or to a killed node fail
 """
 
 INSTALLED = "./splitbrain/splitbrain-0.1.0-py3-none-any.whl"
 """a placeholder in the workflow, which is replaced by what pip has to install (harness/cli/installed.py)"""
 
 WORKFLOW = f"""\
-# The campaign at every push. SPLITBRAIN is what pip installs: git+https://..., or a wheel in here.
+# Runs the campaign on every push. SPLITBRAIN is a pip requirement: git+https://..., or a local wheel.
 name: splitbrain
 on: [push, pull_request]
 env:
@@ -165,14 +165,14 @@ jobs:
 """
 
 WORKLOAD = '''\
-"""Names are taken once, and stay with whoever took them."""
+"""Clients claim names. Each name can be claimed only once, and keeps its owner."""
 
-requests = {"cas", "read"}  # what the client has to serve
-reads = {"read"}  # what changes nothing
+requests = {"cas", "read"}  # request types that the client must support
+reads = {"read"}  # request types that do not change state
 
 
 def request(number, random):
-    name = (number + random.below(20)) // 10  # each is asked for a few times, by several clients
+    name = (number + random.below(20)) // 10  # several clients compete for each name
     if random.below(2):
         return {"type": "read", "key": name}
     return {"type": "cas", "key": name, "from": None, "to": number}
@@ -230,7 +230,7 @@ class Write(Record, frozen=True, tag="write"):
 
 
 class Config(Struct, forbid_unknown_fields=True):
-    """Nothing can be set."""
+    """This protocol has no settings."""
 
 
 class Member:
@@ -276,12 +276,12 @@ SYSTEM = System(
     requests=frozenset({"read", "write", "cas"}),
     roles=Roles(leader=None, names=("member",)),
     may_fail=lambda members: 0,
-    recovery_s=lambda config: 0.1,  # it serves again as soon as the primary is back
+    recovery_s=lambda config: 0.1,  # service resumes as soon as the primary restarts
 )
 '''
 
 GATE = '''\
-"""The gate for protocol.py. It fails until the bug there is fixed."""
+"""Tests for protocol.py. They fail until its bug is fixed."""
 
 from pathlib import Path
 

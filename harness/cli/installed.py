@@ -31,7 +31,7 @@ def origin() -> Origin:
     wheel = f"splitbrain-{version('splitbrain')}-py3-none-any.whl"
     # If pip recorded no source URL, require a local wheel: anyone could publish "splitbrain" on a public index.
     if not url:
-        return Origin(f"./{FOLDER}/{wheel}", "PATH_OF_SPLITBRAINS_FOLDER")
+        return Origin(f"./{FOLDER}/{wheel}", "PATH_TO_SPLITBRAIN_SOURCE")
     if url.startswith("file:"):
         path = url2pathname(url.removeprefix("file://"))
         return Origin(f"./{FOLDER}/{Path(path).name if path.endswith('.whl') else wheel}", path)

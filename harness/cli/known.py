@@ -16,7 +16,9 @@ def register(app: typer.Typer) -> None:
 
 
 def known(
-    drop: Annotated[str | None, typer.Option(help="Forget the failure of this name.", metavar="NAME")] = None,
+    drop: Annotated[
+        str | None, typer.Option(help="Forget the failure with this name.", metavar="NAME")
+    ] = None,
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
     """List the failures saved by earlier campaigns, with the dates when each appeared and stopped reproducing."""
@@ -29,9 +31,14 @@ def known(
         say(f"dropped {drop}")
         return 0
     rows = [
-        (one.name, one.spec.workload, one.known.found, one.known.gone and f"gone since {one.known.gone}")
+        (
+            one.name,
+            one.spec.workload,
+            one.known.found,
+            one.known.gone and f"not reproduced since {one.known.gone}",
+        )
         for one in failures(where)
     ]
-    for line in columns([("name", "workload", "found", ""), *rows]) if rows else ["no failure is known"]:
+    for line in columns([("name", "workload", "found", ""), *rows]) if rows else ["no known failures"]:
         say(line)
     return 0

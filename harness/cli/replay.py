@@ -37,7 +37,7 @@ def register(app: typer.Typer) -> None:
 
 
 def replay(
-    run: Annotated[str, typer.Argument(help="Folder of a run, or latest.", metavar="RUN")],
+    run: Annotated[str, typer.Argument(help="Run directory, or latest.", metavar="RUN")],
     env: Annotated[
         str | None, typer.Option(help="Replay the faults in this environment: sim, process, docker or ssh.")
     ] = None,
@@ -58,10 +58,10 @@ def replay(
         ),
     ] = False,
     heartbeats: Annotated[
-        bool, typer.Option("--heartbeats", help="With --messages: do not fold periodic messages.")
+        bool, typer.Option("--heartbeats", help="With --messages: do not collapse periodic messages.")
     ] = False,
     no_clients: Annotated[
-        bool, typer.Option("--no-clients", help="With --messages: leave out requests and replies.")
+        bool, typer.Option("--no-clients", help="With --messages: omit client requests and responses.")
     ] = False,
     verbose: VerboseOption = False,
 ) -> int:
@@ -73,13 +73,15 @@ def replay(
     simulated = spec.simulated and place in (None, "sim")
     if simulated and times > 1:
         raise UsageError(
-            "replay: --times: a simulated run repeats itself byte for byte; expected one in real time"
+            "replay: --times: applies only to runs on real clusters; a simulated run always repeats byte for byte"
         )
     if (heartbeats or no_clients) and not messages:
         flag = "--heartbeats" if heartbeats else "--no-clients"
-        raise UsageError(f"replay: {flag} goes with --messages; alone it would do nothing")
+        raise UsageError(f"replay: {flag} requires --messages")
     if messages and (place is not None or times > 1):
-        raise UsageError("replay: --messages shows the run as it was; expected no --env or --times beside it")
+        raise UsageError(
+            "replay: --messages shows the original run and cannot be combined with --env or --times"
+        )
     say(f"seed {spec.seed}: {folder}")
     _warn_of_changed_files(made_by)
     with in_original_directory(made_by):
@@ -97,7 +99,7 @@ def replay(
             if value:
                 say(f"identical: {name} (SHA-256 {value})")
         if result.restored:
-            say(f"written again: {', '.join(result.restored)}")
+            say(f"restored: {', '.join(result.restored)}")
             _write_report(folder)
         return VERDICT_CODES[result.replayed]
     return _report_divergence(result)
@@ -137,13 +139,11 @@ def in_original_directory(made_by: dict[str, Any]) -> AbstractContextManager[Non
 def _warn_of_changed_files(made_by: dict[str, Any]) -> None:
     changed = changed_files(made_by)
     if changed:
-        say(
-            f"changed since that run: {', '.join(changed)}; what is found now is of the new version", "yellow"
-        )
+        say(f"files changed since that run: {', '.join(changed)}; the replay tests the new version", "yellow")
 
 
 def _replay_schedule(folder: Path, store: Store, env: EnvName | None, times: int, *, verbose: bool) -> int:
-    """Play the faults of a run again, in real time or in another environment, and print each outcome."""
+    """Replay the faults of a run, in real time or in another environment, and print each outcome."""
     if times == 1:
         result = again(folder, store, env)
         say(
@@ -155,10 +155,11 @@ def _replay_schedule(folder: Path, store: Store, env: EnvName | None, times: int
         _say_checkers(result.results, verbose=verbose)
         if result.recorded != result.replayed and not result.spec.simulated:
             say(
-                "once proves nothing: the same faults meet other moments each time; --times 10 repeats and counts"
+                "one replay is not conclusive, because timing varies on a real cluster; use --times 10 to "
+                "repeat it and count the verdicts"
             )
         how = "in simulation" if result.spec.simulated else f"in real time ({result.spec.env})"
-        say(f"the schedule was played again {how}: {result.folder}")
+        say(f"replayed the fault schedule {how}: {result.folder}")
         return VERDICT_CODES[result.replayed]
     verdicts: Counter[Verdict] = Counter()
     for number in range(1, times + 1):
@@ -168,7 +169,7 @@ def _replay_schedule(folder: Path, store: Store, env: EnvName | None, times: int
         say(f"{text}\n      {result.folder}", STYLES[result.replayed])
         _say_checkers(result.results, verbose=verbose)
     counts = ", ".join(f"{count} {verdict}" for verdict, count in verdicts.most_common())
-    say(f"recorded {result.recorded or 'no verdict'}; of {times} repetitions {counts}")
+    say(f"recorded {result.recorded or 'no verdict'}; {times} replays: {counts}")
     return VERDICT_CODES[max(verdicts, key=SEVERITY.__getitem__)]
 
 
@@ -184,11 +185,9 @@ def _report_divergence(result: Replayed) -> int:
         for line in describe(result.difference):
             say(line)
     if result.other_build:
-        say(
-            "the record was made by another build of the sources: a difference says nothing about determinism"
-        )
+        say("the run was recorded by a different build of splitbrain, so differences are expected")
         return VERDICT_CODES[result.replayed]
-    say("the same sources and seed must repeat byte for byte: this is a defect of splitbrain itself", "red")
+    say("the same build and seed must produce identical output: this is a bug in splitbrain", "red")
     return FAILED
 
 
@@ -197,8 +196,8 @@ def describe(difference: Difference) -> list[str]:
     at = "" if difference.time_ns is None else f", at {difference.time_ns / SECOND:.9f} s"
     lines = [
         f"first difference: {difference.file}, line {difference.line}{at}",
-        f"  recorded: {difference.recorded or '(ends here)'}",
-        f"  replayed: {difference.replayed or '(ends here)'}",
+        f"  recorded: {difference.recorded or '(end of file)'}",
+        f"  replayed: {difference.replayed or '(end of file)'}",
     ]
     if difference.agreed_step is not None:
         time = (difference.agreed_time_ns or 0) / SECOND
@@ -220,6 +219,6 @@ def run_folder(folder: Path, store: Store) -> Path:
     runs = state.runs if state else []
     wanted = [e for e in runs if e.verdict != "valid" and not e.failed] or [e for e in runs if not e.failed]
     if not wanted:
-        raise UsageError(f"{folder}: a campaign without a run to replay; the store is {store.root}")
-    say(f"of campaign {state.name if state else folder.name}: {wanted[0].folder}")
+        raise UsageError(f"{folder}: this campaign has no run to replay (store: {store.root})")
+    say(f"using this run of campaign {state.name if state else folder.name}: {wanted[0].folder}")
     return folder / wanted[0].folder

@@ -18,7 +18,7 @@ def register(app: typer.Typer) -> None:
 
 def report(
     folder: Annotated[
-        str, typer.Argument(help="Folder of a run or a campaign, or latest.", metavar="RUN|CAMPAIGN")
+        str, typer.Argument(help="Run or campaign directory, or latest.", metavar="RUN|CAMPAIGN")
     ],
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
@@ -32,7 +32,7 @@ def report(
         return 0
     if not (found / "history.jsonl").is_file():
         raise UsageError(
-            f"{found}: its history was dropped as it passed; splitbrain replay {found} writes it again"
+            f"{found}: the history was deleted because the run passed; restore it with: splitbrain replay {found}"
         )
     say(str(run_report(found)))
     return 0

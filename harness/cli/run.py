@@ -32,7 +32,7 @@ from nemeses.words import count
 
 
 def register(app: typer.Typer) -> None:
-    app.command("run", help="Run a campaign: many runs, and the criteria that they must meet.")(run)
+    app.command("run", help="Run a campaign: a set of test runs with pass criteria.")(run)
 
 
 def run(
@@ -76,7 +76,7 @@ def run(
 ) -> int:
     """Load and execute a campaign. Return 0 if it meets its pass criteria, or else a nonzero exit code."""
     if seeds is not None and seed is not None:
-        raise UsageError("run: --seeds and --seed exclude each other")
+        raise UsageError("run: --seeds and --seed are mutually exclusive")
     overrides = Overrides(
         env=_env(env), seeds=seeds, seed=seed, time_limit=_limit(time_limit), groups=tuple(group or ())
     )
@@ -99,7 +99,7 @@ def run(
     if resumed:
         say(f"resuming {conductor.folder}: {count(len(conductor.entries), 'run is', 'runs are')} done")
     elif resume:
-        say("nothing to resume: no unfinished campaign of this content; starting anew")
+        say("nothing to resume: no unfinished campaign has these settings; starting a new one")
     processes = jobs or os.cpu_count() or 1
     judgement = conductor.run(place or processes)
     if no_shrink:
@@ -124,17 +124,17 @@ def slow_python() -> str:
     if built is None or is_debians or "--enable-optimizations" in built:
         return ""
     return (
-        f"this Python ({sys.executable}) was built without --enable-optimizations: simulated runs lose a third of "
-        "their speed"
+        f"this Python ({sys.executable}) was built without --enable-optimizations: simulation throughput is "
+        "about a third lower"
     )
 
 
 def check_output(path: Path, flag: str) -> None:
     """Raise UsageError if the output file ``path`` is not writable. Called before the campaign starts."""
     if not path.parent.is_dir():
-        raise UsageError(f"{flag}: {path.parent} is not a folder")
+        raise UsageError(f"{flag}: {path.parent} is not a directory")
     if path.is_dir():
-        raise UsageError(f"{flag}: {path} is a folder; expected a file to write to")
+        raise UsageError(f"{flag}: {path} is a directory; expected a file")
 
 
 def say_outcome(state: State, judgement: Judgement, page: Path) -> None:
@@ -145,7 +145,7 @@ def say_outcome(state: State, judgement: Judgement, page: Path) -> None:
         say(often)
     say_known(state, page.parent)
     if total.bite:
-        say(f"faults that bit: {bite_text(total)}")
+        say(f"faults that took effect: {bite_text(total)}")
     if len(state.trend) > 1:
         last = state.trend[-2]
         say(

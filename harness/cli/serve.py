@@ -11,7 +11,7 @@ from harness.cli.common import DEFAULT_STORE, StoreOption, open_store, say
 
 
 def register(app: typer.Typer) -> None:
-    app.command("serve", help="Serve the stored runs to a browser on this machine.")(serve)
+    app.command("serve", help="Browse the stored runs with a local web server.")(serve)
 
 
 def serve(
@@ -24,7 +24,7 @@ def serve(
     from harness.serving.server import Server  # noqa: PLC0415 (imported lazily)
 
     with Server(open_store(store).root, port) as server:
-        say(f"{server.url} shows {store}; ctrl-C ends it")
+        say(f"{server.url} is serving {store}; press Ctrl-C to stop")
         try:
             server.serve_forever()
         except KeyboardInterrupt:

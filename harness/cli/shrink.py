@@ -33,7 +33,7 @@ def register(app: typer.Typer) -> None:
 
 
 def shrink(
-    run: Annotated[str, typer.Argument(help="Folder of a failed run, or latest.", metavar="RUN")],
+    run: Annotated[str, typer.Argument(help="Directory of a failed run, or latest.", metavar="RUN")],
     jobs: Annotated[
         int | None, typer.Option(min=1, help="Number of parallel runs (default: one per CPU).", metavar="N")
     ] = None,
@@ -44,16 +44,16 @@ def shrink(
     folder = run_folder(where.find(run), where)
     whole, _ = load_spec(folder)
     if whole.env != "sim":
-        tries = f"each try takes {whole.time_limit + whole.quiet:g} s and more, and up to {REPEATS} are made"
-        say(f"a run on a real cluster: {tries} for whatever may be left out")
+        tries = f"each attempt takes at least {whole.time_limit + whole.quiet:g} s"
+        say(f"shrinking on a real cluster: {tries}, with up to {REPEATS} attempts per candidate")
     with progress_reporter() as on_progress:
         smallest, outcome = make_small(folder, jobs or os.cpu_count() or 1, on_progress)
     if smallest is None:
-        say(f"no smaller run was found that shows {outcome.sign} ({count(outcome.tried, 'run')} tried)")
+        say(f"found no smaller run that reproduces {outcome.sign} ({count(outcome.tried, 'run')} tried)")
         return VERDICT_CODES["unknown"]
     spec, _ = load_spec(smallest)
     repeats = "" if outcome.repeats == 1 else f", each up to {outcome.repeats} times"
-    say(f"{outcome.sign} still shows with {size(spec)} ({count(outcome.tried, 'run')} tried{repeats})")
+    say(f"{outcome.sign} still occurs with {size(spec)} ({count(outcome.tried, 'run')} tried{repeats})")
     run_report(folder)
     _say_diagnosis(folder)
     say(f"again: splitbrain replay {smallest}")
@@ -90,12 +90,14 @@ def shrink_failures(folder: Path, runs: Sequence[Entry], jobs: int, time_s: floa
             smallest, outcome = make_small(folder / run.folder, jobs, on_progress, ends=ends)
         if smallest is None:
             longer = f"splitbrain shrink {folder / run.folder}"
-            say(f"{run.sign} (seed {run.seed}): nothing smaller was found in that time; longer: {longer}")
+            say(
+                f"{run.sign} (seed {run.seed}): found no smaller run within the time limit; to keep trying: {longer}"
+            )
             _say_diagnosis(folder / run.folder)
             continue
         page = run_report(folder / run.folder)
         spec, _ = load_spec(smallest)
-        say(f"{outcome.sign} (seed {run.seed}) still shows with {size(spec)}: {page}")
+        say(f"{outcome.sign} (seed {run.seed}) still occurs with {size(spec)}: {page}")
         _say_diagnosis(folder / run.folder)
 
 
@@ -133,9 +135,9 @@ def progress_reporter() -> Iterator[Callable[[RunSpec, int], None]]:
             nonlocal last_report
             if time.perf_counter() - last_report > PROGRESS_INTERVAL_S:
                 last_report = time.perf_counter()
-                say(f"{size(spec)} still fail; {count(tried, 'run')} tried")
+                say(f"still fails with {size(spec)}; {count(tried, 'run')} tried")
 
         yield report
         return
     with screen.status("shrinking") as status:
-        yield lambda spec, tried: status.update(f"{size(spec)} still fail; {count(tried, 'run')} tried")
+        yield lambda spec, tried: status.update(f"still fails with {size(spec)}; {count(tried, 'run')} tried")

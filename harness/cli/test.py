@@ -43,7 +43,7 @@ RecoveryOption = Annotated[
     float | None,
     typer.Option(
         "--recovery-s",
-        help="Seconds that a failover takes. Faults and the checkers' patience are scaled to it.",
+        help="Expected failover time in seconds. Fault durations and liveness timeouts scale with it.",
         metavar="S",
     ),
 ]
@@ -67,7 +67,7 @@ def one_run(
     nemesis: Annotated[
         str,
         typer.Option(
-            help="Faults to inject, as in partition,kill:leader; see: splitbrain list nemeses.",
+            help="Faults to inject, such as partition,kill:leader; see: splitbrain list nemeses.",
             metavar="NAMES",
         ),
     ] = "",
@@ -84,7 +84,9 @@ def one_run(
     ] = None,
     time_limit: Annotated[
         float | None,
-        typer.Option(help="Seconds of workload (default: 10, or enough for --recovery-s).", metavar="S"),
+        typer.Option(
+            help="Duration of the workload in seconds (default: 10, or enough for --recovery-s).", metavar="S"
+        ),
     ] = None,
     seed: Annotated[
         int | None, typer.Option(help="Seed for the faults and operations (default: random).", metavar="N")
@@ -122,24 +124,25 @@ def one_run(
         str | None, typer.Option(help="Container image of a third-party system.", metavar="NAME")
     ] = None,
     arg: Annotated[
-        list[str] | None, typer.Option(help="Argument for the program of --bin; repeatable.", metavar="TEXT")
+        list[str] | None,
+        typer.Option(help="Argument to pass to the --bin program; repeatable.", metavar="TEXT"),
     ] = None,
     concurrency: Annotated[
         str, typer.Option(help="Number of clients; 2n means two per node.", metavar="N")
     ] = "2n",
     rate: Annotated[
-        float, typer.Option(help="Operations per second, over all clients.", metavar="N")
+        float, typer.Option(help="Total operations per second across all clients.", metavar="N")
     ] = 200.0,
     interval: Annotated[
-        float | None, typer.Option(help="Mean seconds between two faults of the same kind.", metavar="S")
+        float | None, typer.Option(help="Mean time in seconds between faults of the same type.", metavar="S")
     ] = None,
     quiet: Annotated[
         float,
         typer.Option(help="Seconds between the end of the last fault and the final reads.", metavar="S"),
     ] = 2.0,
-    op_timeout: Annotated[float, typer.Option(help="Seconds a client waits for a reply.", metavar="S")] = 1.0,
+    op_timeout: Annotated[float, typer.Option(help="Client request timeout in seconds.", metavar="S")] = 1.0,
     stop_on_violation: Annotated[
-        bool, typer.Option("--stop-on-violation", help="End the run at the first violation seen.")
+        bool, typer.Option("--stop-on-violation", help="Stop the run at the first violation.")
     ] = False,
     option: Annotated[
         list[str] | None,
@@ -149,13 +152,17 @@ def one_run(
         ),
     ] = None,
     name: Annotated[
-        str | None, typer.Option(help="Name of the run's folder in the store.", metavar="NAME")
+        str | None, typer.Option(help="Name of the run's directory in the store.", metavar="NAME")
     ] = None,
     store: StoreOption = Path(DEFAULT_STORE),
     heal: Annotated[
         str,
         typer.Option(
-            help="all, or quorum: some nodes stay down or cut off; the rest must serve.", metavar="WHAT"
+            help=(
+                "What to heal at the end: all, or quorum (some nodes stay down or isolated, and the rest "
+                "must keep serving)."
+            ),
+            metavar="WHAT",
         ),
     ] = "all",
     recovery_s: RecoveryOption = None,
@@ -169,7 +176,7 @@ def one_run(
         ("--arg", bool(arg) and not binary, "--bin PATH"),
     ):
         if idle:
-            raise UsageError(f"test: {flag} goes with {partner}; alone it would do nothing")
+            raise UsageError(f"test: {flag} requires {partner}")
     usual = usual_of(system, binary)
     workload = usual.get("workload", "register") if workload is None else workload
     shown = Path(binary).name if binary else system
@@ -238,9 +245,9 @@ def make_run(spec: RunSpec, store: Path, *, verbose: bool = False) -> int:
     with node_data.bounded(where, folder), progress_reporter(spec, quiet_s(planned)) as progress:
         outcome = execute(planned, folder, on_progress=progress)
     if stop := outcome.summary.get("stopped"):
-        say(f"stopped at op {stop['op']}: {stop['checker']} saw a violation")
+        say(f"stopped at op {stop['op']}: {stop['checker']} detected a violation")
     if late := outcome.summary.get("late_s"):
-        say(f"faults came up to {late:.0f} s later than planned: members or machines took so long to obey")
+        say(f"faults were injected up to {late:.0f} s late because nodes or hosts were slow to respond")
     say_results(outcome.verdict, outcome.results, run_headline(folder), verbose=verbose)
     say(f"report: {folder / 'report.html'}")
     if outcome.verdict == "invalid":
@@ -251,7 +258,7 @@ def make_run(spec: RunSpec, store: Path, *, verbose: bool = False) -> int:
 def load_schedule(path: Path, spec: RunSpec) -> Schedule:
     """Load a fault schedule from a YAML file. Raises UsageError if it is invalid or ``spec`` also sets a nemesis."""
     try:
-        schedule = parse_yaml(read_text(path, "a schedule, as schedule.yaml of a run"), str(path))
+        schedule = parse_yaml(read_text(path, "a fault schedule, such as a run's schedule.yaml"), str(path))
     except UsageError as e:
         raise UsageError(f"test: --schedule: {e}") from e
     except ValueError as e:
@@ -262,10 +269,10 @@ def load_schedule(path: Path, spec: RunSpec) -> Schedule:
         raise UsageError(one_line(f"test: --schedule: {path}{line}: {what}")) from e
     if spec.heal != "all":
         raise UsageError(
-            "test: --schedule has the faults; expected permanent: true there, in place of --heal"
+            "test: --schedule cannot be combined with --heal; set permanent: true on faults in the schedule instead"
         )
     if spec.nemesis:
-        raise UsageError("test: --schedule has the faults; expected no --nemesis beside it")
+        raise UsageError("test: --schedule and --nemesis are mutually exclusive")
     return schedule
 
 
@@ -350,9 +357,7 @@ def split_names(text: str) -> list[str]:
     if names in ([""], ["none"]):
         return []
     if "" in names:
-        raise UsageError(
-            f"test: --nemesis: an empty name in {text!r}; expected names with commas between them"
-        )
+        raise UsageError(f"test: --nemesis: empty name in {text!r}; expected a comma-separated list of names")
     return names
 
 
@@ -367,5 +372,5 @@ def options(pairs: list[str]) -> dict[str, Any]:
             found[name] = strict_yaml.load(value)
         except (yaml.YAMLError, ValueError) as e:
             why = f" ({e.problem})" if isinstance(e, yaml.MarkedYAMLError) and e.problem else ""
-            raise UsageError(f"test: --option {name}: not a value: {value!r}{why}") from e
+            raise UsageError(f"test: --option {name}: invalid YAML value {value!r}{why}") from e
     return found

@@ -5,6 +5,6 @@
 | `sides` | loads the two sets of runs and their metrics |
 | `comparison` | the compared metrics, and the result for each |
 | `significance` | the statistical test, which assumes no distribution |
-| `sentences` | the comparison in words |
+| `sentences` | formats the comparison as text |
 | `html_report` | the comparison as an HTML page |
 """

@@ -53,10 +53,10 @@ QUESTIONS = (
     Question("invalid", "runs that failed", "runs", lambda run: run.entry.verdict == "invalid"),
     Question("unknown", "runs without a verdict", "runs", lambda run: run.entry.verdict == "unknown"),
     Question("latency_p50", "median latency", "s", _figure("p50"), 1e-5),
-    Question("latency_p99", "latency that 1 % exceed", "s", _figure("p99"), 1e-5),
-    Question("unanswered", "requests without an answer", "share", _figure("unanswered"), 0.001),
+    Question("latency_p99", "99th percentile latency", "s", _figure("p99"), 1e-5),
+    Question("unanswered", "requests without a response", "share", _figure("unanswered"), 0.001),
     Question("recovery", "longest recovery after a fault", "s", _figure("recovery"), 0.05),
-    Question("gap", "longest time without an answer", "s", _figure("gap"), 0.05),
+    Question("gap", "longest time without a response", "s", _figure("gap"), 0.05),
 )
 
 
@@ -132,8 +132,8 @@ def compare(first: Side, second: Side, tolerance: float = TOLERANCE) -> Comparis
     matched = _match(first, second)
     if not matched.runs:
         raise UsageError(
-            f"{second.name}: has no kind of run in common with {first.name}; expected the same workloads and faults, "
-            "or cells chosen with :field=value"
+            f"{second.name} has no run configuration in common with {first.name}; expected the same "
+            "workloads and faults, or runs selected with :field=value"
         )
     answers = [_measure(question, matched, tolerance) for question in QUESTIONS]
     found = [(answer, sample) for answer, sample in answers if sample is not None]

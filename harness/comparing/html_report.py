@@ -31,7 +31,7 @@ def comparison_page(found: Comparison, links: tuple[str, str] | None = None) -> 
     return assets.render(
         "comparison.html.j2",
         (),
-        title=f"{found.second} beside {found.first}",
+        title=f"{found.second} compared with {found.first}",
         found=found,
         links=links,
         headline=sentences.headline(found),

@@ -18,8 +18,11 @@ def headline(found: Comparison) -> str:
     more = f"; better: {listing(better)}" if better else ""
     perhaps = [_worse(answer) for answer in found.answers if _suspicious(answer)]
     if perhaps:
-        return f"{found.second} may be worse than {found.first}, but more runs must tell: {listing(perhaps)}{more}."
-    return f"Nothing shows that {found.second} is worse than {found.first}{more}."
+        return (
+            f"{found.second} may be worse than {found.first}, but more runs are needed to confirm it: "
+            f"{listing(perhaps)}{more}."
+        )
+    return f"There is no evidence that {found.second} is worse than {found.first}{more}."
 
 
 def _suspicious(answer: Answer) -> bool:
@@ -33,7 +36,7 @@ def _suspicious(answer: Answer) -> bool:
 
 def _worse(answer: Answer) -> str:
     if answer.unit == "runs":
-        return f"{answer.words}: {figure(answer, 1)}, not {figure(answer, 0)}"
+        return f"{answer.words}: {figure(answer, 1)}, up from {figure(answer, 0)}"
     return f"{answer.words}: {change(answer)}"
 
 
@@ -41,11 +44,11 @@ def compared(found: Comparison) -> str:
     """Describe how many runs were compared, paired or unpaired, and how many were left out."""
     parts = []
     if found.pairs:
-        parts.append(f"{count(found.pairs, 'pair')} of runs with equal seeds")
+        parts.append(f"{count(found.pairs, 'pair')} of runs with the same seed")
     if any(found.others):
         parts.append(f"{found.others[0]} and {found.others[1]} runs with different seeds")
     left = (
-        f"; {count(found.left_out, 'run')} left out, as the other side has none like them"
+        f"; {count(found.left_out, 'run')} excluded for lack of a match in the other campaign"
         if found.left_out
         else ""
     )
@@ -81,15 +84,15 @@ def change(answer: Answer) -> str:
 def outcome(answer: Answer, tolerance: float) -> str:
     """Describe the significance of the difference in one metric, or how many more runs are needed."""
     if answer.outcome in {"worse", "better"}:
-        where = f"most in {answer.where}; " if answer.where and answer.outcome == "worse" else ""
-        return f"{where}equal builds differ so in 1 of {_rounded(1 / answer.chance)} comparisons"
+        where = f"worst in {answer.where}; " if answer.where and answer.outcome == "worse" else ""
+        return f"{where}identical builds would differ this much in 1 of {_rounded(1 / answer.chance)} comparisons"
     if answer.outcome == "same" and answer.unit == "runs":
         return f"no difference{''.join(said(round(answer.second), answer.runs[1]).partition(': ')[1:])}"
     if answer.outcome == "same":
         return f"no difference beyond {100 * tolerance:g} %"
     if answer.more is None:
-        return "too close to the limit to be decided by more runs"
-    return f"about {_rounded(answer.more)} more runs on each side would tell"
+        return "too close to the tolerance for more runs to decide"
+    return f"about {_rounded(answer.more)} more runs per campaign are needed to decide"
 
 
 def _rounded(n: float) -> str:

@@ -92,7 +92,7 @@ def side(store: Store, text: str) -> Side:
     if choice:
         entries = _chosen(folder, entries, choice["field"], choice["value"], text)
     if not entries:
-        raise UsageError(f"{text}: has no run that ended; expected a campaign with runs")
+        raise UsageError(f"{text}: the campaign has no finished runs")
     runs = [Measured(entry, _figures(folder, entry)) for entry in sorted(entries, key=lambda e: e.number)]
     return Side(text, folder, runs, (choice["field"], choice["value"]) if choice else ("", ""), hunt)
 
@@ -106,7 +106,7 @@ def campaign_folder(store: Store, text: str) -> Path:
         return found[0]
     folder = store.find(text)
     if not (folder / CAMPAIGN_FILE).is_file():
-        raise UsageError(f"{text}: is one run; expected a campaign")
+        raise UsageError(f"{text}: this is a single run; expected a campaign")
     return folder
 
 
@@ -120,8 +120,8 @@ def _chosen(folder: Path, entries: list[Entry], field: str, value: str, text: st
     if not chosen:
         known = {shown for values in cells.values() for shown in values}
         if not known:
-            raise UsageError(f"{text}: the runs have no field {field!r}; expected one of docs/campaigns.md")
-        raise UsageError(f"{text}: no run has this {field}{nearest(value, known)}")
+            raise UsageError(f"{text}: the runs have no field {field!r}; docs/campaigns.md lists the fields")
+        raise UsageError(f"{text}: no run has {field}={value}{nearest(value, known)}")
     return chosen
 
 
@@ -131,7 +131,7 @@ def _values(folder: Path, entry: Entry, field: str) -> set[str]:
     """
     if field == "group":
         return {entry.group}
-    value: Any = load_yaml(folder / entry.folder / RUN_FILE, "the run.yaml of a run")
+    value: Any = load_yaml(folder / entry.folder / RUN_FILE, "a run's run.yaml file")
     for name in field.split("."):
         if not isinstance(value, Mapping) or name not in value:
             return set()

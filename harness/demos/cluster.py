@@ -1,7 +1,7 @@
 """The demonstration: ``make demo``.
 
 It runs five scenarios: simulated Raft, Raft as real processes, Raft with a planted bug, gossip, and consensus with a
-Byzantine member. It passes if the correct systems are judged valid, the bug and the Byzantine member are detected,
+Byzantine node. It passes if the correct systems are valid, the bug and the Byzantine node are detected,
 and every simulated run replays byte for byte. ``--bug none`` removes the planted bug, which must make the demo fail.
 """
 
@@ -59,11 +59,15 @@ def _parse_seed(text: str) -> int:
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Run the demonstration and return the exit code."""
-    parser = argparse.ArgumentParser(prog="python -m harness.demos.cluster", description="The demonstration.")
-    parser.add_argument("--seed", default="7", help="the number all plans follow from")
-    parser.add_argument("--bug", default=BUG, help="what is broken in the broken build; none: nothing")
+    parser = argparse.ArgumentParser(
+        prog="python -m harness.demos.cluster", description="Run the Splitbrain demo."
+    )
+    parser.add_argument("--seed", default="7", help="seed for the faults and operations")
+    parser.add_argument("--bug", default=BUG, help="bug to enable in the buggy build, or none")
     parser.add_argument("--store", type=Path, default=Path("store"))
-    parser.add_argument("--process-s", type=float, default=15.0, help="seconds of the run on real processes")
+    parser.add_argument(
+        "--process-s", type=float, default=15.0, help="duration of the run on real processes, in seconds"
+    )
     given = parser.parse_args(argv)
     try:
         seed = _parse_seed(given.seed)
@@ -81,10 +85,10 @@ def main(argv: Sequence[str] | None = None) -> int:
         say_error(str(e))
         return USAGE
     except HarnessError as e:
-        say_error(f"{e}: this is a defect of splitbrain itself")
+        say_error(f"{e}: this is a bug in splitbrain")
         return FAILED
     except KeyboardInterrupt:
-        say_error("interrupted: what was recorded so far stays in the store")
+        say_error("interrupted; the results so far are kept in the store")
         return INTERRUPTED
 
 
@@ -102,16 +106,20 @@ class Demo:
     def play(self, bug: str | None, process_s: float) -> int:
         say(f"seed {self.seed}; again: make demo SEED={self.seed}")
         sound = RunSpec(name="demo-sound", nemesis=FAULTS, seed=self.seed)
-        say("\n1. A sound build: five nodes of Raft in simulation, split, killed and paused for 10 s", "bold")
+        say(
+            "\n1. A correct build: five simulated Raft nodes under partitions, kills and pauses for 10 s",
+            "bold",
+        )
         self._expect_valid(sound)
         say(f"\n2. The same build as five real processes, for {process_s:g} s", "bold")
         live = replace(sound, name="demo-processes", env="process", time_limit=process_s, interval=3.0)
         self._expect_valid(live)
-        what = f"{bug}: {BUGS[bug].defect}" if bug else "none: the sound build in its place"
-        say(f"\n3. A broken build in simulation ({what})", "bold")
+        what = f"{bug}: {BUGS[bug].defect}" if bug else "no bug enabled: using the correct build"
+        say(f"\n3. A buggy build in simulation ({what})", "bold")
         self._expect_invalid(bug)
         say(
-            "\n4. Gossip: ten members without a leader take writes on both sides of a split, and are equal after it",
+            "\n4. Gossip: ten leaderless nodes accept writes on both sides of a partition, and converge "
+            "after it heals",
             "bold",
         )
         self._expect_valid(
@@ -125,7 +133,7 @@ class Demo:
                 seed=self.seed,
             )
         )
-        say("\n5. Byzantine consensus: one of four members sends conflicting votes", "bold")
+        say("\n5. Byzantine consensus: one of four nodes sends conflicting votes", "bold")
         self._expect_liar(
             RunSpec(
                 name="demo-liar",
@@ -138,16 +146,17 @@ class Demo:
         )
         say("")
         if self.caught is not None:
-            say(f"what was wrong with the broken build: {self.caught}", "bold")
+            say(f"diagnosis of the buggy build: {self.caught}", "bold")
         for page in self.pages:
             say(f"report: {page}")
         for command in self.commands:
             say(f"replay: {command}")
         for failure in self.failures:
-            say(f"NOT as it must be: {failure}", STYLES["invalid"])
+            say(f"UNEXPECTED: {failure}", STYLES["invalid"])
         if not self.failures:
             say(
-                "The sound builds passed, the broken one was caught, the liar named, and the simulation repeats.",
+                "The correct builds passed, the bug was caught, the Byzantine node was identified, and the "
+                "replays were identical.",
                 STYLES["valid"],
             )
         return INVALID if self.failures else OK
@@ -163,7 +172,7 @@ class Demo:
             f"{n.get('bit', 0)} {family}" for family, n in sorted(figures.get("bite", {}).items())
         )
         say(
-            f"   {outcome.verdict}: {counts}; faults that bit: {bite or 'none'}",
+            f"   {outcome.verdict}: {counts}; faults that took effect: {bite or 'none'}",
             STYLES[outcome.verdict],
         )
         return outcome, folder
@@ -179,7 +188,7 @@ class Demo:
             return
         for line in describe(result.difference) if result.difference else ():
             say(f"   {line}")
-        self.failures.append(f"{folder} did not repeat")
+        self.failures.append(f"the replay of {folder} differs from the original")
 
     def _expect_valid(self, spec: RunSpec) -> Outcome:
         outcome, folder = self._run(spec)
@@ -187,7 +196,7 @@ class Demo:
             for result in outcome.results:
                 if result.verdict != "valid":
                     say(f"   {result.verdict} {result.checker}: {result.why}")
-            self.failures.append(f"the sound build of {spec.system} is {outcome.verdict} in {spec.env}")
+            self.failures.append(f"the correct build of {spec.system} is {outcome.verdict} in {spec.env}")
         self._list_and_replay(folder, spec)
         return outcome
 
@@ -197,7 +206,7 @@ class Demo:
         judged = next(result for result in outcome.results if result.checker == "accountability")
         say(f"   {judged.why}")
         if not judged.coverage.get("guilty"):
-            self.failures.append("nobody was proved to have lied")
+            self.failures.append("no node was proved to be Byzantine")
 
     def _expect_invalid(self, bug: str | None) -> None:
         for attempt in range(SEEDS_MAX):
@@ -208,7 +217,7 @@ class Demo:
                 self._list_and_replay(folder, spec)
                 self._explain(folder)
                 return
-        self.failures.append(f"the broken build was not caught with {SEEDS_MAX} seeds")
+        self.failures.append(f"the bug was not caught with {SEEDS_MAX} seeds")
 
     def _explain(self, folder: Path) -> None:
         """Shrink the failed run in ``folder``, rewrite its report, and print the summary."""

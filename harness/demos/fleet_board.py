@@ -102,7 +102,7 @@ class Scenario:
     def _kill_worker(self, overview: Overview) -> bool:
         if task := self._task_of(overview, "w1"):
             os.kill(self.workers["w1"].pid, signal.SIGKILL)
-            say(f"   w1 is killed while it works on {task}")
+            say(f"   killing w1 while it works on {task}")
         return bool(task)
 
     def _freeze(self, _: Overview) -> bool:
@@ -110,7 +110,7 @@ class Scenario:
         self.frozen = self._task_of(fetch_overview(self.fleet, {}), "w2")
         # The demo needs worker w2 paused in the middle of a task. If it was idle, resume it and retry later.
         if self.frozen:
-            say(f"   w2 is frozen while it works on {self.frozen}")
+            say(f"   pausing w2 while it works on {self.frozen}")
         else:
             os.kill(self.workers["w2"].pid, signal.SIGCONT)
         return bool(self.frozen)
@@ -119,14 +119,14 @@ class Scenario:
         leader = next((member.name for member in overview.members if member.role == "leader"), "")
         if leader:
             os.kill(self.local.processes[leader].pid, signal.SIGKILL)
-            say(f"   {leader}, which leads the members, is killed")
+            say(f"   killing the leader, {leader}")
         return bool(leader)
 
     def _thaw(self, overview: Overview) -> bool:
         if overview.tasks["done"] < TASKS:
             return False
         os.kill(self.workers["w2"].pid, signal.SIGCONT)
-        say(f"   w2 goes on when all are through, and reports {self.frozen}")
+        say(f"   all tasks are done; resuming w2, which reports {self.frozen} late")
         return True
 
     def close(self) -> None:
@@ -161,7 +161,7 @@ def work() -> bool:
     late = [f"{one.name} by {one.holder}" for one in overview.late]
     passed = once == TASKS and late == [f"{scenario.frozen} by w2"]
     say(
-        f"{once} of {TASKS} tasks were finished once; refused, as they came late: {', '.join(late) or 'none'}",
+        f"{once} of {TASKS} tasks were completed exactly once; late results rejected: {', '.join(late) or 'none'}",
         STYLES["valid" if passed else "invalid"],
     )
     return passed
@@ -190,14 +190,17 @@ def main() -> int:
     """Run the three parts of the demo and return the exit code."""
     os.environ["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
     FOLDER.mkdir(parents=True, exist_ok=True)
-    say(f"1. Four agents write notes to {MEMORY}: are they there afterwards?", "bold")
+    say(f"1. Four agents write notes to {MEMORY}: are any of them lost?", "bold")
     if install():
         check_server("memory.py")
     else:
-        say("   npm cannot install it here; on with the board")
-    say("\n2. The same with splitbrain-mcp", "bold")
+        say("   skipped: npm could not install it")
+    say("\n2. The same test with splitbrain-mcp", "bold")
     kept = check_server("board.py") == OK
-    say("\n3. Six workers, 40 tasks, three members: one worker dies, one is frozen, the leader dies", "bold")
+    say(
+        "\n3. Six workers, 40 tasks, three nodes: one worker is killed, one is paused, and the leader is killed",
+        "bold",
+    )
     return OK if work() and kept else INVALID
 
 

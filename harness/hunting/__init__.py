@@ -9,7 +9,7 @@
 | `generate_long_run` | generates the specification of a long run from a seed |
 | `generate_short_run` | the same for a short run |
 | `situations` | finds the situations that a short run passed through |
-| `frontier` | remembers them, and chooses the one from which the search goes on |
+| `frontier` | remembers them, and chooses the one from which the search continues |
 | `mutate_run` | derives a short run from an earlier one, by faults at one of its moments |
 | `execute_short_runs` | executes a batch of short runs in memory |
 | `code_coverage` | measures which lines and branches of the protocol the runs execute |

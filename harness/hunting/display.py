@@ -41,7 +41,7 @@ def lines(entries: Sequence[Entry], reached: Tried) -> list[str]:
     shapes = sum(faults > 0 for faults in reached.shapes.values())
     counts = (
         f"{workloads} of {len(reached.workloads)} workloads",
-        f"{shapes} of {len(reached.shapes)} kinds of faults that took effect",
+        f"{shapes} of {len(reached.shapes)} fault variants took effect",
         *([count(reached.leader_changes, "leader change")] if reached.leader_changes else []),
         f"{total.operations + short.operations:,} operations",
     )
@@ -51,12 +51,12 @@ def lines(entries: Sequence[Entry], reached: Tried) -> list[str]:
         *([short.verdicts] if short.runs else []),
         *_kinds(long, short),
         *([often] if (often := said(failed, failed + checked)) else []),
-        f"tried: {', '.join(counts)}",
+        f"coverage: {', '.join(counts)}",
         *warnings(long),
-        *(f"dropped {family} faults, as {why}" for family, why in reached.dropped.items()),
+        *(f"stopped injecting {family} faults because {why}" for family, why in reached.dropped.items()),
     ]
     if reached.unreached:
-        summary += ["no run has tested:", *(f"  {line}" for line in reached.unreached)]
+        summary += ["not tested by any run:", *(f"  {line}" for line in reached.unreached)]
     return summary + (_code(reached.code) if reached.code is not None else [])
 
 
@@ -180,7 +180,7 @@ class HuntProgress:
             self._summary = lines(self._entries, tried(self._space, self._entries, self._short))
             if self._live is None:
                 verdicts = self._summary[: 2 if self._short.runs else 1]
-                running = [] if self._space.base.simulated else [f"{len(self._under_way)} under way"]
+                running = [] if self._space.base.simulated else [f"{len(self._under_way)} running"]
                 self._console.print(Text("; ".join([*verdicts, *running, self._left()])))
 
     def end(self) -> None:
@@ -195,6 +195,6 @@ class HuntProgress:
         runs = ", ".join(PurePath(folder).name for folder in self._under_way)
         return Group(
             Text(f"hunting {self._space.base.name}, {self._left()}", style="bold"),
-            Text(f"under way: {runs}", style="dim"),
+            Text(f"running: {runs}", style="dim"),
             *(Text(line) for line in self._summary),
         )

@@ -1,4 +1,4 @@
-"""Remembers the situations that short runs have reached, and chooses from which of them the search goes on.
+"""Remembers the situations that short runs have reached, and chooses where the search continues.
 
 A deep defect needs several coincidences in a row, which independent runs seldom produce. So the search returns to the
 situations that it has seen least, and adds a fault there: each coincidence is then found on its own. The method is

@@ -98,11 +98,11 @@ class Hunter(Conductor):
         self._opening = 0 if space.base.simulated else len(OPENING)
         self._first_space = space
         self._overheads_s: deque[float] = deque(maxlen=RECENT)
-        """what recent runs on real clusters took beside their main phases"""
+        """the time that recent runs on real clusters spent outside their main phases"""
         self._unproven = set(AT_START) if described(space.base) is None else set()
         """the families of ``AT_START`` under which the system has not started yet"""
         self._on_trial: dict[int, set[str]] = {}
-        """number of a run that is under way -> its unproven family"""
+        """number of a run in progress -> its unproven family"""
         self._dropped: dict[str, str] = {}
         self._dropped_beside_others: set[str] = set()
         self._seed = seed
@@ -120,7 +120,7 @@ class Hunter(Conductor):
         self._series: deque[tuple[range, Frontier | None]] = deque()
         """the series that wait for a worker, as their remaining seeds and their frontier"""
         self._continued: dict[str, range] = {}
-        """the name of a batch that is under way -> the seeds of its series after it"""
+        """the name of a batch in progress -> the seeds of its series after it"""
         self._batches = 0
         self.short = ShortRuns()
         self._repeats: deque[RunSpec] = deque()
@@ -144,7 +144,7 @@ class Hunter(Conductor):
             self._lane_by_number[first.number].waiting.remove(first)
 
     def run(self, jobs: int | Place) -> Judgement:
-        """Execute runs until a limit is reached or the user presses Ctrl-C, and judge the completed ones."""
+        """Execute runs until a limit is reached or the user presses Ctrl-C, and evaluate the completed ones."""
         try:
             return super().run(jobs)
         except KeyboardInterrupt:
@@ -222,9 +222,9 @@ class Hunter(Conductor):
         """Drop the fault family that was on trial in a run whose cluster did not start."""
         for family in self._on_trial.pop(job.planned.number, ()):
             self._long -= 1
-            self._dropped[family] = f"the system does not start under them: {failure.message}"
+            self._dropped[family] = f"the system does not start with them enabled: {failure.message}"
             self._dropped_beside_others |= {family} if shared else set()
-            return f"dropped {family} faults, as {self._dropped[family]}"
+            return f"stopped injecting {family} faults because {self._dropped[family]}"
         while shared and self._dropped_beside_others:  # it was the other clusters after all
             del self._dropped[self._dropped_beside_others.pop()]
         return ""

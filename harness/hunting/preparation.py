@@ -31,7 +31,7 @@ MEASURING = "measuring the recovery time (--recovery-s skips this)"
 class Prepared(msgspec.Struct, frozen=True):
     """The result of a hunt's preparation.
 
-    The ``pending`` workloads of ``trials`` are not in ``space`` yet; the hunt tries them beside its runs. ``use`` is
+    The ``pending`` workloads of ``trials`` are not in ``space`` yet; the hunt tries them during its runs. ``use`` is
     what its real clusters used.
     """
 
@@ -48,9 +48,9 @@ def prepare(
 ) -> Prepared:
     """Prepare a hunt of ``base`` before the monotonic time ``until``. Raises UsageError.
 
-    ``on_step`` is told what is being done, and ``say`` what was found.
+    ``on_step`` receives the current step, and ``say`` the findings.
     """
-    on_step("finding the workloads and faults that the system can have")
+    on_step("finding the workloads and faults that the system supports")
     space, protocol = search_space(base), described(base)
     if base.simulated:
         return Prepared(measured(space) if protocol is not None and protocol.recovery_s is None else space)
@@ -65,7 +65,7 @@ def prepare(
         on_step(MEASURING)
         space = measured(space, say)
     if time.monotonic() > until:
-        raise UsageError("hunt: --minutes: the time ended during preparation; expected more minutes")
+        raise UsageError("hunt: --minutes: time ran out during preparation; allow more minutes")
     has_run = protocol is None or base.recovery_s is None
     return Prepared(space, trials, meter.use if has_run else None)
 
@@ -73,7 +73,7 @@ def prepare(
 def trial_lines(trials: Trials) -> list[str]:
     """Describe which workloads the system serves."""
     later = f"; to be tried later: {', '.join(trials.pending)}" if trials.pending else ""
-    left_out = (one_line(f"  left out {name}: {why}") for name, why in trials.left_out.items())
+    left_out = (one_line(f"  skipped {name}: {why}") for name, why in trials.left_out.items())
     return [f"workloads: {', '.join(trials.served)}{later}", *left_out]
 
 
@@ -112,7 +112,7 @@ def _tried(
         try_on_one_cluster(base, trials, on_step, finish)
     if not trials.served:
         tested, reason = base.bin or base.system, next(iter(trials.left_out.values()))
-        raise UsageError(one_line(f"hunt: {tested} serves no workload, even without faults: {reason}"))
+        raise UsageError(one_line(f"hunt: no workload succeeds on {tested}, even without faults: {reason}"))
     for line in trial_lines(trials):
         say(line)
     if measurements and planned_s(measurements[0].found) is not None:

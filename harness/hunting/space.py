@@ -68,7 +68,7 @@ def search_space(base: RunSpec) -> SearchSpace:
     ]
     if not served:
         checked(base)
-        raise UsageError(f"hunt: no workload fits system {base.system!r}")
+        raise UsageError(f"hunt: system {base.system!r} supports none of the workloads")
     one = msgspec.structs.replace(base, workload=served[0])
     foreign = looked_up(one).adapter
     is_stated = system is not None or (foreign is not None and foreign.may_fail is not None)
@@ -98,7 +98,7 @@ def measured(space: SearchSpace, say: Callable[[str], None] = lambda _: None) ->
     """Measure the system's recovery time and return ``space`` with ``recovery_s`` set to it.
 
     Built-in systems are measured too, because their declared recovery time covers elections but not process restarts.
-    A time that the user has stated is kept. ``say`` is told what a real cluster showed.
+    A time that the user has stated is kept. ``say`` receives the measurements from a real cluster.
     """
     if space.base.recovery_s is not None:
         return space
@@ -160,10 +160,10 @@ def tried(space: SearchSpace, entries: Iterable[Entry], short: ShortRuns | None 
     for family, shapes in space.faults.items():
         missed = [shape.partition(":")[2] for shape in shapes if not bit[shape]]
         if len(missed) == len(shapes):
-            unreached.append(f"{family} of any kind")
+            unreached.append(f"{family}: all variants")
         elif missed:
             unreached.append(f"{family}: {', '.join(missed)}")
     if changes and not any(changes):
-        unreached.append("another member as the leader")
+        unreached.append("a leader change")
     short = short if short is not None and short.runs else None
     return Tried(workloads=judged, shapes=bit, leader_changes=sum(changes), unreached=unreached, short=short)

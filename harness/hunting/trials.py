@@ -39,7 +39,7 @@ from splitbrain_loader import OwnFileError
 
 TRIAL_S = 2.0
 SLOW_START_S = 4.0
-"""If a cluster takes longer to start, trials go on after a failed one, and a hunt does not wait for all of them."""
+"""If a cluster takes longer to start, trials continue after a failure, and a hunt does not wait for all of them."""
 
 
 class Trials(msgspec.Struct, kw_only=True):

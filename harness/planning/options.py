@@ -13,12 +13,12 @@
 | `short` | simulated runs: whether they end as soon as the system is well again | `harness/running/early_end.py` |
 | `retries` | clients: whether they repeat a request at another node | `harness/running/phases.py` |
 | `burst` | clients: how many requests they send at once | `harness/running/requests.py` |
-| `agree_s` | final reads of foreign systems | `harness/running/requests.py` |
+| `agree_s` | final reads of third-party systems | `harness/running/requests.py` |
 | `init_timeout_s` | live nodes' start | `harness/live/cluster.py` |
-| `write_back_s` | disks of foreign systems that may lose power | `harness/live/third_party/processes.py` |
+| `write_back_s` | disks of third-party systems that may lose power | `harness/live/third_party/processes.py` |
 | `base_image` | containers | `harness/live/containers/image.py` |
 | `links`, `link_faults` | containers | `harness/live/containers/environment.py` |
-| `image` | containers of foreign systems | `harness/live/third_party/pods.py` |
+| `image` | containers of third-party systems | `harness/live/third_party/pods.py` |
 """
 
 from __future__ import annotations
@@ -73,10 +73,10 @@ SCALARS: dict[str, tuple[str, Callable[[Any], bool]]] = {
     ),
     "init_timeout_s": (f"more than 0 and at most {INIT_TIMEOUT_S_MAX} seconds", _is_time),
     "write_back_s": (f"more than 0 and at most {INIT_TIMEOUT_S_MAX} seconds", _is_time),
-    "base_image": ("the name of an image", _is_name),
+    "base_image": ("an image name", _is_name),
     "links": (" or ".join(WAYS), lambda value: value in WAYS),
     "link_faults": (" or ".join(MEANS), lambda value: value in MEANS),
-    "image": ("the name of an image", _is_name),
+    "image": ("an image name", _is_name),
 }
 """option name -> (description of the valid values, validator)"""
 
@@ -96,10 +96,10 @@ def check_options(spec: RunSpec, workload: Workload) -> None:
         try:
             msgspec.json.encode(value)
         except (TypeError, ValueError) as e:
-            raise UsageError(f"options.{name}: expected names and values that JSON has, got {value!r}") from e
+            raise UsageError(f"options.{name}: expected a JSON-compatible value, got {value!r}") from e
     for name in SIMULATED if not spec.simulated else ():
         if spec.options.get(name):
-            raise UsageError(f"options.{name}: is for env: sim, not {spec.env}")
+            raise UsageError(f"options.{name}: this option requires env: sim, not {spec.env}")
     _check_checkers(spec, workload)
     given = spec.options.get("workload", {})
     try:
@@ -111,7 +111,9 @@ def check_options(spec: RunSpec, workload: Workload) -> None:
     if spec.clients() > CLIENTS_MAX:
         raise UsageError(f"concurrency: {spec.clients()} clients; expected at most {CLIENTS_MAX}")
     if spec.bin is not None and spec.bug is not None:
-        raise UsageError(f"bug: {spec.bug!r} is planted in the project's own nodes, not in bin: {spec.bin}")
+        raise UsageError(
+            f"bug: {spec.bug!r} can be enabled only in the built-in systems, not in bin: {spec.bin}"
+        )
 
 
 def check_read(runs: Iterable[Subject], besides: Container[str] = ()) -> None:

@@ -99,8 +99,8 @@ def looked_up(spec: RunSpec) -> Plan:
     if spec.bin is None and system is None and foreign is None:
         if spec.system == "mcp":
             raise UsageError(
-                "system: which MCP server? expected the file that says how it starts and which tool is which "
-                "request: --system ./FILE.py --env process (docs/mcp.md)"
+                "system: testing an MCP server needs a file that starts it and maps requests to its tools: "
+                "--system ./FILE.py --env process (docs/mcp.md)"
             )
         known = (*SYSTEMS, *adapters())
         raise UsageError(f"system: unknown system {spec.system!r}{nearest(spec.system, known)}")
@@ -130,11 +130,13 @@ def _check_spares(planned: Plan) -> None:
     spec = planned.spec
     if not spec.spares:
         if spec.spares == 0 and any(name.partition(":")[0] == MEMBERSHIP for name in spec.nemesis):
-            raise UsageError(f"spares: 0; expected 1 at least for nemesis {MEMBERSHIP!r}")
+            raise UsageError(f"spares: 0; expected at least 1 for nemesis {MEMBERSHIP!r}")
     elif planned.membership is None:
-        raise UsageError(f"spares: {spec.spares}; the members of {spec.bin or spec.system} cannot change")
+        raise UsageError(
+            f"spares: {spec.spares}; {spec.bin or spec.system} does not support membership changes"
+        )
     elif MEMBERSHIP not in planned.environment.faults(planned):
-        raise UsageError(f"spares: {spec.spares}; they cannot be had in environment {spec.env!r}")
+        raise UsageError(f"spares: {spec.spares}; environment {spec.env!r} does not support spare nodes")
 
 
 def _check_system(subject: Subject) -> None:
@@ -145,16 +147,17 @@ def _check_system(subject: Subject) -> None:
         raise UsageError(f"bug: unknown bug {spec.bug!r}{nearest(spec.bug, bugs)}")
     if spec.invariants and not spec.simulated:
         raise UsageError(
-            f"invariants: only the simulator sees the nodes' state; expected env: sim, not {spec.env}"
+            f"invariants: only the simulator can inspect node state; expected env: sim, not {spec.env}"
         )
     if system is not None and spec.system not in SYSTEMS and not spec.simulated:
         if is_local(spec.system):
             raise UsageError(
-                f"system: env: {spec.env} must load {spec.system}; expected a top-level name in a module"
+                f"system: {spec.system} cannot be imported in env: {spec.env}; define it at the top level "
+                "of a module"
             )
         if spec.env != "process":
             raise UsageError(
-                f"system: {spec.system} is not copied to other machines; expected env: sim or process"
+                f"system: {spec.system} cannot be copied to other machines; expected env: sim or process"
             )
     if spec.bin is not None:
         return
@@ -163,15 +166,17 @@ def _check_system(subject: Subject) -> None:
     missing = sorted(set(subject.workload.requests) - _served(subject) - spared)
     if missing:
         raise UsageError(
-            f"workload: {spec.workload!r} sends {', '.join(missing)}, which system {spec.system!r} does not answer; "
-            f"its requests are {', '.join(sorted(_served(subject)))}"
+            f"workload: {spec.workload!r} sends {', '.join(missing)}, which system {spec.system!r} does not "
+            f"support; it supports {', '.join(sorted(_served(subject)))}"
         )
     if system is None:
         return
     for name in system.monitors:
         if name not in checkers.BUILT_IN and name not in checkers.names():
             hint = nearest(name, checkers.names())
-            raise UsageError(f"system: {spec.system!r} is watched by {name!r}, which is no checker{hint}")
+            raise UsageError(
+                f"system: {spec.system!r} lists the monitor {name!r}, which is not a known checker{hint}"
+            )
     try:
         system.check(spec.bug, subject.config, spec.member_names(), spec.node_names()[spec.nodes :])
     except ValueError as e:
@@ -218,15 +223,15 @@ def _check_nemesis(planned: Plan) -> None:
         family = found.name
         if found.visits and planned.adapter is None:
             raise UsageError(
-                f"nemesis: {name} calls members as their clients do, and {planned.spec.system} has no client file; "
-                "expected one, as system: ./client.py"
+                f"nemesis: {name} sends client requests to the nodes, but {planned.spec.system} has no "
+                "client file; expected one, such as system: ./client.py"
             )
         # Only built-in fault families are checked here; plug-ins do their own checking.
         if nemeses.built_in(family) and family not in able:
             why = planned.environment.lacking(planned).get(family, "")
             raise UsageError(
-                f"nemesis: {family!r} cannot be done in environment {planned.spec.env!r}; "
-                f"it can do {', '.join(sorted(able))}" + (f" ({why})" if why else "")
+                f"nemesis: {family!r} is not supported in environment {planned.spec.env!r}, which supports "
+                f"{', '.join(sorted(able))}" + (f" ({why})" if why else "")
             )
 
 
@@ -275,7 +280,8 @@ def _permanent(planned: Plan, streams: Streams, liars: int, limit_ms: int) -> li
     may_fail = planned.may_fail(len(members))
     if not may_fail:
         raise UsageError(
-            f"heal: quorum; none of {len(members)} nodes of {spec.bin or spec.system} may fail; expected more nodes"
+            f"heal: quorum; {spec.bin or spec.system} tolerates no failures with nodes: {len(members)}; use "
+            "more nodes"
         )
     families = [name for name in ("kill", "partition") if name in planned.environment.faults(planned)]
     if not families:
@@ -298,10 +304,10 @@ def _check_faults(planned: Plan) -> None:
     """Raise UsageError if the explicit fault list ``spec.faults`` is invalid."""
     spec = planned.spec
     if spec.nemesis:
-        raise UsageError("faults: are given, so nothing is planned; expected no nemesis beside them")
+        raise UsageError("faults: an explicit list of faults cannot be combined with nemesis")
     if spec.heal != "all":
         raise UsageError(
-            "faults: are given, so nothing is planned; expected permanent: true in place of heal"
+            "faults: an explicit list of faults cannot be combined with heal; set permanent: true on faults instead"
         )
     try:
         check_faults(spec.faults)
@@ -316,7 +322,9 @@ def _check_checkers(planned: Plan) -> None:
     """
     spec = planned.spec
     if spec.histories and planned.adapter is None:
-        raise UsageError("histories: are written by a client file; expected one, as system: ./client.py")
+        raise UsageError(
+            "histories: this key requires a client file that writes them, such as system: ./client.py"
+        )
     places = {
         "checkers": spec.checkers,
         **{f"histories.{name}": [judge] for name, judge in spec.histories.items()},
@@ -334,10 +342,11 @@ def _check_operations(spec: RunSpec) -> None:
     for number, asked in enumerate(spec.operations):
         if asked.client >= spec.clients():
             raise UsageError(
-                f"operations[{number}].client: {asked.client}; there are {spec.clients()}, from 0"
+                f"operations[{number}].client: expected a client number from 0 to {spec.clients() - 1}, got "
+                f"{asked.client}"
             )
         if asked.node is not None and asked.node not in spec.node_names():
-            raise UsageError(f"operations[{number}].node: no node {asked.node!r}")
+            raise UsageError(f"operations[{number}].node: unknown node {asked.node!r}")
 
 
 def check_schedule(planned: Plan, schedule: Schedule) -> None:
@@ -353,6 +362,6 @@ def check_schedule(planned: Plan, schedule: Schedule) -> None:
         if nemeses.built_in(fault.family) and fault.family not in able:
             why = planned.environment.lacking(planned).get(fault.family, "")
             raise UsageError(
-                f"faults[{number}]: {fault.family!r} cannot be done in environment {spec.env!r}; "
-                f"it can do {', '.join(sorted(able))}" + (f" ({why})" if why else "")
+                f"faults[{number}]: {fault.family!r} is not supported in environment {spec.env!r}, which "
+                f"supports {', '.join(sorted(able))}" + (f" ({why})" if why else "")
             )

@@ -46,7 +46,7 @@ RECOVERIES, RECOVERIES_LIVE = 20, 8
 """the main phase lasts this many recovery times of the system, in simulation and on real clusters"""
 TIME_LIMIT_S, TIME_LIMIT_LIVE_S = (5.0, 120.0), (10.0, 40.0)
 AFTER_HEAL_S = 6.0
-"""how long a run with a slow failover goes on after its fault"""
+"""how long a run with a slow failover continues after its fault"""
 PATIENCE_LIVE_S = 3.0
 """Clients of a third-party system wait no longer than this, or a sixth of a slow failover. With a longer timeout, all
 of them would soon be waiting for the old leader, and none would reach the new one.

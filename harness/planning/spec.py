@@ -46,11 +46,11 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     bug: str | None = None
     workload: str = "register"
     checkers: list[str] = []
-    """checkers beside those of the workload: names, or paths of files"""
+    """checkers in addition to those of the workload: names, or paths of files"""
     invariants: list[str] = []
-    """functions of the nodes' state, as ``FILE.py:NAME``, beside those of the protocol's description"""
+    """functions of the nodes' state, as ``FILE.py:NAME``, in addition to the protocol's own invariants"""
     histories: dict[str, str] = {}
-    """file that a client writes itself -> the checker that judges it"""
+    """file that a client writes itself -> its checker"""
     nemesis: list[str] = []
     swarm: Annotated[int, msgspec.Meta(ge=0, le=100)] = 0
     """The greatest number of names in ``nemesis`` that one run uses; each seed draws its own ones (swarm testing,
@@ -89,7 +89,7 @@ class RunSpec(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     rate: Annotated[float, msgspec.Meta(gt=0, le=1e6)] = 200.0
     op_timeout: Annotated[float, msgspec.Meta(gt=0, le=600)] = 1.0
     stop_on_violation: bool = False
-    """whether to end the main phase at the first violation that a checker sees while the run goes on"""
+    """whether to end the main phase at the first violation that a checker detects during the run"""
     seed: Annotated[int, msgspec.Meta(ge=0, le=(1 << 63) - 1)] = 1
     env: EnvName = "sim"
     transport: Transport = "stdio"

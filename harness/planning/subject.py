@@ -32,7 +32,7 @@ class Subject(msgspec.Struct, kw_only=True):
     system: System | None = None
     """the protocol of the project's own nodes; None for other systems"""
     adapter: Adapter | None = None
-    """how to run and call members of a foreign system; None for the project's own nodes and for a binary"""
+    """how to run and call nodes of a third-party system; None for the built-in systems and for a binary"""
     families: Mapping[str, Family] | None = None
     """the families of faults that the run's schedule may have, by name; None before faults are planned"""
     on_message: Callable[[int, str, Any], None] | None = None

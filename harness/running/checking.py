@@ -219,7 +219,7 @@ def judged(name: str, check: Callable[[], Result]) -> Result:
         return vacuous(check())
     except ValueError as e:
         return Result(
-            "unknown", name, why=f"it could not judge this history: {one_line(str(e))}", reason=UNREADABLE
+            "unknown", name, why=f"could not check this history: {one_line(str(e))}", reason=UNREADABLE
         )
     except Exception as e:
         raise HarnessError(f"checker {name}: {type(e).__name__}: {one_line(str(e))}") from e

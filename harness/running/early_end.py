@@ -1,4 +1,4 @@
-"""The end of a short run's main phase (option ``short``): clients go on after the last heal until the system is well.
+"""The end of a short run's main phase (option ``short``): after the last heal, clients run until the system recovers.
 
 That takes the place of the quiet period. A correct system serves a write, and its nodes catch up, within about one
 recovery time. Any other keeps getting requests until the liveness checkers have enough failures for a verdict.

@@ -162,7 +162,7 @@ class Watch:
         stop = self.stop
         if stop is None or any(r.checker == stop.checker and r.verdict == "invalid" for r in results):
             return ""
-        return f"{stop.checker} saw a violation at op {stop.op}, and none in the whole history"
+        return f"{stop.checker} reported a violation at op {stop.op} during the run, but none in the complete history"
 
 
 class Until(msgspec.Struct, frozen=True):

@@ -38,7 +38,7 @@ PATIENCE = quorums.RECOVERIES
 QUIET_S_MAX = 20.0
 """the longest quiet period that a third-party system gets by its recovery time; the final reads wait longer"""
 TRIPS = 4
-"""one-way message delays that a recovery takes beside its timeouts: a pre-vote and a vote, or a request's commit"""
+"""one-way message delays that a recovery adds to its timeouts: a pre-vote and a vote, or a request's commit"""
 SHORT_PAUSES = 8
 """in a short run, clients that must wait pause for the recovery time divided by this"""
 PROGRESS_NS = SECOND // 5
@@ -117,7 +117,7 @@ async def take(
     main = requests.main(planned, cluster)
     if early is not None:
         main = UntilWell(early, main)
-    elif not spec.short_ns:  # the recorded operations of a short run go on after its time limit
+    elif not spec.short_ns:  # the recorded operations of a short run continue after its time limit
         main = time_limit(int(spec.time_limit * SECOND), main)
     await interpreter.run(Until(guard.over, main))
     await cluster.receive(faults, None)

@@ -79,9 +79,9 @@ class Replayed(msgspec.Struct, kw_only=True):
 def load_spec(folder: Path) -> tuple[RunSpec, dict[str, Any]]:
     """Read ``run.yaml`` in ``folder``. Return the specification and the build information (``made_by``)."""
     path = folder / RUN_FILE
-    data = load_yaml(path, "the run.yaml of a run")
+    data = load_yaml(path, "a run's run.yaml file")
     if not isinstance(data, dict):
-        raise UsageError(f"{path}: not the run.yaml of a run: expected a mapping")
+        raise UsageError(f"{path}: not a valid run.yaml: expected a mapping")
     made_by = data.pop("made_by", None)
     spec = decode(data, RunSpec, str(path), known)
     return spec, made_by if isinstance(made_by, dict) else {}
@@ -191,7 +191,8 @@ def compare(folder: Path, again: Path, result: Replayed) -> None:
             continue
         if not known:
             raise UsageError(
-                f"{folder / name}: is missing, and {SUMS_FILE} has no sum of it: nothing to compare"
+                f"{folder / name}: the file is missing and {SUMS_FILE} has no checksum for it, so there is "
+                "nothing to compare"
             )
         if known == result.sums[name]:
             if not kept:

@@ -107,14 +107,18 @@ async def _try_setup(
         await call(node, body)
     except CallTimeoutError:
         words = cluster.last_words(node)
-        log = f"; its log ends: {words}" if words else ""
-        return "" if cluster.now() < deadline else f"{node} did not answer {request} in {patience_s:g} s{log}"
+        log = f"; its log ends with: {words}" if words else ""
+        return (
+            ""
+            if cluster.now() < deadline
+            else f"{node} did not respond to {request} within {patience_s:g} s{log}"
+        )
     except CallError as e:
         if e.code in (UNAVAILABLE, CRASH) and cluster.now() < deadline:
             return ""
         if e.code in (UNANSWERED, UNSERVED):
-            return f"{e.text} (after {request}, with which the run begins)"
-        return f"{node} answered {request} with error {e}"
+            return f"{e.text} (after the run's initial request, {request})"
+        return f"{node} responded to {request} with error {e}"
     return None
 
 

@@ -161,7 +161,8 @@ class Recording:
         except (OwnCodeError, OwnFileError) as e:
             if not any(op.type == "ok" for op in recorder.ops):
                 raise OwnCodeError(str(e)) from e
-            self._cut_short = f"ended at {seconds(recorder.ops[-1].time)}, and was judged up to there: {e}"
+            ended = seconds(recorder.ops[-1].time)
+            self._cut_short = f"the run ended early at {ended} and was checked up to that point: {e}"
         finally:
             if isinstance(trace, BytesIO):
                 self._trace = TraceFile(trace.getvalue())

@@ -37,4 +37,6 @@ def _is_before(anomaly: Anomaly, storm: TraceEvent, history: Sequence[Op]) -> bo
 def _undecided(result: Result) -> Result:
     if result.verdict != "invalid":
         return result
-    return Result("unknown", result.checker, why="the run ended in a storm", coverage=result.coverage)
+    return Result(
+        "unknown", result.checker, why="the run was aborted by a message storm", coverage=result.coverage
+    )

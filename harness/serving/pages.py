@@ -70,14 +70,14 @@ def listing(root: Path, view: View, query: Query, found: Found, first: int, *, p
 def _matches(view: View, result: Found, first: int) -> str:
     found, total = len(result.runs), len(view.runs)
     if not total:
-        return "" if view.unread else "Nothing ran yet."
+        return "" if view.unread else "No runs yet."
     first_day, last_day = result.span
     days = f" from {first_day}" + (f" to {last_day}" if last_day != first_day else "") if first_day else ""
     if not found:
-        return f"None of {words.count(total, 'run')} fits{days and f'; looked for those{days}'}."
-    shown = f", from number {first + 1:,} on" if first else ""
-    closest = "" if result.all_words else "No run has all of these words; these come closest. "
-    return f"{closest}{found:,} of {words.count(total, 'run')}{days and f',{days}'}{shown}, the newest first."
+        return f"No match among {words.count(total, 'run')}{days and f'; searched the runs{days}'}."
+    shown = f", starting at number {first + 1:,}" if first else ""
+    closest = "" if result.all_words else "No run matches all of these words; showing the closest matches. "
+    return f"{closest}{found:,} of {words.count(total, 'run')}{days and f',{days}'}{shown}, newest first."
 
 
 def _choices(view: View, query: Query) -> list[tuple[str, str, list[tuple[str, str]], str]]:

@@ -63,7 +63,9 @@ class Server(ThreadingHTTPServer):
         try:
             super().__init__((ADDRESS, port), partial(Handler, root, self.catalogue))
         except OSError as e:
-            raise UsageError(f"--port: {port}: {(e.strerror or str(e)).lower()}; 0 takes a free one") from e
+            raise UsageError(
+                f"--port: {port}: {(e.strerror or str(e)).lower()}; use --port 0 to pick a free port"
+            ) from e
         self.catalogue.view(0)  # start indexing before the first request
 
     @property
@@ -121,7 +123,8 @@ class Handler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         if _PORT.sub("", self.headers.get("Host", "")).lower() not in NAMES:
             self._refuse(
-                HTTPStatus.FORBIDDEN, "This is not the name of the server; open http://localhost instead."
+                HTTPStatus.FORBIDDEN,
+                "The server does not accept this host name; open http://localhost instead.",
             )
             return
         asked = urlsplit(self.path)
@@ -141,7 +144,7 @@ class Handler(BaseHTTPRequestHandler):
             query = msgspec.convert({**values, "days": int(values.get("days") or 0)}, Query)
             first = max(0, int(values.get("from", 0)))
         except (ValueError, msgspec.ValidationError):
-            self._refuse(HTTPStatus.BAD_REQUEST, "days and from are numbers.")
+            self._refuse(HTTPStatus.BAD_REQUEST, "The parameters days and from must be integers.")
             return
         view = self._catalogue.view()
         text = pages.listing(self._root, view, query, search(view, query), first, part="part" in values)

@@ -35,7 +35,7 @@ def _replayed(folder: Path, tap: Tap) -> Tap:
 
 def _whole(folder: Path, tap: Tap) -> Tap:
     if _replayed(folder, tap).is_over():
-        raise UsageError(f"{folder}: its messages were not recorded in time")
+        raise UsageError(f"{folder}: recording the run's messages timed out")
     return tap
 
 
@@ -48,11 +48,12 @@ def activities(folder: Path, ends: Callable[[], bool] | None = None) -> list[Act
     if (folder / MESSAGES_FILE).is_file():
         return read_messages(folder)
     if not load_spec(folder)[0].simulated:
-        raise UsageError(f"{folder}: has no messages; expected a simulated run, or one of --bin")
+        raise UsageError(f"{folder}: no messages were recorded; expected a simulated run or a run with --bin")
     run, first = run_reader.read(folder), _whole(folder, Tap(ends=ends))
     if run.summary.get("world", {}).get("hash", first.world.hash) != first.world.hash:
         raise UsageError(
-            f"{folder}: does not repeat: its code has changed, or is not deterministic; run it anew"
+            f"{folder}: the replay differs from the original run, so the code has changed or is not "
+            "deterministic; run the test again"
         )
     case, found = of_run(run), first.activities
     if found:
@@ -70,10 +71,10 @@ def core_at(folder: Path, node: str, step: int | None) -> object:
     spec, _ = load_spec(folder)
     if not spec.simulated:
         raise UsageError(
-            f"{folder}: only the simulator sees the nodes' state; expected env: sim, not {spec.env}"
+            f"{folder}: only the simulator can inspect node state; expected env: sim, not {spec.env}"
         )
     if node not in spec.node_names():
-        raise UsageError(f"state: no node {node!r}{nearest(str(node), spec.node_names())}")
+        raise UsageError(f"state: unknown node {node!r}{nearest(str(node), spec.node_names())}")
     if step is not None and (type(step) is not int or step < 0):
         raise UsageError(f"state: step: expected an integer >= 0, got {step!r}")
     return _replayed(folder, Tap(until=step)).cores.get(node)

@@ -11,7 +11,7 @@ from harness.planning.spec import RunSpec
 
 FILE = "test_shrunk.py"
 
-_TEMPLATE = '''"""{what} shows {sign}: this fails as long as the defect is there."""
+_TEMPLATE = '''"""Regression test for {sign} in {what}. It fails until the bug is fixed."""
 
 import splitbrain
 

@@ -192,7 +192,7 @@ def shrink(
     spec, _ = load_spec(folder)
     sign = next(iter(signs(_results(folder))), None)
     if sign is None:
-        raise UsageError(f"{folder}: nothing is wrong with this run, so there is nothing to shrink")
+        raise UsageError(f"{folder}: this run has no violation, so there is nothing to shrink")
     repeats, smallest = 1, folder / FOLDER
     played = as_played(spec, folder)
     with Search(sign, jobs, on_progress, tries=tries, ends=ends) as search:
@@ -264,7 +264,9 @@ def _record(spec: RunSpec, sign: str) -> _Record:
         planned, history = Schedule.load(again / SCHEDULE_FILE), list(read(again / "history.jsonl"))
         proof = next((a for r, a in worst_first(results) if f"{r.checker}:{a.type}" == sign), None)
         if proof is None:
-            raise UsageError(f"{sign} is not seen when the run is made again: another build made the record")
+            raise UsageError(
+                f"{sign} does not recur when the run is replayed: the run was recorded by a different build"
+            )
         return _Record(planned, history, proof, _seen_ms(proof, history, again / "trace.jsonl"))
 
 
@@ -323,7 +325,9 @@ def _results(folder: Path) -> list[Result]:
         found = msgspec.json.decode((folder / RESULTS_FILE).read_bytes())
         return msgspec.convert(found["results"], list[Result])
     except (OSError, msgspec.MsgspecError, KeyError, TypeError) as e:
-        raise UsageError(f"{folder / 'results.json'}: holds no results: was the run judged?") from e
+        raise UsageError(
+            f"{folder / 'results.json'}: no results found; the run may not have been checked"
+        ) from e
 
 
 def _truncated(played: RunSpec, folder: Path, sign: str) -> Iterator[RunSpec]:

@@ -68,9 +68,11 @@ def nodes_in(history: History) -> list[str]:
 def read(folder: Path) -> Run:
     """Read a run's folder. Raises UsageError if it is not one."""
     if not folder.is_dir():
-        raise UsageError(f"{folder}: no such folder; expected a run's folder (run.yaml, history.jsonl, ...)")
+        raise UsageError(
+            f"{folder}: no such directory; expected a run directory (run.yaml, history.jsonl, ...)"
+        )
     if not any((folder / name).is_file() for name in ("run.yaml", "history.jsonl")):
-        raise UsageError(f"{folder}: not a run's folder: it holds neither run.yaml nor history.jsonl")
+        raise UsageError(f"{folder}: not a run directory: it contains neither run.yaml nor history.jsonl")
     notes: list[str] = []
     spec = _mapping(folder / "run.yaml", notes)
     made_by = spec.pop("made_by", None)
@@ -94,7 +96,7 @@ def read(folder: Path) -> Run:
 def _history(path: Path, notes: list[str]) -> History:
     if not path.is_file():
         notes.append(
-            "history.jsonl is missing: a campaign drops it when a run passes, and a replay writes it anew."
+            "history.jsonl is missing: campaigns delete it when a run passes. Replay the run to restore it."
         )
         return History.from_ops(())
     try:
@@ -116,7 +118,8 @@ def _ops(path: Path, notes: list[str]) -> Iterator[Op]:
             yield op
     except history.MalformedHistoryError:
         notes.append(
-            f"history.jsonl is cut off or damaged after line {count:,}: only what is before it is shown."
+            f"history.jsonl is truncated or corrupt after line {count:,}; only the operations up to that "
+            "line are shown."
         )
 
 
@@ -124,7 +127,7 @@ def _results(judged: dict[str, Any], path: Path, notes: list[str]) -> tuple[list
     try:
         results = msgspec.convert(judged.get("results", []), list[Result])
     except msgspec.ValidationError as e:
-        notes.append(f"{path.name} is not a list of results ({e}): the run counts as not judged.")
+        notes.append(f"{path.name} is not a list of results ({e}): the run is treated as unchecked.")
         return [], "unknown"
     for result in results:
         # Earlier releases stored no ``reason``. These checkers explained a valid verdict only if nothing was checked.
@@ -138,10 +141,10 @@ def _json(path: Path, notes: list[str]) -> dict[str, Any]:
     try:
         found = msgspec.json.decode(path.read_bytes())
     except FileNotFoundError:
-        notes.append(f"{path.name} is missing: the run was not judged.")
+        notes.append(f"{path.name} is missing: the run was not checked.")
         return {}
     except msgspec.MsgspecError as e:
-        notes.append(f"{path.name} is damaged ({e}): the run counts as not judged.")
+        notes.append(f"{path.name} is corrupt ({e}): the run is treated as unchecked.")
         return {}
     return found if isinstance(found, dict) else {}
 
@@ -152,7 +155,7 @@ def _yaml(path: Path, notes: list[str]) -> Any:
     except FileNotFoundError:
         notes.append(f"{path.name} is missing.")
     except (yaml.YAMLError, UnicodeDecodeError):
-        notes.append(f"{path.name} is damaged.")
+        notes.append(f"{path.name} is corrupt.")
     return None
 
 
@@ -187,7 +190,7 @@ def trace(
     try:
         file = path.open("rb")
     except FileNotFoundError:
-        notes.append(f"{path.name} is missing: roles and terms of the nodes are not known.")
+        notes.append(f"{path.name} is missing: the nodes' roles and terms are unknown.")
         return
     with file:
         for number, line in enumerate(file, 1):
@@ -197,5 +200,5 @@ def trace(
                     data = msgspec.json.decode(event.data)
                     yield TraceEvent(event.index, event.time, event.node, event.kind, data)
             except msgspec.MsgspecError:
-                notes.append(f"{path.name} is cut off or damaged at line {number:,}.")
+                notes.append(f"{path.name} is truncated or corrupt at line {number:,}.")
                 return

@@ -98,7 +98,9 @@ class Store:
                     continue
                 break
         except OSError as e:
-            raise UsageError(f"{parent}: cannot be the store: {(e.strerror or str(e)).lower()}") from e
+            raise UsageError(
+                f"{parent}: cannot be used as the store: {(e.strerror or str(e)).lower()}"
+            ) from e
         if latest:
             self._link(parent / "latest", folder.name)
             self._link(self.root / "latest", f"{parent.name}/{folder.name}")
@@ -127,6 +129,6 @@ class Store:
             if (folder / RUN_FILE).is_file() or (folder / CAMPAIGN_FILE).is_file():
                 return folder.resolve() if folder.is_symlink() or folder.name == "latest" else folder
         if text == "latest":
-            raise UsageError(f"{self.root}: nothing ran yet; expected the folder of a run")
-        what = "holds neither run.yaml nor campaign.json" if Path(text).is_dir() else "does not exist"
-        raise UsageError(f"{text}: {what}; expected the folder of a run, or latest")
+            raise UsageError(f"{self.root}: the store has no runs yet; expected a run directory")
+        what = "contains neither run.yaml nor campaign.json" if Path(text).is_dir() else "does not exist"
+        raise UsageError(f"{text}: {what}; expected a run directory, or latest")

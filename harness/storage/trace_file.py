@@ -30,7 +30,7 @@ _decode_lines = msgspec.json.Decoder(_Unchecked).decode_lines
 
 
 class TraceFile:
-    """A reader of ``trace.jsonl`` that decodes it anew each time it is iterated. It ignores a cut-off last line.
+    """A reader of ``trace.jsonl`` that decodes it again each time it is iterated. It ignores a truncated last line.
 
     ``source`` is the file's path or its content.
     """
@@ -59,16 +59,16 @@ def load_trace(path: Path) -> list[TraceEvent]:
     try:
         lines = as_utf8(path.read_bytes()).splitlines()
     except OSError as e:
-        raise refused_file(path, e, "a trace, JSON lines") from e
+        raise refused_file(path, e, "a trace in JSON Lines format") from e
     except UnicodeDecodeError as e:
-        raise UsageError(f"{path}:1: not text; expected a trace, JSON lines") from e
+        raise UsageError(f"{path}:1: not a text file; expected a trace in JSON Lines format") from e
     found: list[TraceEvent] = []
     for number, line in enumerate(lines, 1):
         try:
             if line.strip():
                 found.append(_decode(line))
         except (msgspec.MsgspecError, UnicodeDecodeError) as e:
-            raise UsageError(f"{path}:{number}: not an event of a trace: {e}") from e
+            raise UsageError(f"{path}:{number}: invalid trace event: {e}") from e
     return found
 
 

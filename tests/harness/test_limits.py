@@ -37,11 +37,11 @@ def test_aliases_have_a_limit(form: str, call: Call) -> None:
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        ("name: x\ndefaults:\n\tnodes: 3\n", "c.yaml:3: not YAML: found a tab"),
-        ("name: x\ndefaults:\n  nodes: 3\n\trate: 5\n", "c.yaml:4: not YAML: found a tab"),
-        ("name: x\ndefaults:\n\xa0\xa0nodes: 3\n", "c.yaml:3: not YAML: found a non-breaking space"),
-        ("name:\xa0x\nseeds: [1]\n", "c.yaml:1: not YAML: found a non-breaking space"),
-        ("name: x\nseeds:\n  -\xa01\n", "c.yaml:3: not YAML: found a non-breaking space"),
+        ("name: x\ndefaults:\n\tnodes: 3\n", "c.yaml:3: invalid YAML: found a tab"),
+        ("name: x\ndefaults:\n  nodes: 3\n\trate: 5\n", "c.yaml:4: invalid YAML: found a tab"),
+        ("name: x\ndefaults:\n\xa0\xa0nodes: 3\n", "c.yaml:3: invalid YAML: found a non-breaking space"),
+        ("name:\xa0x\nseeds: [1]\n", "c.yaml:1: invalid YAML: found a non-breaking space"),
+        ("name: x\nseeds:\n  -\xa01\n", "c.yaml:3: invalid YAML: found a non-breaking space"),
         ("name: x\ndefaults: {nodes: 'three'}\n", "expected an integer"),
     ],
 )

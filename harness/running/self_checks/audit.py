@@ -114,8 +114,8 @@ class Outcomes:
             self._attempts.begin(client)
         elif op.type != "info" and op.f not in self._reads and self._attempts.undecided(client):
             raise HarnessError(
-                f"{op.f} of process {op.process} is called {op.type}, and its outcome is unknown: "
-                "a request of it was left without a definite answer"
+                f"{op.f} of process {op.process} was recorded as {op.type}, but its outcome is unknown: one "
+                "of its requests got no definite response"
             )
         return self._sink.record(op)
 
@@ -158,27 +158,27 @@ def unhealed(
             if count:
                 return f"{link[0]}>{link[1]} {what} {count} frames after the last heal"
     for node in (n for f in found if f.permanent and LIFE in f.takes for n in f.targets if states[n].up):
-        return f"{node} runs, though a permanent fault should keep it down"
+        return f"{node} is running, although a permanent fault should keep it down"
     applied = [f for f in found if f.stop is not None]
     for node in sorted(states.keys() - excused):
         state = states[node]
         if state.paused:
-            return f"{node} stands still after the last heal"
+            return f"{node} is still paused after the last heal"
         if (
             not state.up
             and not state.asleep
             and state.exit_status == SIGKILL
             and state.incarnation <= _crashed(applied, node)
         ):
-            return f"{node} was not started again after the last heal"
+            return f"{node} was not restarted after the last heal"
         if state.disk:
-            return f"{node}'s disk is still bad ({state.disk}) after the last heal"
+            return f"{node}'s disk is still faulty ({state.disk}) after the last heal"
         if state.damaged:
             return f"{node}'s data is still damaged ({state.damaged} bytes) after the last heal"
         if state.limits:
-            return f"{node} still has less of a machine ({state.limits}) after the last heal"
+            return f"{node} still has resource limits ({state.limits}) after the last heal"
         if state.lying:
-            return f"{node} still lies ({state.lying}) after the last heal"
+            return f"{node} is still Byzantine ({state.lying}) after the last heal"
         asked = [f.detail for f in applied if CLOCK in f.takes and node in f.targets]
         if asked and abs(state.clock_rate_ppm) > RATE_PPM_MAX:
             return f"{node}'s clock still runs {state.clock_rate_ppm} ppm fast after the last heal"
@@ -209,7 +209,7 @@ def uncovered(results: Sequence[Result], ops: Sequence[Op]) -> str:
         expected = EXPECTED[result.checker](found, result)
         for name, count in expected.items():
             if result.coverage.get(name) != count:
-                return f"{result.checker} looked at {result.coverage.get(name)} {name} of {count}"
+                return f"{result.checker} checked {result.coverage.get(name)} of {count} {name}"
     return ""
 
 
@@ -264,14 +264,14 @@ def unseen(
     with trace.open() as file:
         lines = sum(1 for _ in file)
     if lines != tally.events:
-        return f"trace.jsonl has {lines} events, and observers saw {tally.events}"
+        return f"trace.jsonl has {lines} events, but observers saw {tally.events}"
     for result in results:
         if not counted.get(result.checker):
             continue
         seen = result.coverage.get("events")
         expected = sum(tally.kinds.get(kind, 0) for kind in counted[result.checker])
         if seen not in (0, expected):
-            return f"{result.checker} saw {seen} events of {expected}"
+            return f"{result.checker} saw {seen} of {expected} events"
     return ""
 
 

@@ -55,7 +55,7 @@ class Ledger:
             with path.open("rb") as file:
                 in_file = _differs(self._sums, array("L", map(crc32, file)), f"{path.name}, line {{}}")
         return in_file or _differs(
-            self._sums, array("L", (crc32(encode(op)) for op in ops)), "the ops in memory, number {}"
+            self._sums, array("L", (crc32(encode(op)) for op in ops)), "in-memory history, op {}"
         )
 
 
@@ -64,4 +64,7 @@ def _differs(handed: array[int], found: array[int], place: str) -> str:
         return ""
     pairs = enumerate(zip_longest(handed, found), 1)
     number = next(n for n, (one, other) in pairs if one != other)
-    return f"{place.format(number)}: not what the recorder was given ({len(found)} ops of {len(handed)})"
+    return (
+        f"{place.format(number)}: differs from the op passed to the recorder (found {len(found)} ops, "
+        f"expected {len(handed)})"
+    )

@@ -91,7 +91,7 @@ def test_limits_hold_on_workers(call: Call, cluster: Any) -> None:
     Path("c.yaml").write_text(CAMPAIGN.replace("time_limit: 1", "time_limit: 3000") + "limits: {real_s: 1}\n")
     called = call("run", "c.yaml", "--no-shrink", "--dask", cluster.scheduler_address)
     assert called.code == 0, called.out + called.err
-    assert newest().runs[0].why == "it took more than 1 s, and was ended"
+    assert newest().runs[0].why == "the run was aborted after exceeding its time limit of 1 s"
 
 
 OWN = """
@@ -134,7 +134,8 @@ def test_what_cannot_be_used_is_refused_before_anything_runs(
         )
     monkeypatch.setattr(dask_cluster, "CONNECT_S", 1)
     refused(
-        call("run", "c.yaml", "--dask", "tcp://127.0.0.1:9"), "no Dask scheduler answers at tcp://127.0.0.1:9"
+        call("run", "c.yaml", "--dask", "tcp://127.0.0.1:9"),
+        "no Dask scheduler responds at tcp://127.0.0.1:9",
     )
     refused(call("run", "c.yaml", "--dask", "tls://127.0.0.1:9"), "cannot connect to tls://", "certificates")
     assert not Path("store").exists()

@@ -13,10 +13,10 @@ from harness.campaigns.failure_rate import bound, said
 @pytest.mark.parametrize(
     ("failed", "judged", "words"),
     [
-        (0, 500, "0 of 500 failed: below 0.6 % with 95 % confidence"),
-        (0, 10_000, "0 of 10,000 failed: below 0.03 % with 95 % confidence"),
-        (3, 500, "3 of 500 failed: below 1.6 % with 95 % confidence"),
-        (0, 1, "0 of 1 failed: below 95 % with 95 % confidence"),
+        (0, 500, "0 of 500 failed: the failure rate is below 0.6 % with 95 % confidence"),
+        (0, 10_000, "0 of 10,000 failed: the failure rate is below 0.03 % with 95 % confidence"),
+        (3, 500, "3 of 500 failed: the failure rate is below 1.6 % with 95 % confidence"),
+        (0, 1, "0 of 1 failed: the failure rate is below 95 % with 95 % confidence"),
         (3, 4, "3 of 4 failed"),
         (4, 4, "4 of 4 failed"),
     ],

@@ -64,11 +64,11 @@ def test_reads_that_are_too_old_are_told_where_no_trace_measures_them() -> None:
     gate = Gate(max_convergence_s=3)
     old = entry(1, compared=True, verdict="invalid", anomalies=["convergence:too-late"])
     assert (
-        "met: runs with reads that were too old (more than 3 s) 0, at most 0"
+        "met: runs with reads more than 3 s stale: 0 (maximum 0)"
         in judge(gate, [entry(compared=True)], [], 0).lines
     )
     assert (
-        "NOT MET: runs with reads that were too old (more than 3 s) 1, at most 0"
+        "NOT MET: runs with reads more than 3 s stale: 1 (maximum 0)"
         in judge(gate, [entry(compared=True), old], [], 0).lines
     )
 
@@ -122,8 +122,8 @@ def test_all_that_is_wanted_of_a_bug_must_be_seen() -> None:
     assert half.code == 1
     assert half.lines == [
         (
-            "NOT MET: raft: linearizability:nonlinearizable seen in none of 2 runs "
-            "(but raft-invariants:CommittedIsDurable with seed 1)"
+            "NOT MET: raft: linearizability:nonlinearizable not found in 2 runs (found "
+            "raft-invariants:CommittedIsDurable with seed 1)"
         )
     ]
     (hunted,) = hunts([by_history, by_trace])

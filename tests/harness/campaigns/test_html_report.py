@@ -123,7 +123,7 @@ def test_baseline_and_trend_are_shown(tmp_path):
 
 def test_a_running_campaign_says_so(tmp_path):
     assert "Still running</span>: 1 run" in write(tmp_path, [entry()], state="running")
-    assert "no run has ended yet" in write(tmp_path, [], state="running")
+    assert "no run has finished yet" in write(tmp_path, [], state="running")
 
 
 def test_ten_thousand_runs_still_fit(tmp_path):

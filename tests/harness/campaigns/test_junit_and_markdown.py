@@ -66,7 +66,7 @@ def test_the_summary_shows_what_to_look_at() -> None:
         judge(Gate(), entries, [], 0),
     )
     assert text.startswith("# c: NOT passed")
-    assert "## Runs to look at (1)" in text
+    assert "## Runs to investigate (1)" in text
     assert "&lt;5>" in text
     assert "\\|" in text
     assert "20260101T000000Z" in text
@@ -74,7 +74,7 @@ def test_the_summary_shows_what_to_look_at() -> None:
     assert all(line.endswith("|") for line in table)
     fine = summary("c", entries[:1], [], [], judge(Gate(), entries[:1], [], 0))
     assert fine.startswith("# c: passed")
-    assert "Runs to look at" not in fine
+    assert "Runs to investigate" not in fine
 
 
 def test_figures_add_up() -> None:

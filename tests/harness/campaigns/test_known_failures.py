@@ -73,8 +73,8 @@ def test_a_failure_comes_first_until_it_is_dropped(call: Call, monkeypatch: pyte
     assert [spec.seed for spec in made] == [2, 5, 6, 7]
     assert [fault.family for fault in made[0].faults] == ["kill"]
     assert (code, states(state), len(state.runs), state.figures.invalid) == (1, [("again", SIGN)], 3, 0)
-    assert "NOT MET: known failures that show again 1, at most 0" in out
-    assert "0 of 3 failed: below 64 % with 95 %" in out
+    assert "NOT MET: known failures that recurred: 1 (maximum 0)" in out
+    assert "0 of 3 failed: the failure rate is below 64 % with 95 %" in out
 
     judged(monkeypatch, lambda _: "valid")
     code, out, state = run(call, other)
@@ -82,13 +82,13 @@ def test_a_failure_comes_first_until_it_is_dropped(call: Call, monkeypatch: pyte
     since = state.known[0].since
     for page in ("summary.md", "report.html"):
         text = ((Path("store") / "c" / "latest") / page).read_text()
-        assert f"gone since {since}: {SIGN} (raft, register)" in text
+        assert f"not reproduced since {since}: {SIGN} (raft, register)" in text
     assert run(call, other)[2].known[0].since == since
     listed = call("known").out.splitlines()[1]
     assert listed.startswith(f"{NAME}  register  ")
-    assert listed.endswith(f"  gone since {since}")
+    assert listed.endswith(f"  not reproduced since {since}")
 
-    refused(call("known", "--drop", "raft/linear"), "no failure is called", f"known are {NAME}")
+    refused(call("known", "--drop", "raft/linear"), "no failure is named", f"available: {NAME}")
     assert call("known", "--drop", NAME).out == f"dropped {NAME}\n"
     assert run(call, other)[2].known == []
 
@@ -114,7 +114,7 @@ def test_the_gate_counts_what_the_campaign_asks_for(
     code, out, state = run(call, text)
     assert [(one.state, one.counts) for one in state.known] == [("again", counts)]
     assert code == int(counts), out
-    assert ("not counted, as this campaign does not ask for it" in out) is not counts
+    assert ("not counted, because this campaign does not include that configuration" in out) is not counts
 
 
 def test_a_limit_of_one_campaign_is_not_that_of_another(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:

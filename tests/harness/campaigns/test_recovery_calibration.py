@@ -94,4 +94,4 @@ def test_a_failover_that_was_not_seen_is_not_taken_for_a_fast_one() -> None:
     assert planned_s(Recovery(None, 0.7, waited_s=10.0)) == 0.7
     stuck = Recovery(None, 0.7, waited_s=90.0, led=True)
     assert planned_s(stuck) == NO_FAILOVER_S
-    assert "within 90 s; for a slower failover give --recovery-s" in in_words(stuck)[-1]
+    assert "within 90 s; if failover takes longer, set --recovery-s" in in_words(stuck)[-1]

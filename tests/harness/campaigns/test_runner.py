@@ -87,7 +87,7 @@ def test_runs_under_way_are_shown(call: Call, monkeypatch: pytest.MonkeyPatch) -
     called = call("run", "c.yaml", "--jobs", "2")
     assert called.code == 0, called.out + called.err
     first, second = (f"runs/0000{n}-raft-register-no-faults-{n}" for n in (1, 2))
-    assert f"under way: {first}, {second}\n" in called.out
+    assert f"running: {first}, {second}\n" in called.out
 
 
 def test_a_run_that_cannot_start_is_unknown_and_the_others_go_on(
@@ -101,8 +101,8 @@ def test_a_run_that_cannot_start_is_unknown_and_the_others_go_on(
     install(monkeypatch, judge)
     code, out = run(call, CAMPAIGN, "--junit", "j.xml")
     assert code == 254, out
-    assert out.endswith("splitbrain: c.yaml: seed 2: it could not run: n0 exited at once\n")
-    assert "it could not run: n0 exited at once" in Path("j.xml").read_text()
+    assert out.endswith("splitbrain: c.yaml: seed 2: the run could not start: n0 exited at once\n")
+    assert "the run could not start: n0 exited at once" in Path("j.xml").read_text()
     assert (newest() / "summary.md").is_file()
     state = read_state(newest())
     assert state is not None
@@ -161,7 +161,7 @@ def test_a_cell_stops_when_it_is_caught(call: Call, monkeypatch: pytest.MonkeyPa
         *(("always-truncates", n) for n in (1, 2, 3, 4, 5)),
     ]
     assert "met: no-sessions caught by linearizability:nonlinearizable with seed 3, in 3 runs" in out
-    assert "NOT MET: always-truncates: raft-invariants:CommittedIsDurable seen in none of 5 runs" in out
+    assert "NOT MET: always-truncates: raft-invariants:CommittedIsDurable not found in 5 runs" in out
     state = read_state(newest())
     assert state is not None
     assert [(hunt.bug, hunt.caught, hunt.runs) for hunt in state.hunts] == [

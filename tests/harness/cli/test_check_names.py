@@ -193,7 +193,7 @@ def test_what_is_proposed_for_other_names_can_be_pasted(
     h = History()
     h.done(0, put, None if put == "lock" else 3)
     h.done(0, take, None, None if put == "lock" else 4)
-    proposed = call("check", written(h)).err.partition("say what they are: ")[2]
+    proposed = call("check", written(h)).err.partition("map them to known functions: ")[2]
     called = call("check", written(h), *shlex.split(proposed))
     assert f"checked by {checker};" in called.out, (proposed, called)
 

@@ -63,7 +63,7 @@ def test_what_is_refused(files: Call) -> None:
     refused(files(*check, "--trace", "t.jsonl", "--option", "nodes=3"), "nodes", "list of names")
     refused(files("check", "h.jsonl", "--workload", "crdt", "--option", "crdt=x"), "crdt", "g-set")
     Path("t.jsonl").write_bytes(msgspec.json.encode(TRACE[0]) + b"\n{}\n")
-    refused(files(*check, "--trace", "t.jsonl"), "t.jsonl:2", "not an event of a trace")
+    refused(files(*check, "--trace", "t.jsonl"), "t.jsonl:2", "invalid trace event")
     bad = TraceEvent(0, 0, "n0", "decide", {"height": 1})
     Path("t.jsonl").write_bytes(msgspec.json.encode(bad) + b"\n")
     refused(files(*check, "--trace", "t.jsonl"), "trace event 0", "no value")

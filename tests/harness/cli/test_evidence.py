@@ -14,7 +14,10 @@ def test_the_guilty_are_named(call: Call) -> None:
     Path("evidence.json").write_bytes(PROOF)
     called = call("evidence", "verify", "evidence.json")
     assert called.code == 0
-    assert [line.split(" lied: ")[0] for line in called.out.splitlines()] == ["proved: n2", "proved: n3"]
+    assert [line.split(" is Byzantine: ")[0] for line in called.out.splitlines()] == [
+        "proved: n2",
+        "proved: n3",
+    ]
 
 
 @pytest.mark.parametrize("at", [0, len(PROOF) // 3, len(PROOF) // 2, len(PROOF) - 1])

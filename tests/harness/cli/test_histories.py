@@ -172,7 +172,7 @@ def test_a_defect_of_a_checker_is_no_fault_of_the_file(
     called = call("check", "h.jsonl")
     assert called.code == 255, called
     assert called.err.count("\n") == 1
-    assert "defect of splitbrain itself" in called.err
+    assert "a bug in splitbrain" in called.err
     assert type(error).__name__ in called.err
 
 

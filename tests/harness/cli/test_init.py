@@ -67,7 +67,9 @@ def test_the_workflow_installs_what_the_user_has(
     called = call("init")
     workflow = yaml.safe_load(Path(".github/workflows/splitbrain.yaml").read_text())
     assert workflow["env"]["SPLITBRAIN"] == installs
-    assert (first or "workflow, first") in called.out if first else "workflow, first" not in called.out
+    assert (
+        (first or "GitHub workflow, run") in called.out if first else "GitHub workflow, run" not in called.out
+    )
 
 
 def test_it_writes_over_nothing(call: Call) -> None:
@@ -75,7 +77,7 @@ def test_it_writes_over_nothing(call: Call) -> None:
     Path("new/splitbrain/client.py").write_text("mine")
     called = call("init", "new")
     assert called.code == 254
-    assert "new/splitbrain/client.py is there already; nothing was written" in called.err
+    assert "new/splitbrain/client.py already exists; nothing was written" in called.err
     assert [str(p) for p in Path("new").rglob("*") if p.is_file()] == ["new/splitbrain/client.py"]
     assert call("init", "other").code == 0
     assert all((Path("other") / path).is_file() for path in FILES)

@@ -41,7 +41,7 @@ def test_a_slower_build_is_worse(call) -> None:
     told = call("compare", "main", "branch", "--report", "page.html")
     assert told.code == 1
     assert told.out.startswith("branch is worse than main: median latency: ")
-    assert "14 pairs of runs with equal seeds" in told.out
+    assert "14 pairs of runs with the same seed" in told.out
     assert "branch is worse than main" in Path("page.html").read_text()
     found, by_name = answers(call("compare", "main", "branch", "--json"))
     assert (found["verdict"], found["pairs"]) == ("worse", 14)
@@ -59,7 +59,7 @@ def test_a_build_that_loses_data_is_worse(call) -> None:
     campaign(STORE, "branch", noisy(random, verdict="invalid", sign="set-full:lost"))
     told = call("compare", "main", "branch")
     assert told.code == 1
-    assert "runs that failed: 14 of 14, not 0 of 14" in told.out
+    assert "runs that failed: 14 of 14, up from 0 of 14" in told.out
 
 
 def test_equal_builds_are_not_worse_in_twenty_repetitions(call) -> None:
@@ -83,7 +83,7 @@ def test_one_run_tells_how_many_more_would(call) -> None:
     campaign(STORE, "branch", [run(0, latency_ms=50)])
     told = call("compare", "main", "branch")
     assert told.code == 2
-    assert "about 11 more runs on each side would tell" in told.out
+    assert "about 11 more runs per campaign are needed to decide" in told.out
 
 
 def test_few_runs_tell_nothing(call) -> None:
@@ -92,7 +92,7 @@ def test_few_runs_tell_nothing(call) -> None:
     told = call("compare", "main", "branch")
     assert told.code == 2
     assert "Too few runs" in told.out
-    assert "more runs on each side would tell" in told.out
+    assert "more runs per campaign are needed to decide" in told.out
 
 
 def test_two_cells_of_one_campaign(call) -> None:
@@ -102,7 +102,7 @@ def test_two_cells_of_one_campaign(call) -> None:
     told = call("compare", "both:bin=./a", "both:bin=./b")
     assert told.code == 1
     assert told.out.startswith("bin=./b is worse than bin=./a")
-    refused(call("compare", "both:bin=./c", "both"), "no run has this bin", "./b")
+    refused(call("compare", "both:bin=./c", "both"), "no run has bin=", "./b")
     refused(call("compare", "both:colour=red", "both"), "no field 'colour'")
 
 
@@ -113,10 +113,10 @@ def test_only_runs_of_one_kind_are_compared(call) -> None:
     campaign(STORE, "branch", [*sets, *slow])
     told = call("compare", "main", "branch")
     assert told.code == 0
-    assert "24 runs left out" in told.out
+    assert "24 runs excluded" in told.out
     campaign(STORE, "other", [*slow, *_moved(registers)])
     campaign(STORE, "third", sets)
-    refused(call("compare", "other", "third"), "no kind of run in common")
+    refused(call("compare", "other", "third"), "no run configuration in common")
 
 
 def _moved(runs):

@@ -32,7 +32,7 @@ def test_the_sound_build_passes_and_the_account_says_what_was_tried(call: Call) 
     unreached = [name for name, runs in tried["workloads"].items() if not runs]
     assert unreached
     assert tried["unreached"][0] == f"workloads: {', '.join(unreached)}"
-    assert f"no run has tested:\n  {tried['unreached'][0]}" in called.out
+    assert f"not tested by any run:\n  {tried['unreached'][0]}" in called.out
     page = (newest("hunt-raft") / "report.html").read_text()
     assert ">Coverage<" in page
     assert unreached[0] in page
@@ -129,9 +129,7 @@ def test_an_interrupted_hunt_says_so(call: Call, monkeypatch: pytest.MonkeyPatch
 
     install(monkeypatch, lambda _: "valid")
     monkeypatch.setattr("harness.hunting.hunter.Hunter.more", interrupt)
-    assert (
-        "interrupted after 1 run; until then nothing failed" in call("hunt", "--seed", "1", "--jobs", "1").out
-    )
+    assert "interrupted after 1 run; no failures found" in call("hunt", "--seed", "1", "--jobs", "1").out
 
 
 def test_clients_of_tendermint_wait_for_the_batch_before_their_own() -> None:

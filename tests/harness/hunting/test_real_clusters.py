@@ -109,7 +109,7 @@ def test_trials_share_a_cluster_that_other_users_can_reach(monkeypatch: pytest.M
 
 
 def test_preparation_ends_with_the_time() -> None:
-    with pytest.raises(UsageError, match="the time ended during preparation"):
+    with pytest.raises(UsageError, match="time ran out during preparation"):
         prepare(msgspec.structs.replace(BASE, nodes=1), time.monotonic())
 
 
@@ -139,7 +139,10 @@ def test_a_fault_type_under_which_nothing_starts_is_dropped_after_one_try(
     made = install(monkeypatch, judge)
     code, out = hunted(call, monkeypatch, "--runs", "15", *flags)
     assert (code, len(tries), len(made)) == (0, 1, 15), out
-    assert "dropped clock faults, as the system does not start under them: node n0 does not listen" in out
+    assert (
+        "stopped injecting clock faults because the system does not start with them enabled: node n0 does "
+        "not listen"
+    ) in out
 
 
 def test_no_run_begins_that_cannot_end_in_time_and_one_that_is_cut_off_does_not_count(

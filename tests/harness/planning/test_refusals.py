@@ -32,9 +32,9 @@ OPTIONS: list[tuple[str, str, list[str]]] = [
     ("sim", "init_timeout_s=-1", ["options.init_timeout_s", "more than 0", "-1"]),
     ("sim", "links=outside", ["options.links", "inside or gateway", "'outside'"]),
     ("sim", "link_faults=none", ["options.link_faults", "netem or proxies", "'none'"]),
-    ("sim", "base_image=3", ["options.base_image", "the name of an image"]),
-    ("sim", "image=", ["options.image", "the name of an image"]),
-    ("sim", "checker={3: 4}", ["options.checker.3", "known are"]),
+    ("sim", "base_image=3", ["options.base_image", "an image name"]),
+    ("sim", "image=", ["options.image", "an image name"]),
+    ("sim", "checker={3: 4}", ["options.checker.3", "known options"]),
     ("sim", "config={heartbeat: x}", ["options.config"]),
     ("sim", "config={heartbeat_ms: 0}", ["options.config", "heartbeat_ms", ">= 1"]),
     ("sim", "config={append_entries_max: 0}", ["options.config", "append_entries_max", ">= 1"]),
@@ -141,7 +141,7 @@ def test_a_checker_that_breaks_is_a_defect_of_splitbrain(
         called = call(*argv)
         assert called.code == 255, called
         assert called.err.count("\n") == 1
-        assert "defect of splitbrain itself" in called.err
+        assert "a bug in splitbrain" in called.err
         assert type(error).__name__ in called.err
         for word in ("invalid", "malformed", "Traceback"):
             assert word not in called.out + called.err

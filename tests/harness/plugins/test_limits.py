@@ -46,7 +46,7 @@ def test_a_core_that_never_returns(tmp_path: Path, monkeypatch: pytest.MonkeyPat
     conductor.run(jobs=1)
     first, second = conductor.state.runs
     assert (first.verdict, first.failed) == ("unknown", False)
-    assert first.why == "it took more than 2 s, and was ended"
+    assert first.why == "the run was aborted after exceeding its time limit of 2 s"
     assert second.verdict == "valid"
 
 
@@ -58,5 +58,5 @@ def hoard() -> None:
 
 
 def test_memory() -> None:
-    with pytest.raises(SpentError, match="more than 20 MB of memory"), within(Limits(memory_mb=20)):
+    with pytest.raises(SpentError, match="exceeding its memory limit of 20 MB"), within(Limits(memory_mb=20)):
         hoard()

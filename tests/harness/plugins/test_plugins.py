@@ -107,7 +107,7 @@ def test_the_same_as_processes(tmp_path: Path) -> None:
 
 
 def test_a_monitor_that_is_no_checker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    with pytest.raises(UsageError, match="'chair' is watched by 'memory', which is no checker"):
+    with pytest.raises(UsageError, match="'chair' lists the monitor 'memory', which is not a known checker"):
         played(monkeypatch, CHAIR, tmp_path / "run")
 
 

@@ -256,7 +256,7 @@ def test_a_cut_off_history_is_shown_up_to_the_cut(tmp_path):
     (tmp_path / "results.json").unlink()
     page = report(tmp_path)
     assert page.h1 == "Unknown: no checker ran on this history."
-    assert any("cut off or damaged after line 100" in text for text in page.text)
+    assert any("truncated or corrupt after line 100" in text for text in page.text)
     assert any("results.json is missing" in text for text in page.text)
 
 
@@ -264,7 +264,7 @@ def test_a_cut_off_history_is_shown_up_to_the_cut(tmp_path):
 def test_a_damaged_file_is_named_and_the_rest_is_shown(tmp_path, damaged):
     synthetic.make(tmp_path, "linearizability", 300)
     (tmp_path / damaged).write_bytes(b"{[\xff: not this")
-    assert any(damaged in text and ("damaged" in text or "cut off" in text) for text in report(tmp_path).text)
+    assert any(damaged in text and "corrupt" in text for text in report(tmp_path).text)
 
 
 def test_threads_and_nodes_of_another_versions_run_are_still_known(tmp_path):
@@ -283,7 +283,7 @@ def test_threads_and_nodes_of_another_versions_run_are_still_known(tmp_path):
 def test_what_is_no_run_gets_one_line(tmp_path):
     with pytest.raises(UsageError, match=r"^[^\n]*neither run.yaml nor history.jsonl$"):
         run_report(tmp_path)
-    with pytest.raises(UsageError, match=r"^[^\n]*no such folder[^\n]*$"):
+    with pytest.raises(UsageError, match=r"^[^\n]*no such directory[^\n]*$"):
         run_report(tmp_path / "nowhere")
 
 

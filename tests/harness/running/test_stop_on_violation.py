@@ -114,7 +114,10 @@ def test_a_violation_that_is_not_there_in_the_end_is_a_defect_of_the_judge(
     tmp_path: Path, monkeypatch: Patch
 ) -> None:
     only(monkeypatch, Hasty)
-    with pytest.raises(HarnessError, match=r"^stats saw a violation at op 30, and none in the whole history"):
+    with pytest.raises(
+        HarnessError,
+        match=r"^stats reported a violation at op 30 during the run, but none in the complete history",
+    ):
         run(tmp_path)
 
 

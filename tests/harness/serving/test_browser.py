@@ -64,7 +64,7 @@ def test_a_run_is_found_by_keyboard(page, served) -> None:
     assert page.eval(f"new Promise((done) => setInterval(() => {found} && done(true), 50))")
     assert page.eval("location.search") == "?find=seed+2304"
     page.type("select[name=verdict]", "invalid")
-    assert "None of 121 runs fits" in told(page, "None of 121 runs fits")
+    assert "No match among 121 runs" in told(page, "No match among 121 runs")
     assert page.errors == []
 
 

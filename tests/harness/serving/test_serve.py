@@ -84,7 +84,7 @@ def test_the_list_has_campaigns_and_runs(browser) -> None:
 def test_runs_are_found(browser, query, count) -> None:
     page = browser.text(f"/?part=1&{query}")
     assert "<html" not in page
-    assert (f"{count} of 4 runs" if count else "None of 4 runs fits") in page
+    assert (f"{count} of 4 runs" if count else "No match among 4 runs") in page
 
 
 @pytest.mark.parametrize(
@@ -93,7 +93,7 @@ def test_runs_are_found(browser, query, count) -> None:
         ("last week", "1 of 5 runs, from 2026-11-16 to 2026-11-22"),
         ("this week", "1 of 5 runs, from 2026-11-23 to 2026-11-25"),
         ("yesterday", "1 of 5 runs, from 2026-11-24"),
-        ("today", "None of 5 runs fits; looked for those from 2026-11-25"),
+        ("today", "No match among 5 runs; searched the runs from 2026-11-25"),
         ("last month", "1 of 5 runs, from 2026-10-01 to 2026-10-31"),
         ("this month", "3 of 5 runs, from 2026-11-01 to 2026-11-25"),
     ],
@@ -117,7 +117,7 @@ def test_a_campaign_counts_failures_as_its_gate_does(browser, store) -> None:
 
 def test_if_no_run_has_all_words_the_closest_are_shown(browser) -> None:
     page = browser.text("/?part=1&find=the+replicas+diverged")
-    assert "No run has all of these words" in page
+    assert "No run matches all of these words" in page
     assert "1 of 4 runs" in page
 
 
@@ -269,12 +269,15 @@ def test_two_campaigns_are_compared(browser, store) -> None:
 
 
 def test_a_taken_port_is_one_line(store) -> None:
-    with Server(store, 0) as server, pytest.raises(UsageError, match=r"--port: .*0 takes a free one"):
+    with (
+        Server(store, 0) as server,
+        pytest.raises(UsageError, match=r"--port: .*--port 0 to pick a free port"),
+    ):
         Server(store, server.server_address[1])
 
 
 def test_an_empty_store_says_so(tmp_path) -> None:
     with Server(tmp_path / "nothing", 0) as server:
         threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
-        assert "Nothing ran yet" in Browser(server).text("/")
+        assert "No runs yet" in Browser(server).text("/")
         server.shutdown()

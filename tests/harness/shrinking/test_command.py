@@ -25,7 +25,7 @@ def test_a_failure_becomes_one_that_can_be_read(call: Call) -> None:
     folder = Path(called.out.split()[5])
     called = call("shrink", str(folder), "--jobs", "1")
     assert called.code == 0, called
-    assert "raft-invariants:ExecutedOnce still shows with" in called.out
+    assert "raft-invariants:ExecutedOnce still occurs with" in called.out
     spec, _ = load_spec(folder / "shrunk")
     assert len(spec.faults) <= 2
     assert 0 < len(spec.operations) <= 5
@@ -43,7 +43,7 @@ def test_a_failure_becomes_one_that_can_be_read(call: Call) -> None:
 
 def test_a_run_that_passed_cannot_shrink(call: Call) -> None:
     call("test", "--time-limit", "1", "--seed", "1")
-    refused(call("shrink", "latest"), "nothing is wrong with this run")
+    refused(call("shrink", "latest"), "this run has no violation")
 
 
 def test_a_campaign_shrinks_the_first_failure_of_a_kind(
@@ -59,7 +59,7 @@ def test_a_campaign_shrinks_the_first_failure_of_a_kind(
     first = {run.sign: run.seed for run in reversed(failed)}
     assert len(failed) > len(first)
     for sign, seed in first.items():
-        assert f"{sign} (seed {seed}) still shows with" in called.out
+        assert f"{sign} (seed {seed}) still occurs with" in called.out
     assert len(list(tmp_path.glob("store/c/latest/runs/*/shrunk/test_shrunk.py"))) == len(first)
     call("run", "c.yaml", "--jobs", "1", "--no-shrink")
     assert not list(tmp_path.glob("store/c/latest/runs/*/shrunk"))
@@ -71,7 +71,9 @@ def test_so_it_does_on_a_real_cluster_and_the_test_runs(call: Call, monkeypatch:
     service = Path("splitbrain/service.py")  # a backup that never catches up is stale on any machine
     service.write_text(service.read_text().replace("time.sleep(0.1)", "time.sleep(3600)"))
     called = call("run", "splitbrain/campaign.yaml", "--seeds", "1", "--time-limit", "2")
-    assert "linearizability:nonlinearizable (seed 1) still shows with 0 faults, 2 nodes" in called.out, called
+    assert "linearizability:nonlinearizable (seed 1) still occurs with 0 faults, 2 nodes" in called.out, (
+        called
+    )
     [written] = Path("store/service/latest").glob("runs/*/shrunk/test_shrunk.py")
     test: dict[str, Any] = runpy.run_path(str(written))
     with pytest.raises(AssertionError):

@@ -27,9 +27,12 @@ def test_spares_are_drawn_where_members_are_to_change() -> None:
 @pytest.mark.parametrize(
     ("change", "said"),
     [
-        ({"system": "bft", "nodes": 4, "nemesis": [], "spares": 1}, "the members of bft cannot change"),
-        ({"system": "bft", "nodes": 4}, "'membership' cannot be done"),
-        ({"spares": 0}, "expected 1 at least"),
+        (
+            {"system": "bft", "nodes": 4, "nemesis": [], "spares": 1},
+            "bft does not support membership changes",
+        ),
+        ({"system": "bft", "nodes": 4}, "'membership' is not supported"),
+        ({"spares": 0}, "expected at least 1"),
     ],
 )
 def test_what_cannot_change_its_members_is_refused(change: dict[str, object], said: str) -> None:

@@ -49,7 +49,7 @@ def test_a_file_with_a_client_is_an_adapter(tmp_path: Path) -> None:
         ("def invoke", "async def invoke", "expected blocking methods"),
         ("image", "command = 3\nimage", "command: expected a list of arguments"),
         ("image", "__splitbrain__ = {'unsure': 3}\nimage", "unsure: expected exception classes"),
-        ("class Client", "class Other", "expected a class Client with open, invoke and close, or an ADAPTER"),
+        ("class Client", "class Other", "expected a class Client with open, invoke and close, an ADAPTER"),
     ],
 )
 def test_what_a_file_lacks_is_named(tmp_path: Path, old: str, new: str, words: str) -> None:

@@ -157,7 +157,7 @@ def test_clocks_that_the_library_cannot_set_are_refused(tmp_path: Path) -> None:
     assert "statically linked" in faketime.refusal(str(static))
     assert "No such file" in faketime.refusal(str(tmp_path / "none"))
     for binary in (str(go), str(static)):
-        with pytest.raises(UsageError, match="'clock' cannot be done"):
+        with pytest.raises(UsageError, match="'clock' is not supported"):
             check_spec(RunSpec(env="process", bin=binary, workload="echo", nemesis=["clock"]))
 
 

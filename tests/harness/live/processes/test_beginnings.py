@@ -111,7 +111,11 @@ class Waiting:
         (CallError(0, "n0 exited with status 2: boom", definite=False), 1, "n0 exited with status 2: boom ("),
         (CallError(11, "not yet", definite=True), 3, None),
         (CallError(11, "never", definite=True), 999, "n0 answered `topology` with error 11: never"),
-        (CallTimeoutError(), 999, "n0 did not answer `topology` in 10 s; its log ends: words of n0"),
+        (
+            CallTimeoutError(),
+            999,
+            "n0 did not respond to `topology` within 10 s; its log ends with: words of n0",
+        ),
     ],
 )
 def test_a_node_that_does_not_take_what_sets_it_up_is_named(

@@ -180,5 +180,7 @@ def test_a_schedule_that_an_environment_cannot_play_is_refused_before_the_run(tm
         assert not (tmp_path / "run").exists()
 
     one = fault(1, 2, "clock:jump", ("n0",), offset_ms=5)
-    refused("faults.0.: 'clock' cannot be done in environment 'process'", one, env="process", bin="/bin/cat")
+    refused(
+        "faults.0.: 'clock' is not supported in environment 'process'", one, env="process", bin="/bin/cat"
+    )
     refused("faults.1.: unknown node 'n7'", one, fault(1, 2, "kill:explicit", ("n7",)), nodes=3)

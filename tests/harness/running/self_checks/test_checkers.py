@@ -66,9 +66,9 @@ def _fail_is_ok(_invoke: Op, done: Op | None) -> Op | None:
 
 
 CHECKERS: dict[str, tuple[Callable[[Op, Op | None], Op | None], str]] = {
-    "skips a key": (_without_key, r"linearizability looked at \d+ keys of \d+"),
-    "ignores unknown outcomes": (_without_info, r"linearizability looked at \d+ crashed of \d+"),
-    "takes a failure for a success": (_fail_is_ok, r"linearizability looked at \d+ operations of \d+"),
+    "skips a key": (_without_key, r"linearizability checked \d+ of \d+ keys"),
+    "ignores unknown outcomes": (_without_info, r"linearizability checked \d+ of \d+ crashed"),
+    "takes a failure for a success": (_fail_is_ok, r"linearizability checked \d+ of \d+ operations"),
 }
 
 
@@ -106,7 +106,7 @@ def test_a_checker_that_skips_operations_in_the_counts(tmp_path: Path, monkeypat
         "check",
         lambda self, record: honest(self, msgspec.structs.replace(record, history=_half(record))),
     )
-    with pytest.raises(HarnessError, match=r"^stats looked at \d+ operations of \d+"):
+    with pytest.raises(HarnessError, match=r"^stats checked \d+ of \d+ operations"):
         run(tmp_path)
 
 
@@ -143,7 +143,7 @@ def test_a_checker_that_cannot_judge_is_unknown_and_one_that_breaks_is_no_verdic
     monkeypatch.setattr(Linearizability, "check", raising(ValueError("no such\nmodel")))
     outcome = run(tmp_path, nemesis=[])
     assert outcome.verdict == "unknown"
-    assert whys(outcome) == {"linearizability": "it could not judge this history: no such model"}
+    assert whys(outcome) == {"linearizability": "could not check this history: no such model"}
     for error in (KeyError("key"), ZeroDivisionError("by zero"), RuntimeError("stack")):
         monkeypatch.setattr(Linearizability, "check", raising(error))
         with pytest.raises(HarnessError, match=f"^checker linearizability: {type(error).__name__}: "):

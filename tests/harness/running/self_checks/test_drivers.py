@@ -63,7 +63,7 @@ def test_a_caller_that_calls_an_unknown_outcome(tmp_path: Path, monkeypatch: Pat
     honest = Caller.__call__
     install(monkeypatch)
     monkeypatch.setattr(Caller, "__call__", call)
-    with pytest.raises(HarnessError, match=f"is called {outcome}, and its outcome is unknown"):
+    with pytest.raises(HarnessError, match=f"was recorded as {outcome}, but its outcome is unknown"):
         run(tmp_path)
 
 
@@ -72,7 +72,7 @@ def test_a_caller_that_takes_a_crash_for_a_refusal(tmp_path: Path, monkeypatch: 
     oracle = install(monkeypatch, "crashes")
     if broken:
         monkeypatch.setattr(harness.running.caller, "DEFINITE", harness.running.caller.DEFINITE | {13})
-        with pytest.raises(HarnessError, match="is called fail, and its outcome is unknown"):
+        with pytest.raises(HarnessError, match="was recorded as fail, but its outcome is unknown"):
             run(tmp_path)
         return
     assert run(tmp_path).verdict == oracle.verdict() == "valid"
@@ -86,9 +86,9 @@ async def _nothing(*_: Any) -> None: ...
 HEALS = {
     "partition": ("release", r"n\d>n\d refused \d+ frames after the last heal"),
     "link:loss": ("release", r"n\d>n\d altered \d+ frames after the last heal"),
-    "kill:one": ("start", r"n\d was not started again after the last heal"),
-    "power-loss:one": ("start", r"n\d was not started again after the last heal"),
-    "pause:one": ("resume", r"n\d stands still after the last heal"),
+    "kill:one": ("start", r"n\d was not restarted after the last heal"),
+    "power-loss:one": ("start", r"n\d was not restarted after the last heal"),
+    "pause:one": ("resume", r"n\d is still paused after the last heal"),
 }
 
 

@@ -93,7 +93,7 @@ RECORDERS: dict[str, tuple[Callable[[Patch], None], str]] = {
     "records a wrong value": (alters(value=10**9), "history.jsonl, line "),
     "records a wrong outcome": (alters(type="info"), "history.jsonl, line "),
     "records a completion too early": (too_early, "history.jsonl, line "),
-    "gives checkers another value": (in_memory_only, "the ops in memory, number "),
+    "gives checkers another value": (in_memory_only, "in-memory history, op "),
 }
 
 
@@ -104,7 +104,7 @@ def test_a_recorder_that(tmp_path: Path, monkeypatch: Patch, name: str) -> None:
     plant(monkeypatch)
     with pytest.raises(HarnessError, match=f"^{words}") as caught:
         run(tmp_path)
-    assert "not what the recorder was given" in str(caught.value)
+    assert "differs from the op passed to the recorder" in str(caught.value)
     assert not (tmp_path / "run" / "results.json").exists()
 
 
@@ -138,5 +138,5 @@ def test_an_op_changed_after_it_was_recorded(tmp_path: Path, monkeypatch: Patch)
         return op
 
     monkeypatch.setattr(Ledger, "record", record)
-    with pytest.raises(HarnessError, match=r"^the ops in memory, number "):
+    with pytest.raises(HarnessError, match=r"^in-memory history, op "):
         run(tmp_path)

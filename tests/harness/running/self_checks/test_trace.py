@@ -35,7 +35,7 @@ def test_a_monitor_that_is_never_fed(tmp_path: Path, monkeypatch: Patch) -> None
 
 def test_a_monitor_that_misses_an_event(tmp_path: Path, monkeypatch: Patch) -> None:
     feed(monkeypatch, lambda index: index != 60)
-    with pytest.raises(HarnessError, match=r"^raft-invariants saw \d+ events of \d+"):
+    with pytest.raises(HarnessError, match=r"^raft-invariants saw \d+ of \d+ events"):
         run(tmp_path, system="raft", nemesis=[])
 
 
@@ -47,5 +47,5 @@ def test_a_trace_that_misses_a_line(tmp_path: Path, monkeypatch: Patch) -> None:
     honest = World.flush
     install(monkeypatch)
     monkeypatch.setattr(World, "flush", flush)
-    with pytest.raises(HarnessError, match=r"^trace.jsonl has \d+ events, and observers saw \d+"):
+    with pytest.raises(HarnessError, match=r"^trace.jsonl has \d+ events, but observers saw \d+"):
         run(tmp_path)
