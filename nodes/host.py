@@ -25,11 +25,13 @@ from nodes.kernel import (
     Event,
     Identity,
     IntroducingCore,
+    LabellingCore,
     Lie,
     Persist,
     Reply,
     RetiringCore,
     Send,
+    Series,
     SetTimer,
     Start,
     Stored,
@@ -181,6 +183,11 @@ class Host:
     def counts(self) -> dict[str, int]:
         """The protocol-specific metrics, if the core provides any."""
         return self._core.counts if isinstance(self._core, CountingCore) else {}
+
+    @property
+    def series(self) -> Series:
+        """The protocol's labelled metrics, if the core provides any."""
+        return self._core.series() if isinstance(self._core, LabellingCore) else {}
 
     def syncs(self) -> tuple[int, int]:
         """Return the number of disk syncs and their total duration in ns, including any sync in progress."""

@@ -219,6 +219,17 @@ class CountingCore(Core, Protocol):
     def counts(self) -> dict[str, int]: ...
 
 
+Series: TypeAlias = Mapping[str, Iterable[tuple[Mapping[str, str], int]]]
+"""name of a gauge -> its samples, each with its labels"""
+
+
+@runtime_checkable
+class LabellingCore(Core, Protocol):
+    """A core that exposes metrics with labels, such as one sample for each machine."""
+
+    def series(self) -> Series: ...
+
+
 @runtime_checkable
 class SigningCore(Core, Protocol):
     """A protocol state machine that signs its messages. Any configured keys are loaded before it starts."""

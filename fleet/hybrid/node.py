@@ -26,6 +26,7 @@ from nodes.kernel import (
     Reply,
     Request,
     Send,
+    Series,
     Start,
     Stored,
     Timer,
@@ -105,6 +106,9 @@ class Hybrid:
     @property
     def counts(self) -> dict[str, int]:
         return status.counts(self.relay)
+
+    def series(self) -> Series:
+        return status.series(self.relay)
 
     # --- routing ----------------------------------------------------------------------------------------------
 

@@ -9,6 +9,7 @@ from fleet.hybrid.relay import Relay
 from nodes.gossip.config import ADDRESS
 from nodes.gossip.members import GONE
 from nodes.gossip.messages import Claim
+from nodes.kernel import Series
 
 SETTINGS = ("voters", "replace_after_ms", "healthy_after_ms")
 
@@ -60,4 +61,18 @@ def counts(relay: Relay) -> dict[str, int]:
         "voters": len(relay.view.voters),
         "is_voter": int(is_voter),
         "cut_off": int(relay.cut_off),
+    }
+
+
+def series(relay: Relay) -> Series:
+    """Return a sample for each machine, which is 1 on this side of a partition, and for each of their agents."""
+    claims = list(relay.edge.members.everybody())
+    return {
+        "machine_up": [({"machine": claim.member}, int(claim.state not in GONE)) for claim in claims],
+        "machine_voter": [
+            ({"machine": claim.member}, int(claim.member in relay.view.voters)) for claim in claims
+        ],
+        "agent_up": [
+            ({"machine": claim.member, "agent": agent}, 1) for claim in claims for agent in _agents(claim)
+        ],
     }

@@ -12,10 +12,22 @@ from typing import Any
 import msgspec
 
 from nodes.description import GAUGES, LED, Roles
-from nodes.kernel import Trace
+from nodes.kernel import Series, Trace
 
 BUCKETS_US = (50, 100, 200, 400, 800, 1_600, 3_200, 6_400, 12_800, 25_600, 102_400, 409_600, 1_638_400)
 """upper bounds, in µs, of the buckets in the histogram of sync times"""
+ESCAPES = str.maketrans({"\\": r"\\", '"': r"\"", "\n": r"\n"})
+
+
+def labelled(series: Series) -> str:
+    """Render gauges whose labels may contain any text."""
+    lines = []
+    for name, samples in series.items():
+        lines.append(f"# TYPE splitbrain_{name} gauge\n")
+        for labels, value in samples:
+            pairs = ",".join(f'{label}="{text.translate(ESCAPES)}"' for label, text in labels.items())
+            lines.append(f"splitbrain_{name}{{{pairs}}} {value}\n")
+    return "".join(lines)
 
 
 class LinkCounters(msgspec.Struct):

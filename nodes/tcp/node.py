@@ -39,7 +39,7 @@ from nodes.tcp.identity import UnsignedPeers
 from nodes.tcp.incoming import InboundLinks
 from nodes.tcp.listener import CLIENT, METRICS, PEER, Listener, raise_descriptor_limit
 from nodes.tcp.log import Log
-from nodes.tcp.metrics import Metrics
+from nodes.tcp.metrics import Metrics, labelled
 from nodes.tcp.outgoing import Outgoing
 from nodes.tcp.seal import NONCE_BYTES, Acceptor, Dialler
 from nodes.tcp.settings import Address, TcpConfig, address
@@ -194,7 +194,7 @@ class Node:
         for connection in list(self._connections):
             connection.close()
         self._inbound.close()
-        for link in self._links.values():
+        for link in list(self._links.values()):
             await link.close()
         await asyncio.sleep(0)  # let the event loop finish closing the transports
 
@@ -258,18 +258,27 @@ class Node:
         """Create the outgoing link to a peer.
 
         A configured address takes precedence over one learned from the cluster, since it may point to a proxy.
+        A seed's does not, since the seed may have moved.
         """
 
         def reached() -> Address:
             known = self.config.peers.get(peer)
-            reported = self._host.address(peer) if known is None else ""
-            if known is None and not reported:
+            if (known is None or peer in self.config.seeds) and (reported := self._host.address(peer)):
+                return address(reported)
+            if known is None:
                 raise ValueError("the peer's address is unknown")
-            return known or address(reported)
+            return known
 
-        link = Outgoing(peer, reached, self._dialler(peer), self._tls, self.metrics.link(peer), self.log)
+        counters, abandoned = self.metrics.link(peer), self._forget if self._settings.joins else None
+        link = Outgoing(peer, reached, self._dialler(peer), self._tls, counters, self.log, abandoned)
         self._links[peer] = link
         return link
+
+    def _forget(self, peer: str) -> None:
+        """Drop an abandoned link. The next message for the peer opens a new one."""
+        del self._links[peer]
+        if peer not in self.config.peers and peer not in self._inbound.links:
+            del self.metrics.links[peer]
 
     def _dialler(self, peer: str) -> Callable[[bytes], Dialler]:
         c = self.config
@@ -362,6 +371,10 @@ class Node:
     def _trace(self, effect: Trace) -> None:
         self.metrics.observe(effect)
         self.tracer.note(effect)
+        if effect.kind in self._settings.logged:
+            # In the log, ``node`` is the one that writes the line.
+            fields = {"subject" if name == "node" else name: value for name, value in effect.data.items()}
+            self.log.info(effect.kind, **fields)
 
     def _metrics_page(self) -> Page:
         text = self.metrics.render(
@@ -371,7 +384,7 @@ class Node:
             draining=int(self._draining),
             **self._host.counts,
         )
-        return 200, PROMETHEUS, text.encode()
+        return 200, PROMETHEUS, (text + labelled(self._host.series)).encode()
 
     def _health_page(self) -> Page:
         m = self.metrics

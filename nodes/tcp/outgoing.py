@@ -27,6 +27,8 @@ DIAL_S = 1.0
 """the time limit for connecting, and again for the handshake"""
 BACKOFF_S_MIN = 0.02
 BACKOFF_S_MAX = 0.5
+ABANDON_S = 60.0
+"""how long a link that may be abandoned keeps dialling after the last message for its peer"""
 UNACKNOWLEDGED_MS = 2_000
 """a connection is closed after its peer's kernel has acknowledged nothing for this long. So a new one works soon
 after a partition, while the old one would still wait for its next retransmission
@@ -37,7 +39,8 @@ class Outgoing:
     """An outgoing link to one peer. ``make_dialler(nonce)`` creates the initiating side of the handshake.
 
     ``address()`` is called before each connection attempt, since the peer may have moved. The callback raises
-    ValueError if the address is unknown.
+    ValueError if the address is unknown. If ``abandoned`` is given, the link ends once its peer is unreachable and
+    has had no message for ``ABANDON_S``, and calls it with the peer's name.
     """
 
     def __init__(
@@ -48,8 +51,12 @@ class Outgoing:
         tls: ssl.SSLContext | None,
         counters: LinkCounters,
         log: Log,
+        abandoned: Callable[[str], None] | None = None,
     ) -> None:
         self.peer = peer
+        self._abandoned = abandoned
+        self._used = False
+        """whether a message was sent since the last failed attempt to connect"""
         self._address = address
         self._make_dialler = make_dialler
         self._tls = tls
@@ -69,6 +76,7 @@ class Outgoing:
 
     def send(self, payload: bytes) -> None:
         """Queue a message; ``flush`` sends it."""
+        self._used = True
         if len(payload) > PAYLOAD_MAX:  # the peer would close the link, with everything behind this message
             self._counters.lost_frames += 1
             self._log.error("message_too_large", peer=self.peer, bytes=len(payload))
@@ -106,7 +114,8 @@ class Outgoing:
             self._wire.transport.close()
 
     async def _keep(self) -> None:
-        backoff = BACKOFF_S_MIN
+        backoff, clock = BACKOFF_S_MIN, asyncio.get_running_loop().time
+        used_at = clock()
         while True:
             try:
                 wire = await self._dial()
@@ -114,6 +123,12 @@ class Outgoing:
                 self._lose_queue()
                 self._down = True
                 self._trouble(e)
+                if self._used:
+                    self._used, used_at = False, clock()
+                elif self._abandoned is not None and clock() - used_at >= ABANDON_S:
+                    self._log.info("link_abandoned", peer=self.peer)
+                    self._abandoned(self.peer)
+                    return
                 await asyncio.sleep(backoff)
                 backoff = min(2 * backoff, BACKOFF_S_MAX)
                 continue

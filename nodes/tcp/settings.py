@@ -71,6 +71,8 @@ class TcpConfig(msgspec.Struct, frozen=True):
     """whether clients must authenticate with the cluster's key"""
     unsigned_peers: tuple[str, ...] = ()
     """peers that may dial without proving their signing keys"""
+    seeds: tuple[str, ...] = ()
+    """the peers through which this node joins; their addresses count only until the cluster reports others"""
 
     @property
     def addresses(self) -> dict[str, str]:
@@ -99,6 +101,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--members",
         metavar="n0,n1,...",
         help="the initial members; other nodes are spares; default: all",
+    )
+    tcp.add_argument(
+        "--join",
+        metavar="n0=HOST:PORT,...",
+        help="join a running cluster through these nodes; not with --members",
     )
     tcp.add_argument(
         "--bind",
@@ -181,6 +188,10 @@ def config_of(given: argparse.Namespace, environment: Mapping[str, str]) -> TcpC
     if not given.node:
         raise ValueError("--tcp requires --node NAME")
     book = address_book(given.peers or "")
+    seeds = address_book(given.join or "", "--join")
+    if seeds and (given.members or given.node in seeds):
+        raise ValueError(f"--join: expected nodes other than {given.node}, and no --members")
+    book |= seeds
     own = book.pop(given.node, None)
     peer_port = given.peer_port if given.peer_port is not None else own and own[1]
     if peer_port is None:
@@ -189,13 +200,17 @@ def config_of(given: argparse.Namespace, environment: Mapping[str, str]) -> TcpC
     if absent:
         raise ValueError(f"--peers: {', '.join(absent)}: cannot connect to port 0")
     known = tuple(sorted((given.node, *book)))
-    members = tuple(sorted(filter(None, (given.members or "").split(",")))) or known
+    members = tuple(sorted(filter(None, (given.members or "").split(",")))) or tuple(sorted(seeds)) or known
     strangers = sorted(set(members) - set(known))
     # Only initial members need every address. A node that joins later can learn them from the cluster.
     if strangers and given.node in members:
         raise ValueError(f"--members: {strangers[0]} is not in --peers")
     if own is None and given.bind not in ("0.0.0.0", "::"):  # noqa: S104  these are nowhere to dial
         own = given.bind, peer_port
+    if seeds and not (own and own[1]):
+        raise ValueError(
+            f"--join: other nodes must dial this one; expected {given.node}=HOST:PORT in --peers"
+        )
     unsigned = tuple(filter(None, (given.unsigned_peers or "").split(",")))
     if unknown := sorted(set(unsigned) - set(known)):
         raise ValueError(f"--unsigned-peers: {unknown[0]} is not in --peers")
@@ -224,6 +239,7 @@ def config_of(given: argparse.Namespace, environment: Mapping[str, str]) -> TcpC
         own=own,
         guarded=given.guarded,
         unsigned_peers=unsigned,
+        seeds=tuple(seeds),
     )
 
 
@@ -235,7 +251,7 @@ def address(text: str) -> Address:
     return host.strip("[]"), int(number)
 
 
-def address_book(text: str) -> dict[str, Address]:
+def address_book(text: str, flag: str = "--peers") -> dict[str, Address]:
     """Parse ``n0=host:port,n1=[::1]:port``. Raises ValueError."""
     book: dict[str, Address] = {}
     for entry in filter(None, (part.strip() for part in text.split(","))):
@@ -245,9 +261,9 @@ def address_book(text: str) -> dict[str, Address]:
                 raise ValueError(entry)  # noqa: TRY301
             reached = address(where)
         except ValueError as e:
-            raise ValueError(f"--peers: expected NAME=HOST:PORT, got {entry!r}") from e
+            raise ValueError(f"{flag}: expected NAME=HOST:PORT, got {entry!r}") from e
         if name in book:
-            raise ValueError(f"--peers: {name} is listed twice")
+            raise ValueError(f"{flag}: {name} is listed twice")
         book[name] = reached
     return book
 

@@ -159,6 +159,7 @@ def request(nodes, msg_id, **body):
 
 @pytest.mark.nightly
 @pytest.mark.external  # needs the repository's history, which a shallow clone lacks
+@pytest.mark.needs("git")
 def test_a_cluster_of_the_last_release_upgrades_node_by_node(start, tmp_path):
     archive = subprocess.run(
         ["git", "archive", "c7ec365", "nodes"],

@@ -367,3 +367,27 @@ def test_a_host_that_floods_the_port_evicts_only_its_own_connections(monkeypatch
         hub.close()
 
     run(main)
+
+
+def test_a_link_to_an_unreachable_peer_is_abandoned_once_nothing_is_sent(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    async def main() -> None:
+        port, counters, abandoned = free_ports(1)[0], LinkCounters(), []
+
+        def address() -> tuple[str, int]:
+            if counters.dials <= 3:
+                made.send(b"still wanted")
+            return "127.0.0.1", port
+
+        def dialler(nonce: bytes) -> Dialler:
+            return Dialler(KEY, "c", "n0", "n1", nonce)
+
+        made = Outgoing("n1", address, dialler, None, counters, Notes(), abandoned.append)  # type: ignore[arg-type]
+        made.open()
+        await until(lambda: bool(abandoned))
+        assert (abandoned, counters.dials) == (["n1"], 4)
+        await made.close()
+
+    monkeypatch.setattr(outgoing, "ABANDON_S", 0.0)
+    run(main)
