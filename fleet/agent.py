@@ -12,6 +12,7 @@ from typing import Any
 from fleet.client import Claim, Fleet
 from fleet.errors import MALFORMED, PRECONDITION_FAILED, Refused
 from fleet.keeper import Keeper
+from fleet.presence import Presence
 from fleet.settings import SETTINGS, TRIES, may_try_again
 
 PATIENCE_S = 5.0
@@ -42,8 +43,8 @@ class Agent:
     """
 
     def __init__(self) -> None:
-        self.name = ""
-        self.set_name("agent")
+        self.name = _name("agent")
+        self._presence: Presence | None = None
         self._lock = threading.Lock()
         self._fleet: Fleet | None = None
         self._keeper: Keeper
@@ -51,14 +52,19 @@ class Agent:
         """thread of a call that waits -> the client that it has to itself"""
 
     def set_name(self, client: str) -> None:
-        """Set the agent's name to ``$SPLITBRAIN_AGENT``, or derive it from the MCP client's name, host and pid."""
-        own = f"{client[:100]}@{socket.gethostname()[:60]}-{os.getpid()}"
-        self.name = os.environ.get(AGENT_VARIABLE) or own
+        """Name the agent after its MCP client, and announce it to the fleet."""
+        self.name = _name(client)
+        if self._presence is None or self._presence.name != self.name:
+            if self._presence is not None:
+                self._presence.close()
+            self._presence = Presence(self.name)
 
     def close(self) -> None:
         """Cancel pending calls so that they acquire nothing more, then release the agent's locks and tasks."""
         for waiting in list(self._waiting.values()):
             waiting.close()
+        if self._presence is not None:
+            self._presence.close()
         if self._fleet is not None:
             self._fleet.close()
             self._keeper.close()
@@ -222,6 +228,11 @@ class Agent:
         if claim is None:
             raise Refused(PRECONDITION_FAILED, f"this agent does not hold {name!r}")
         return claim
+
+
+def _name(client: str) -> str:
+    """Return ``$SPLITBRAIN_AGENT``, or derive a name from the MCP client's name, the host and the pid."""
+    return os.environ.get(AGENT_VARIABLE) or f"{client[:100]}@{socket.gethostname()[:60]}-{os.getpid()}"
 
 
 def _full_key(namespace: str, key: str) -> str:

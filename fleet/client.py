@@ -36,6 +36,8 @@ PREVIEW_MAX = 10_000
 """The most tasks that the dry run of a purge names."""
 UPGRADE_S = 2.0
 """How long a request waits for members that have just started to agree on their version."""
+LIVE = ("alive", "suspect")
+"""The states of the machines that gossip has not declared dead: this side of a partition."""
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -333,9 +335,25 @@ class AsyncFleet:
         return [task for state in states for task in (await self.tasks(state)).tasks]
 
     async def status(self) -> dict[str, Any]:
-        """Return the counts of ``tasks``, the tasks that ``agents`` hold, ``locks``, ``stuck`` and ``members``."""
-        claimed = await self.tasks("claimed")
+        """Return the counts of ``tasks``, the tasks that ``agents`` hold, ``locks``, ``stuck`` and ``members``.
+
+        A hybrid fleet also lists idle agents, and adds the agents on each live machine in ``machines``. While this
+        machine is cut off, ``cut_off`` has the reason, and tasks and locks are left empty.
+        """
         agents: dict[str, list[str]] = {}
+        hybrid: dict[str, Any] = {}
+        if topology := await self.topology():
+            live = {
+                name: [*each["agents"]]
+                for name, each in topology["machines"].items()
+                if each["state"] in LIVE
+            }
+            agents = {agent: [] for names in live.values() for agent in names}
+            hybrid = {"machine": topology["node"], "machines": live, "cut_off": topology["why"]}
+            if topology["cut_off"]:
+                empty = {"tasks": {}, "agents": agents, "locks": {}, "stuck": []}
+                return {**empty, "members": await self.members(), **hybrid}
+        claimed = await self.tasks("claimed")
         for task in claimed.tasks:
             agents.setdefault(task["holder"], []).append(task["name"])
         return {
@@ -344,7 +362,23 @@ class AsyncFleet:
             "locks": {lock["name"]: lock["holder"] for lock in await self.locks()},
             "stuck": [{**each._asdict(), "blocks": len(each.blocks)} for each in await self.stuck()],
             "members": await self.members(),
+            **hybrid,
         }
+
+    async def topology(self) -> dict[str, Any] | None:
+        """Return a hybrid fleet as this machine sees it, even while cut off; None for the other strategies.
+
+        It has this ``node``, the ``leader``, the ``voters``, ``cut_off`` and ``why``, the ``last_replacement``, the
+        ``settings``, and all ``machines`` by name, each with its ``state``, ``address`` and ``agents``.
+        """
+        return await self._send_hybrid("status")
+
+    async def present(self, agent: str, *, ttl_s: float = LEASE_S) -> bool:
+        """List an agent as running on this machine for ``ttl_s`` seconds; 0 removes it.
+
+        Return False if the fleet is not hybrid, and so does not track idle agents.
+        """
+        return await self._send_hybrid("present", agent=agent, ttl_ms=int(ttl_s * 1000)) is not None
 
     async def done(self, claim: Claim, result: Any = None) -> int:
         """Mark a claimed task as done. Raises Refused, without storing ``result``, if the claim is no longer held."""
@@ -423,7 +457,7 @@ class AsyncFleet:
         except Refused as e:
             if e.code != NOT_SUPPORTED:
                 raise
-            names = ["a member"]
+            names = ["a node"]
         self._is_upgraded = not names
         return ", ".join(names)
 
@@ -432,8 +466,17 @@ class AsyncFleet:
         while who := await self._outdated():
             if time.monotonic() > end:
                 how = "upgrade it, then run `splitbrain fleet up --restart` on its machine"
-                raise Refused(NOT_SUPPORTED, f"{what}: {who} runs an earlier release, or is down; {how}")
+                raise Refused(NOT_SUPPORTED, f"{what}: {who} runs an earlier release or is down; {how}")
             await self._sessions.sleep(UPGRADE_S / 20)
+
+    async def _send_hybrid(self, kind: str, /, **fields: Any) -> Body | None:
+        """Send a request that only hybrid nodes know. Return None if the fleet has another strategy."""
+        try:
+            return await self._send(kind, **fields)
+        except Refused as e:
+            if e.code != NOT_SUPPORTED:
+                raise
+            return None
 
     async def _send_new(self, kind: str, /, **fields: Any) -> Body:
         """Send a request that the first release does not know."""
@@ -498,6 +541,8 @@ class Fleet:
     stuck = _blocking_method(AsyncFleet.stuck)
     dependents = _blocking_method(AsyncFleet.dependents)
     status = _blocking_method(AsyncFleet.status)
+    topology = _blocking_method(AsyncFleet.topology)
+    present = _blocking_method(AsyncFleet.present)
     done = _blocking_method(AsyncFleet.done)
     fail = _blocking_method(AsyncFleet.fail)
     tasks = _blocking_method(AsyncFleet.tasks)

@@ -83,7 +83,7 @@ def _read_addresses(folder: str) -> list[Address]:
 def _parse_address(text: str) -> Address:
     host, colon, port = text.strip().rpartition(":")
     if not (host and colon and port.isdecimal() and 0 < int(port) < 1 << 16):
-        raise Refused(MALFORMED, f"a fleet is a folder or HOST:PORT,HOST:PORT...; got {text!r}")
+        raise Refused(MALFORMED, f"expected a fleet's directory or HOST:PORT[,HOST:PORT], got {text!r}")
     return host.strip("[]"), int(port)
 
 

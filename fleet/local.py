@@ -2,7 +2,7 @@
 
 | file | what |
 |---|---|
-| `fleet.json` | all members with their addresses; clients read it |
+| `fleet.json` | the nodes that clients use: all members, or in a hybrid fleet only the local one |
 | `home.json` | which directory this is, to tell it from a copy (fleet/home.py) |
 | `key` | the shared secret with which members and clients authenticate |
 | `n1/` | one local member's write-ahead log, console output and `process.json` |
@@ -20,7 +20,7 @@ import time
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import TypeVar
+from typing import Any, TypeVar
 
 import msgspec
 from msgspec.structs import replace
@@ -49,6 +49,10 @@ __all__ = [
 PROCESS = "process.json"
 READY_TIMEOUT_S = 30.0
 PROBE_TIMEOUT_S = 1.0
+LEADER_S = 3.0
+HYBRID = "fleet.hybrid"
+STRATEGIES = {"fleet": "raft", "notes": "gossip", HYBRID: "hybrid"}
+"""system that the nodes run -> the value of ``fleet up --strategy``"""
 
 
 S = TypeVar("S", bound=msgspec.Struct)
@@ -60,6 +64,9 @@ class Description(msgspec.Struct):
     format: int
     members: dict[str, Addresses]
     system: str = "fleet"
+    first: dict[str, str] = {}
+    config: dict[str, Any] = {}
+    """in a hybrid fleet, these two repeat the fields of ``Process``, which ``members`` does not imply"""
 
 
 class Process(Daemon, kw_only=True):
@@ -68,7 +75,9 @@ class Process(Daemon, kw_only=True):
     address: str
     first: dict[str, str]
     system: str = "fleet"
-    """which program the member runs: ``fleet``, or ``notes`` in a fleet without a leader"""
+    """which program the member runs: a key of ``STRATEGIES``"""
+    config: dict[str, Any] = msgspec.field(default_factory=dict)
+    """the system's parameters"""
 
 
 class Local:
@@ -80,6 +89,11 @@ class Local:
     @property
     def exists(self) -> bool:
         return (self.root / "fleet.json").exists() or any(self.root.glob("*/wal"))
+
+    @property
+    def strategy(self) -> str:
+        """The strategy of the nodes here, as ``fleet up --strategy`` names it."""
+        return next((STRATEGIES.get(each.system, each.system) for each in self.processes.values()), "raft")
 
     @property
     def original(self) -> str:
@@ -120,6 +134,8 @@ class Local:
         if folder.name not in first:
             raise Refused(MALFORMED, f"{folder} has a log, but neither {PROCESS} nor an entry in fleet.json")
         process = Process(0, "", address=first[folder.name], first=first, system=description.system)
+        if description.system == HYBRID and description.first:
+            process = replace(process, first=description.first, config=description.config)
         for pid in (int(path.name) for path in Path("/proc").glob("[0-9]*")):
             with suppress(OSError, ValueError):
                 if home.data_directory(pid) and home.uses(pid, str(folder)):
@@ -174,7 +190,9 @@ class Local:
         """Whether all members listen on loopback here, and have one another's addresses from their settings."""
         names, processes = self.saved_members.keys(), self.processes
         return names == processes.keys() and all(
-            address(process.address)[0] == LOOPBACK and names <= {name, *process.first}
+            process.system != HYBRID
+            and address(process.address)[0] == LOOPBACK
+            and names <= {name, *process.first}
             for name, process in processes.items()
         )
 
@@ -204,21 +222,38 @@ class Local:
     def save_members(self, members: Mapping[str, str], system: str = "fleet") -> None:
         """Write ``fleet.json`` from a mapping of member names to peer addresses."""
         known = {name: Addresses.of(peer) for name, peer in members.items()}
-        described = msgspec.json.format(msgspec.json.encode(Description(FORMAT, known, system)))
+        self._describe(Description(FORMAT, known, system))
+
+    def _describe(self, description: Description) -> None:
+        described = msgspec.json.format(msgspec.json.encode(description))
         write_atomically(self.root / "fleet.json", described + b"\n")
 
-    def start(self, name: str, where: str, first: Mapping[str, str], system: str = "fleet") -> None:
+    def start(
+        self,
+        name: str,
+        where: str,
+        first: Mapping[str, str],
+        system: str = "fleet",
+        config: Mapping[str, Any] | None = None,
+    ) -> None:
         """Start a member whose peer address is ``where``. ``first`` maps the initial members to their addresses.
 
-        If ``name`` is not among them, the new member waits to be added to the cluster.
+        If ``name`` is not among them, the new member waits to be added to the cluster; a hybrid node joins through
+        them by itself.
         """
         host, port = address(where)
-        peers = ",".join(f"{member}={peer}" for member, peer in {**first, name: where}.items())
+        config = dict(config or {})
+        peers = ["--peers", _book({**first, name: where}), "--members", ",".join(first)]
+        if system == HYBRID:
+            # Clients use only the local node, so that they read their own notes and count as agents of this machine.
+            self._describe(Description(FORMAT, {name: Addresses.of(where)}, system, dict(first), config))
+            if name not in first:
+                peers = ["--peers", _book({name: where}), "--join", _book(first)]
         folder = self.root / name
         folder.mkdir(exist_ok=True)
         command = [
             *(sys.executable, "-P", "-m", "nodes", system, "--tcp", "--guarded", "--node", name),
-            *("--peers", peers, "--members", ",".join(first), "--bind", host),
+            *(*peers, "--bind", host, "--config", msgspec.json.encode(config).decode()),
             *("--client-port", str(port + 1), "--metrics-port", str(port + 2)),
             *("--key-file", str(self.root / "key"), "--data", "."),
         ]
@@ -227,7 +262,9 @@ class Local:
         environment["PYTHONPATH"] = str(Path(__file__).parents[1])
         # The member works in its directory, and so follows it if the project is moved.
         daemon = start(command, folder / "stderr.log", environment, folder)
-        process = Process(daemon.pid, daemon.started, address=where, first=dict(first), system=system)
+        process = Process(
+            daemon.pid, daemon.started, address=where, first=dict(first), system=system, config=config
+        )
         self._save_process(name, process)
 
     def restart(self) -> list[str]:
@@ -235,12 +272,12 @@ class Local:
         processes = self.processes
         if processes and not (self.root / "fleet.json").exists():
             first = next(iter(processes.values()))
-            self.save_members(
-                first.first | {name: each.address for name, each in processes.items()}, first.system
-            )
+            others = {} if first.system == HYBRID else first.first
+            here = {name: each.address for name, each in processes.items()}
+            self.save_members(others | here, first.system)
         down = {name: process for name, process in processes.items() if not process.up}
         for name, process in down.items():
-            self.start(name, process.address, process.first, process.system)
+            self.start(name, process.address, process.first, process.system, process.config)
         return list(down)
 
     def join(self, name: str, host: str, *, port: int = 0, instead_of: str = "") -> None:
@@ -285,7 +322,7 @@ class Local:
         while True:
             for name, process in self.processes.items():
                 if not process.up:
-                    raise Refused(UNREACHABLE, f"{name} ended at once: {self._exit_reason(name)}")
+                    raise Refused(UNREACHABLE, f"{name} exited at startup: {self._exit_reason(name)}")
             try:
                 with self.client(PROBE_TIMEOUT_S) as fleet:
                     members(fleet)
@@ -299,12 +336,23 @@ class Local:
                     return
                 time.sleep(POLL_S)
 
+    def await_leader(self) -> None:
+        """Wait briefly until a hybrid node knows a leader. One that is cut off is useful too, so this never fails."""
+        deadline = time.monotonic() + LEADER_S
+        with suppress(Refused, Unknown), self.client(PROBE_TIMEOUT_S) as fleet:
+            while (topology := fleet.topology()) and not topology["leader"] and time.monotonic() < deadline:
+                time.sleep(POLL_S)
+
     def _exit_reason(self, name: str) -> str:
         """Return why a member exited, according to the last line of its log."""
-        lines = (self.root / name / "stderr.log").read_text().splitlines() or ["it said nothing"]
+        lines = (self.root / name / "stderr.log").read_text().splitlines() or ["its log is empty"]
         with suppress(msgspec.MsgspecError):
             return str(msgspec.json.decode(lines[-1], type=dict[str, object]).get("reason", lines[-1]))
         return lines[-1]
+
+
+def _book(addresses: Mapping[str, str]) -> str:
+    return ",".join(f"{name}={where}" for name, where in addresses.items())
 
 
 def _read(path: Path, kind: type[S]) -> S:

@@ -42,7 +42,7 @@ INSTRUCTIONS = (
     "A board that all agents of this project share. Take work with task_claim, and report it with task_complete "
     "or task_fail. If your task needs other work first, add that with task_create and name your task in postpone. "
     "What you claim or lock is yours until you finish it, unlock it or exit. If a result is rejected, the task "
-    "was cancelled or taken over: drop that work. Notes (memory_*) are there for all agents."
+    "was cancelled or taken over: drop that work. Notes (memory_*) are visible to all agents."
 )
 
 
@@ -155,7 +155,9 @@ class Server:
     def _start_tool(self, request_id: Any, params: Json, envelope: Json, respond: Respond) -> None:
         name, arguments = params.get("name"), params.get("arguments") or {}
         if not isinstance(name, str) or name not in tools.TOOLS:
-            raise RpcError(INVALID_PARAMS, f"unknown tool {name!r:.80}; there are {', '.join(tools.TOOLS)}")
+            raise RpcError(
+                INVALID_PARAMS, f"unknown tool {name!r:.80}; expected one of {', '.join(tools.TOOLS)}"
+            )
         if not isinstance(arguments, dict):
             raise RpcError(INVALID_PARAMS, "expected arguments: an object")
 
@@ -184,7 +186,9 @@ class Server:
         try:
             return tools.run(self.agent, name, arguments), False
         except Refused as e:
-            more: Json = {field: e.body[field] for field in ("holder", "revision") if field in e.body}
+            more: Json = {
+                field: e.body[field] for field in ("holder", "revision", "cut_off") if field in e.body
+            }
             return {"success": False, "error": e.text, **more}, True
         except Unknown as e:
             return {"success": False, "error": str(e), "unknown": True}, True

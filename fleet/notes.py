@@ -28,7 +28,7 @@ from nodes.kv import NESTED_MAX
 
 Body = dict[str, Any]
 REGISTER = "lww-register"
-NO_CONSENSUS = "members of a fleet without a leader each decide alone"
+NO_CONSENSUS = "gossip nodes accept writes independently"
 
 
 def _revision(update: Update) -> int:
@@ -97,11 +97,11 @@ class Notes(Gossip):
                 case List() as listed:
                     return self._read(None, lambda: self._list(listed))
                 case Put():
-                    why = f"if_revision: {NO_CONSENSUS}, so nobody knows the last revision"
+                    why = f"if_revision: {NO_CONSENSUS}, so no node knows the latest revision"
                 case _:
                     why = (
                         f"{body['type']}: {NO_CONSENSUS}, "
-                        "so both sides of a split would give the same task or lock away"
+                        "so both sides of a partition could grant the same task or lock"
                     )
         except msgspec.ValidationError as e:
             return kernel.error(kernel.MALFORMED_REQUEST, f"{body['type']}: {e}")

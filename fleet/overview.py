@@ -9,8 +9,9 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
-from fleet.client import Fleet
+from fleet.client import LIVE, Fleet
 from fleet.errors import UNREACHABLE, Refused, Unknown
 from fleet.local import members
 from fleet.ports import Addresses
@@ -62,12 +63,47 @@ class Stuck(msgspec.Struct, frozen=True):
 
 
 class MemberStatus(msgspec.Struct, frozen=True):
-    """A cluster member's status. ``lag`` is the number of unapplied changes, or None if the member is unreachable."""
+    """A cluster member's status. ``lag`` is the number of unapplied changes, or None if that is unknown."""
 
     name: str
     client: str
     role: str
     lag: int | None
+
+
+class Machine(msgspec.Struct, frozen=True):
+    """A machine of a hybrid fleet, which has been in its gossip ``state`` for ``for_ms``."""
+
+    state: str
+    for_ms: int
+    voter: bool
+    address: str
+    agents: dict[str, str]
+    """the names of its agents, idle ones included, each with the text that it announced"""
+
+    @property
+    def live(self) -> bool:
+        return self.state in LIVE
+
+    @property
+    def client(self) -> str:
+        return Addresses.of(self.address).client if self.address else ""
+
+
+class Topology(msgspec.Struct, frozen=True):
+    """A hybrid fleet as ``node`` sees it. While that is ``cut_off``, ``voters`` are the last that it knew."""
+
+    node: str
+    cut_off: bool
+    why: str
+    leader: str | None
+    voters: list[str]
+    last_replacement: str
+    settings: dict[str, int]
+    machines: dict[str, Machine]
+
+    def role(self, name: str) -> str:
+        return "leader" if name == self.leader else "voter" if self.machines[name].voter else "non-voter"
 
 
 class Overview(msgspec.Struct, frozen=True):
@@ -84,6 +120,11 @@ class Overview(msgspec.Struct, frozen=True):
     """The error message if the fleet is unavailable, in which case only ``members`` is filled in."""
     locks: list[Lock] = []
     stuck: list[Stuck] = []
+    hybrid: Topology | None = None
+
+
+def fetch_topology(fleet: Fleet) -> Topology | None:
+    return msgspec.convert(fleet.topology(), Topology | None)
 
 
 def fetch_overview(fleet: Fleet, known: Mapping[str, str]) -> Overview:
@@ -93,7 +134,13 @@ def fetch_overview(fleet: Fleet, known: Mapping[str, str]) -> Overview:
     members is reported; if ``known`` is empty too, Refused or Unknown is raised.
     """
     try:
-        return _query_board(fleet, known)
+        if topology := fetch_topology(fleet):
+            return _query_hybrid(fleet, topology)
+        if present := members(fleet):
+            return _query_board(
+                fleet, _member_statuses({n: known.get(n, peer) for n, peer in present.items()})
+            )
+        return Overview(0, {}, [], [], [], [], _member_statuses(known))  # gossip has no tasks or locks
     except (Refused, Unknown) as e:
         if not known or (isinstance(e, Refused) and e.code != UNREACHABLE):
             raise
@@ -118,10 +165,21 @@ def follow(fleet: Fleet, revision: int, for_s: float) -> Iterator[dict[str, Any]
         yield from changes
 
 
-def _query_board(fleet: Fleet, known: Mapping[str, str]) -> Overview:
-    present = members(fleet)
-    if not present:  # a gossip fleet has no tasks or locks
-        return Overview(0, {}, [], [], [], [], _member_statuses(known))
+def _query_hybrid(fleet: Fleet, topology: Topology) -> Overview:
+    nodes = [
+        MemberStatus(name, machine.client, topology.role(name) if machine.live else "away", None)
+        for name, machine in topology.machines.items()
+    ]
+    trouble = topology.why
+    if not topology.cut_off:
+        try:
+            return replace(_query_board(fleet, nodes), hybrid=topology)
+        except (Refused, Unknown) as e:
+            trouble = str(e)
+    return Overview(0, {}, [], [], [], [], nodes, trouble, hybrid=topology)
+
+
+def _query_board(fleet: Fleet, nodes: list[MemberStatus]) -> Overview:
     claimed = fleet.request("tasks", state="claimed", limit=LISTED_MAX)
     revision = claimed["revision"]
     changes = fleet.since(max(0, revision - RECENT_CHANGES), limit=RECENT_CHANGES).changes
@@ -144,7 +202,7 @@ def _query_board(fleet: Fleet, known: Mapping[str, str]) -> Overview:
         ready=[task["name"] for task in _tasks(fleet, "ready")],
         failed=[task["name"] for task in failed],
         late=[Late(c["name"], c["holder"], c["revision"]) for c in changes if c["kind"] == "late"],
-        members=_member_statuses({name: known.get(name, peer) for name, peer in present.items()}),
+        members=nodes,
         locks=msgspec.convert(fleet.locks(), list[Lock]),
         stuck=[Stuck(each.name, each.state, each.reason, len(each.blocks)) for each in stuck],
     )

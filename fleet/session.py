@@ -56,7 +56,7 @@ class Session:
         backoff_s, reply_timeout_s = BACKOFF_S, REPLY_TIMEOUT_S
         may_have_happened = False
         while True:
-            sent = False
+            sent, cut_off = False, None
             try:
                 if not self._connected:
                     await self._connect()
@@ -74,7 +74,7 @@ class Session:
                 self.close()
                 if not may_have_happened:
                     raise
-                last_error = "a member refused the key"
+                last_error = "a node rejected the key"
             except BaseException:
                 self.cancel()
                 raise
@@ -87,6 +87,8 @@ class Session:
                     may_have_happened = True
                 elif code != UNREACHABLE:
                     raise Refused(code, last_error, reply)
+                if reply.get("cut_off"):
+                    cut_off, deadline = reply, min(deadline, self._outage_deadline(reply, patience_s))
                 self.close()
             if self._cancelled:
                 raise Unknown("the request was withdrawn")
@@ -96,13 +98,17 @@ class Session:
             await self._transport.sleep(backoff_s)
             backoff_s = min(2 * backoff_s, BACKOFF_MAX_S)
             reply_timeout_s *= 2
+        if cut_off and may_have_happened:
+            raise Unknown(f"the request may have been executed: {last_error}")
+        if cut_off:
+            raise Refused(UNREACHABLE, last_error, cut_off)
         if may_have_happened:
             raise Unknown(
-                f"no answer in {wait_s + patience_s:g} s, it may have been carried out: {last_error}"
+                f"no response in {wait_s + patience_s:g} s; the request may have been executed: {last_error}"
             )
         text = (
-            f"no member of the fleet serves at {self._format_addresses()}: {last_error}; "
-            "`splitbrain fleet up` starts those here"
+            f"the fleet is unavailable at {self._format_addresses()}: {last_error}; "
+            "`splitbrain fleet up` starts this machine's nodes"
         )
         raise Refused(UNREACHABLE, text)
 
@@ -136,7 +142,7 @@ class Session:
         except (TypeError, ValueError, RecursionError) as e:
             raise Refused(MALFORMED, f"not JSON: {e}") from e
         if len(data) >= REQUEST_MAX:
-            raise Refused(MALFORMED, f"a request of {len(data):,} bytes; members take {REQUEST_MAX:,}")
+            raise Refused(MALFORMED, f"the request has {len(data):,} bytes; the limit is {REQUEST_MAX:,}")
         return data + b"\n"
 
     async def _connect(self) -> None:
@@ -158,11 +164,20 @@ class Session:
                 continue
             left = deadline - time.monotonic()
             if left <= 0:
-                raise TimeoutError("it is silent")
+                raise TimeoutError("timed out")
             parts = [self._received]
             while b"\n" not in parts[-1]:
                 parts.append(await self._wire.read(max(deadline - time.monotonic(), 0.001)))
             self._received = b"".join(parts)
+
+    def _outage_deadline(self, reply: Body, patience_s: float) -> float:
+        """Return when to give up on a hybrid node that is cut off from its leader.
+
+        Unless there is another node to try, patience counts from the start of the outage. So a client waits for an
+        election, but fails at once during a long partition.
+        """
+        elapsed_ms: int = reply.get("cut_off_ms", 0) if len(self._cluster.addresses()) == 1 else 0
+        return time.monotonic() + patience_s - elapsed_ms / 1000
 
     def _format_addresses(self) -> str:
         return ", ".join(f"{host}:{port}" for host, port in self._cluster.addresses())
@@ -177,7 +192,7 @@ def _decode_reply(line: bytes) -> Body:
             return body
     except (ValueError, AttributeError, TypeError):
         pass
-    raise ConnectionError(f"this is no member of a fleet: it says {line[:40]!r}")
+    raise ConnectionError(f"not a fleet node: it sent {line[:40]!r}")
 
 
 class Sessions:

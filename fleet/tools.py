@@ -60,18 +60,18 @@ TOOLS = {
     "task_create": Tool(
         Agent.create, ADDS,
         "Add a task (or tasks, atomically), ready once all in after are done. "
-        "postpone: give back this task of yours until the new one is done.",
+        "postpone: a task you hold, released until the new one is done.",
         {"name": TEXT, "what": TEXT, "after": NAMES, **SETTINGS,
          "tasks": {"type": "array", "items": {"type": "object"}}, "postpone": TEXT},
     ),
     "task_claim": Tool(
-        Agent.claim, ADDS, f"Take the next ready task. wait_s: {WAIT_S}, at most {WAIT_MAX_S}.", {"wait_s": NUMBER}
+        Agent.claim, ADDS, f"Claim the next ready task. wait_s: {WAIT_S}, at most {WAIT_MAX_S}.", {"wait_s": NUMBER}
     ),
     "task_complete": Tool(
         Agent.complete, ADDS, "Finish your task.", {"name": TEXT, "result": {}, "token": INTEGER}, ("name",)
     ),
     "task_fail": Tool(
-        Agent.fail, ADDS, "Fail your task. It is tried again unless final.",
+        Agent.fail, ADDS, "Fail your task. It is retried unless final.",
         {"name": TEXT, "reason": TEXT, "final": FLAG}, ("name", "reason"),
     ),
     "task_update": Tool(
@@ -88,8 +88,8 @@ TOOLS = {
     "lock": Tool(
         Agent.lock, ADDS, "Lock a name, such as a file or branch.", {"name": TEXT, "wait_s": NUMBER}, ("name",)
     ),
-    "unlock": Tool(Agent.unlock, ADDS, "Give back a lock or task.", {"name": TEXT}, ("name",)),
-    "status": Tool(Agent.status, READS, "Counts, holders, what is stuck.", {}),
+    "unlock": Tool(Agent.unlock, ADDS, "Release a lock or task.", {"name": TEXT}, ("name",)),
+    "status": Tool(Agent.status, READS, "Counts, holders, stuck tasks.", {}),
 }  # fmt: skip
 
 

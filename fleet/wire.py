@@ -173,7 +173,7 @@ class Wire:
             answer += data
         if len(answer) != CHALLENGE_BYTES:
             raise Refused(
-                NOT_ALLOWED, f"{where} takes no key from clients, or refuses this one: {answer[:200]!r}"
+                NOT_ALLOWED, f"{where} does not authenticate clients, or rejected this one: {answer[:200]!r}"
             )
         nonce, tag = answer[-34:-18], answer[-TAG_BYTES:]
 
@@ -183,7 +183,7 @@ class Wire:
             ).digest()
 
         if not compare_digest(tag, derived("acceptor")):
-            raise Refused(NOT_ALLOWED, f"wrong key: the member at {where} holds another one")
+            raise Refused(NOT_ALLOWED, f"wrong key: the node at {where} has a different one")
         await self._transport.write(_frame(b"\x92" + _pack_str("proof") + _pack_bytes(derived("dialler"))))
         self._send_mac = blake2b(key=derived("session", 32), digest_size=TAG_BYTES)
         self._receive_mac = blake2b(key=derived("answers", 32), digest_size=TAG_BYTES)
@@ -195,7 +195,7 @@ class Wire:
         while len(data) - at >= 4:
             length = int.from_bytes(data[at : at + 4], "big")
             if length > FRAME_MAX:
-                raise ConnectionError("the stream is out of step")
+                raise ConnectionError("invalid frame length")
             if at + 4 + length > len(data):
                 break
             numbered, tag = (
@@ -206,7 +206,7 @@ class Wire:
             self._received += 1
             in_order = numbered[:8] == self._received.to_bytes(8, "big")
             if not (in_order and compare_digest(tag, self._tag(self._receive_mac, numbered))):
-                raise ConnectionError("an answer was altered on its way")
+                raise ConnectionError("a response was altered in transit")
             payloads.append(numbered[8:])
         self._buffer = data[at:]
         return b"".join(payloads)

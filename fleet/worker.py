@@ -104,7 +104,7 @@ class Worker:
 
     def work(self, task: Claim) -> None:
         """Run the command for a task, and report the outcome."""
-        self._log(f"{task.name}: begun, try {task.tries}")
+        self._log(f"{task.name}: started, try {task.tries}")
         variables = {"TASK": task.name, "WHAT": task.what or "", "TOKEN": task.token, "TRY": task.tries}
         environment = {
             **self._environment,
@@ -130,8 +130,8 @@ class Worker:
             except (OSError, ValueError) as e:
                 if isinstance(e, OSError) and e.errno != errno.E2BIG:
                     raise
-                self._fleet.fail(task, f"it cannot be told to a command: {e}", again=False)
-                self._log(f"{task.name}: failed, it cannot be told to a command: {e}")
+                self._fleet.fail(task, f"it cannot be passed to a command: {e}", again=False)
+                self._log(f"{task.name}: failed, it cannot be passed to a command: {e}")
                 return
             try:
                 status = self._wait_and_renew(process, task, errors, deadline)
@@ -226,11 +226,11 @@ class Worker:
                 again = may_try_again(details, self._tries)
                 reason = "\n".join(filter(None, (f"exit status {status}", result, errors)))
                 self._fleet.fail(task, reason, again=again)
-                self._log(f"{task.name}: exit status {status}, {'to be tried again' if again else 'failed'}")
+                self._log(f"{task.name}: exit status {status}, {'will be retried' if again else 'failed'}")
         except Refused as e:
             if e.code != PRECONDITION_FAILED:
                 raise
-            self._log(f"{task.name}: result refused, {e.text}")
+            self._log(f"{task.name}: result rejected, {e.text}")
 
     def _release(self, task: Claim) -> None:
         with suppress(Refused, Unknown), self._connect(RELEASE_TIMEOUT_S) as fleet:

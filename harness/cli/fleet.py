@@ -7,6 +7,7 @@ import shutil
 import signal
 import socket
 import sys
+from contextlib import closing
 from pathlib import Path
 from typing import Annotated, NoReturn
 
@@ -17,6 +18,7 @@ from fleet.client import Fleet
 from fleet.folder import FLEET_VARIABLE, FOLDER, KEY_VARIABLE, find_project_dir
 from fleet.local import LOOPBACK, Local, free_name
 from fleet.overview import fetch_overview
+from fleet.presence import Presence
 from fleet.worker import Worker
 from harness.cli import fleet_tasks
 from harness.cli.common import say
@@ -30,22 +32,22 @@ from nodes.tcp.settings import address
 
 
 def register(app: typer.Typer) -> None:
-    group = typer.Typer(help="A board for a fleet of agents: notes, locks and tasks.", rich_markup_mode=None)
-    group.command("up", help="Start the members of this folder, or one more machine's.")(up)
-    group.command("down", help="End this folder's members, with --all its workers too. Data stay.")(down)
+    group = typer.Typer(help="Share notes, locks and tasks among agents.", rich_markup_mode=None)
+    group.command("up", help="Create, restart or join a fleet.")(up)
+    group.command("down", help="Stop this directory's nodes and keep their data.")(down)
     fleet_tasks.register(group)
-    group.command("note", help="List the shared notes, or read, write or remove one.")(note)
-    group.command("lock", help="Run a command under a lock, or acquire one and print its token.")(lock)
+    group.command("note", help="List, read, write or remove shared notes.")(note)
+    group.command("lock", help="Acquire a lock, or run a command while holding one.")(lock)
     group.command("unlock", help="Release a lock.")(unlock)
-    group.command("work", help="Take tasks, and run a command for each.")(work)
-    group.command("status", help="Show tasks, locks, refused results and members.")(status)
-    group.command("replace", help="Have a new member, on this machine, take the place of another.")(replace)
+    group.command("work", help="Claim tasks and run a command for each.")(work)
+    group.command("status", help="Show tasks, locks, late results and nodes.")(status)
+    group.command("replace", help="Replace a Raft node with a new one on this machine.")(replace)
     app.add_typer(group, name="fleet")
 
 
 def down(
     everything: Annotated[
-        bool, typer.Option("--all", help="First stop this folder's workers and their commands.")
+        bool, typer.Option("--all", help="First stop this directory's workers and their commands.")
     ] = False,
 ) -> int:
     with usage_errors("down"):
@@ -57,14 +59,14 @@ def down(
                 end(workers)
             stopped = local.stop()
     say(
-        f"ended: {', '.join(stopped)}; splitbrain fleet up starts them again"
+        f"stopped: {', '.join(stopped)}; splitbrain fleet up starts them again"
         if stopped
-        else "no member was up"
+        else "no node was running"
     )
     if workers and everything:
-        say(f"workers ended: {len(workers)}")
+        say(f"workers stopped: {len(workers)}")
     elif workers:
-        say(f"workers still running: {len(workers)}; splitbrain fleet down --all ends them")
+        say(f"workers still running: {len(workers)}; splitbrain fleet down --all stops them")
     return OK
 
 
@@ -76,7 +78,7 @@ def note(
     remove: Annotated[bool, typer.Option("--remove", help="Remove the note.")] = False,
     if_revision: Annotated[
         int | None,
-        typer.Option(help="Change it only if it has this revision; 0: is new.", min=0, metavar="N"),
+        typer.Option(help="Write only if the note has this revision (0: absent).", min=0, metavar="N"),
     ] = None,
     json: Annotated[bool, typer.Option("--json", help="Print JSON, with revisions.")] = False,
 ) -> int:
@@ -97,7 +99,7 @@ def note(
             found = fleet.get(key)
             if found.value is None and not json:
                 hint = similar(key, lambda prefix, limit: fleet.find_keys(prefix, limit=limit).items)
-                raise UsageError(f"fleet note: no note is called {key!r:.200}{hint}")
+                raise UsageError(f"fleet note: no note named {key!r:.200}{hint}")
             result, lines = found._asdict(), [as_text(found.value)]
     for line in [printable(as_text(result))] if json else lines:
         # A note that goes to a pipe or file is data, and must arrive unchanged.
@@ -115,17 +117,19 @@ def _read_stdin() -> str:
 
 def work(
     command: Annotated[
-        list[str], typer.Argument(help="Run for each task; see docs/fleet.md.", metavar="-- CMD...")
+        list[str], typer.Argument(help="The command to run for each task.", metavar="-- CMD...")
     ],
     name: Annotated[str, typer.Option(help="The worker's name. Default: HOST-PID.", metavar="NAME")] = "",
     lease: Annotated[
         float,
         typer.Option(
-            help="Seconds after which a dead worker's task is free.", min=0.3, max=86_400, metavar="S"
+            help="Seconds until a dead worker's task is released.", min=0.3, max=86_400, metavar="S"
         ),
     ] = 30.0,
-    tries: Annotated[int, typer.Option(help="Tries of a task without --max-tries.", min=1, metavar="N")] = 3,
-    until_done: Annotated[bool, typer.Option("--until-done", help="End when no task is left.")] = False,
+    tries: Annotated[
+        int, typer.Option(help="Attempts for a task that has no --max-tries.", min=1, metavar="N")
+    ] = 3,
+    until_done: Annotated[bool, typer.Option("--until-done", help="Exit when no task is left.")] = False,
 ) -> int:
     """Run a worker until it receives a signal, then release its current task.
 
@@ -156,7 +160,8 @@ def work(
         )
         folder = Path(environment[FLEET_VARIABLE])
         try:
-            with Local(folder.parent if folder.name == FOLDER else folder).register_worker():
+            local = Local(folder.parent if folder.name == FOLDER else folder)
+            with local.register_worker(), closing(Presence(worker_name, log)):
                 counts = worker.run(until_done=until_done)
         except KeyboardInterrupt:
             return OK
@@ -182,24 +187,27 @@ def _stop(*_: object) -> NoReturn:
 
 
 def replace(
-    node: Annotated[str, typer.Argument(help="The member to remove; it may be dead.", metavar="MEMBER")],
+    node: Annotated[str, typer.Argument(help="The node to remove; it may be down.", metavar="NODE")],
     by: Annotated[
         str,
-        typer.Option(
-            help="Its successor: an existing member, or a name for a new one here.", metavar="MEMBER"
-        ),
+        typer.Option(help="Its replacement: an existing node, or a name for a new one.", metavar="NODE"),
     ] = "",
     host: Annotated[
-        str, typer.Option(help="The new member's address. Default: that of the others here.", metavar="HOST")
+        str, typer.Option(help="The new node's address. Default: that of the local nodes.", metavar="HOST")
     ] = "",
 ) -> int:
     with usage_errors("replace"), (local := Local(Path(find_project_dir()))).locked():
+        if local.strategy != "raft":
+            why = "replaces dead voters itself" if local.strategy == "hybrid" else "has no voters"
+            raise UsageError(
+                f"fleet replace: a {local.strategy} fleet {why}; to retire a machine, run `fleet down` there"
+            )
         with local.client() as fleet:
             present = local.current_members(fleet)
             if node not in present:
-                raise UsageError(f"fleet replace: {node} is no member{nearest(node, present)}")
+                raise UsageError(f"fleet replace: {node} is not a member{nearest(node, present)}")
             if by in present and host:
-                raise UsageError(f"fleet replace: --host: {by} is a member already, at {present[by]}")
+                raise UsageError(f"fleet replace: --host: {by} is already a member, at {present[by]}")
             if by in present:
                 # Refresh the saved member list, which may lack members that joined from other machines.
                 local.save_members(present)

@@ -20,7 +20,7 @@ from harness.cli.common import say
 from harness.cli.fleet_status import board
 from harness.errors import OK, UsageError
 
-Name = Annotated[str, typer.Argument(help="A file, a branch, a role.", metavar="NAME")]
+Name = Annotated[str, typer.Argument(help="The lock's name, such as a file or branch.", metavar="NAME")]
 SIGNALLED = 128
 """what shells add to a signal's number for the exit code"""
 
@@ -28,15 +28,16 @@ SIGNALLED = 128
 def lock(
     name: Name,
     command: Annotated[
-        list[str] | None, typer.Argument(help="Run it under the lock, then unlock.", metavar="[-- CMD...]")
+        list[str] | None,
+        typer.Argument(help="A command to run while holding the lock.", metavar="[-- CMD...]"),
     ] = None,
     wait: Annotated[
-        float, typer.Option(help="Seconds to wait for it; inf: no limit.", min=0, metavar="S")
+        float, typer.Option(help="Seconds to wait for the lock (inf: no limit).", min=0, metavar="S")
     ] = 0,
     lease: Annotated[
         float,
         typer.Option(
-            help="Seconds after which it is free, unless CMD runs.", min=0.3, max=86_400, metavar="S"
+            help="Seconds until the lock expires; renewed while CMD runs.", min=0.3, max=86_400, metavar="S"
         ),
     ] = LEASE_S,
 ) -> int:
@@ -78,7 +79,9 @@ def _run(fleet: Fleet, claim: Claim, command: list[str], lease_s: float) -> int:
 
 def unlock(
     name: Name,
-    token: Annotated[int, typer.Argument(help="What `fleet lock` printed.", min=0, metavar="TOKEN")],
+    token: Annotated[
+        int, typer.Argument(help="The token that `fleet lock` printed.", min=0, metavar="TOKEN")
+    ],
 ) -> int:
     with board("unlock") as fleet:
         fleet.release(Claim(name, token, until=0))

@@ -71,7 +71,7 @@ def add_plan(fleet: Fleet, plan: list[Task], *, update: bool, dry_run: bool) -> 
             notes = {
                 "failed": ["retried"],
                 "cancelled": ["still cancelled"],
-                "claimed": ["from its next try"],
+                "claimed": ["from its next attempt"],
             }
             say(f"{name}: {'; '.join([*_described(board[name], changes), *notes.get(state, ())])}")
     total = ", ".join(f"{counts[kind]} {kind}" for kind in ("added", "edited", "retried"))
@@ -110,7 +110,7 @@ def _compare(
         for other in (other for other in after if other not in board and other not in counts):
             close = get_close_matches(other, [*counts, *board], n=1) if len(mistakes) < MISTAKES_MAX else []
             hint = f" (did you mean {close[0]!r}?)" if close else ""
-            mistakes.append(f"task {name!r}: after: {other!r} is no task{hint}")
+            mistakes.append(f"task {name!r}: after: no task named {other!r}{hint}")
         if (old := board.get(name)) is None:
             graph[name] = after
         elif not any(_malformed(task)):

@@ -22,7 +22,7 @@ from fleet.errors import NO_SUCH_TASK, Refused, Unknown
 from fleet.folder import FLEET_VARIABLE, find_project_dir
 from fleet.local import Local
 from fleet.overview import LISTED_MAX as FETCHED_MAX
-from fleet.overview import Overview, fetch_overview, follow, poll_overviews
+from fleet.overview import Overview, Topology, fetch_overview, follow, poll_overviews
 from fleet.stuck import STOPPED
 from fleet.worker import PATIENCE_S
 from harness.cli.common import console, say
@@ -39,13 +39,16 @@ NO_TASK = re.compile(r"(after: )?(['\"].*['\"]) is no task(.*)")
 
 
 def status(
-    task: Annotated[str, typer.Argument(help="Only this task, with its result.", metavar="[TASK]")] = "",
-    watch: Annotated[bool, typer.Option("--watch", help="Go on until ctrl-C.")] = False,
+    task: Annotated[str, typer.Argument(help="Show only this task, with its result.", metavar="[TASK]")] = "",
+    watch: Annotated[bool, typer.Option("--watch", help="Refresh until Ctrl-C.")] = False,
     json: Annotated[
-        bool, typer.Option("--json", help="As JSON; with --watch each change as a line.")
+        bool, typer.Option("--json", help="Print JSON; with --watch, one line per change.")
     ] = False,
     seconds: Annotated[
-        float, typer.Option(help="With --watch: stop after so long.", min=0, metavar="S", show_default=False)
+        float,
+        typer.Option(
+            help="With --watch: stop after this many seconds.", min=0, metavar="S", show_default=False
+        ),
     ] = inf,
 ) -> int:
     """Return 1 if the fleet does not serve."""
@@ -159,7 +162,7 @@ def board(command: str, patience_s: float = USUAL_PATIENCE_S) -> Iterator[Fleet]
                 literal_eval(match[2]),
                 lambda prefix, limit: [t["name"] for t in fleet.find((), prefix, limit=limit).items],
             )
-            text = e.text if match[1] or match[3] else f"no task is called {match[2]}"
+            text = f"{match[1] or ''}no task named {match[2]}{match[3]}"
             raise UsageError(f"fleet {command}: {text}{hint}") from e
 
 
@@ -196,13 +199,50 @@ def show(overview: Overview) -> None:
 def lines(overview: Overview) -> list[str]:
     """Format an overview as lines of text."""
     output = [f"NOT SERVING: {overview.trouble}"] if overview.trouble else _board_lines(overview)
+    if overview.hybrid is not None:
+        return [*output, "", *_hybrid_lines(overview.hybrid)]
     rows = [(m.name, m.role, "-" if m.lag is None else str(m.lag), m.client) for m in overview.members]
-    return [*output, "", *columns(("member", "role", "behind", "clients"), rows)]
+    return [*output, "", *columns(("node", "role", "behind", "clients"), rows)]
+
+
+def _hybrid_lines(topology: Topology) -> list[str]:
+    """Describe this machine's side of the network, every live machine with its agents, and the latest dead ones."""
+    live = {name: machine for name, machine in sorted(topology.machines.items()) if machine.live}
+    dead = sorted(
+        topology.machines.keys() - live.keys(), key=lambda name: (topology.machines[name].for_ms, name)
+    )
+    rows = [
+        (
+            name,
+            topology.role(name),
+            machine.state if machine.state == "alive" else f"{machine.state} for {machine.for_ms // 1000} s",
+            machine.client,
+            ", ".join(sorted(machine.agents)),
+        )
+        for name, machine in (*live.items(), *((name, topology.machines[name]) for name in dead[:ROWS_MAX]))
+    ]
+    voters, wanted = topology.voters, topology.settings["voters"]
+    side = "is cut off from the leader" if topology.cut_off else "is on the majority side"
+    output = [
+        (
+            f"this machine, {topology.node}, {side}: it reaches {len(live)} of {len(topology.machines)} machines "
+            f"and {len(live.keys() & voters)} of {len(voters)} voters"
+        )
+    ]
+    if len(voters) < wanted and not topology.cut_off:
+        how = (
+            f"join {wanted - len(live)} more machine(s)" if len(live) < wanted else "more are being promoted"
+        )
+        output.append(f"only {len(voters)} of {wanted} voters: {how}")
+    if topology.last_replacement:
+        output.append(f"last replacement: {one_line(topology.last_replacement)}")
+    output += ["", *columns(("machine", "role", "state", "clients", "agents"), rows)]
+    return output + [f"and {len(dead) - ROWS_MAX} more dead"] * (len(dead) > ROWS_MAX)
 
 
 def _board_lines(overview: Overview) -> list[str]:
     if not overview.tasks:
-        return ["notes alone: without a leader there are no tasks"]
+        return ["notes only: a gossip fleet has no tasks or locks"]
     counts = ", ".join(f"{count} {state}" for state, count in overview.tasks.items() if count) or "none yet"
     output = [f"tasks: {counts}"]
     if overview.work:
@@ -210,7 +250,7 @@ def _board_lines(overview: Overview) -> list[str]:
             (work.name, work.holder, f"{work.seconds:.0f} s", str(work.tries), summary(work.what))
             for work in overview.work[:ROWS_MAX]
         ]
-        output += ["", *columns(("task", "worked on by", "for", "try", "what"), rows)]
+        output += ["", *columns(("task", "held by", "for", "try", "what"), rows)]
         if len(overview.work) > ROWS_MAX:
             output.append(f"and {len(overview.work) - ROWS_MAX} more")
     if overview.locks:
@@ -221,11 +261,11 @@ def _board_lines(overview: Overview) -> list[str]:
     if overview.ready:
         output += ["", f"ready: {join_names(overview.ready, overview.tasks['ready'])}"]
     if overview.failed:
-        again = "to try one again: splitbrain fleet retry NAME"
+        again = "to retry one: splitbrain fleet retry NAME"
         output += ["", f"failed: {join_names(overview.failed, overview.tasks['failed'])}; {again}"]
     if overview.stuck:
         least = "at least " if overview.tasks["waiting"] > FETCHED_MAX else ""
-        output += ["", "stuck; to see the tasks: splitbrain fleet list --state stuck"]
+        output += ["", "stuck; to list the blocked tasks: splitbrain fleet list --state stuck"]
         output += [
             f"  {one_line(stopped(each.name, each.state, each.reason))} blocks {least}{each.blocks}"
             for each in overview.stuck[:LISTED_MAX]
@@ -233,8 +273,8 @@ def _board_lines(overview: Overview) -> list[str]:
         if len(overview.stuck) > LISTED_MAX:
             output.append(f"  and {len(overview.stuck) - LISTED_MAX} more")
     if overview.late:
-        late = [f"{one.name} by {one.holder or 'a stranger'}" for one in reversed(overview.late)]
-        output += ["", f"came late and was refused: {join_names(late, len(late))}"]
+        late = [f"{one.name} by {one.holder or 'an unknown worker'}" for one in reversed(overview.late)]
+        output += ["", f"late results rejected: {join_names(late, len(late))}"]
     return output
 
 

@@ -33,7 +33,7 @@ from harness.printable import printable
 PAGE_SIZE = 1000
 
 Name = Annotated[str, typer.Argument(help="The task's name.", metavar="NAME")]
-What = Annotated[str | None, typer.Argument(help="What is to be done.", metavar="[WHAT]")]
+What = Annotated[str | None, typer.Argument(help="The task's description.", metavar="[WHAT]")]
 After = Annotated[
     list[str] | None, typer.Option(help="Tasks that must be done first; repeatable.", metavar="NAME,...")
 ]
@@ -43,33 +43,37 @@ NotAfter = Annotated[
 Names = Annotated[list[str], typer.Argument(help="The tasks' names.", metavar="NAME...")]
 Files = Annotated[
     list[Path] | None,
-    typer.Option("--file", help="YAML or JSON: a list of tasks, added all or none.", metavar="FILE"),
+    typer.Option("--file", help="A YAML or JSON list of tasks, added atomically.", metavar="FILE"),
 ]
 DryRun = Annotated[bool, typer.Option("--dry-run", help="Show what would happen, and change nothing.")]
-Priority = Annotated[int | None, typer.Option(help="Higher goes first. Default: 0.", metavar="N")]
-Timeout = Annotated[float | None, typer.Option(help="Seconds that one try may take.", min=0, metavar="S")]
-Backoff = Annotated[
-    float | None, typer.Option(help="Seconds to wait after a failed try; doubles.", min=0, metavar="S")
+Priority = Annotated[int | None, typer.Option(help="Higher priorities run first. Default: 0.", metavar="N")]
+Timeout = Annotated[
+    float | None, typer.Option(help="Time limit for one attempt, in seconds.", min=0, metavar="S")
 ]
-MaxTries = Annotated[int | None, typer.Option(help="Fail it after so many tries.", min=0, metavar="N")]
+Backoff = Annotated[
+    float | None,
+    typer.Option(help="Seconds to wait after a failed attempt; doubles each time.", min=0, metavar="S"),
+]
+MaxTries = Annotated[
+    int | None, typer.Option(help="Fail the task after this many attempts.", min=0, metavar="N")
+]
 MaxDeaths = Annotated[
-    int | None, typer.Option(help="Fail it once so many workers died with it.", min=0, metavar="N")
+    int | None,
+    typer.Option(help="Fail the task after this many workers died holding it.", min=0, metavar="N"),
 ]
 Held = Annotated[str, typer.Option("--task", help="Default: $FLEET_TASK.", metavar="NAME")]
 Token = Annotated[int | None, typer.Option(help="Default: $FLEET_TOKEN.", min=0, metavar="N")]
 
 
 def register(group: typer.Typer) -> None:
-    group.command("add", help="Add a task, or all tasks of a file.")(add)
-    group.command("list", help="List tasks, by name.")(list_tasks)
-    group.command("edit", help="Change a task's description, dependencies or settings.")(edit)
-    group.command("cancel", help="Cancel tasks. Their results will be rejected.")(cancel)
-    group.command("retry", help="Give failed or cancelled tasks a fresh start.")(retry)
+    group.command("add", help="Add a task, or all tasks in a file.")(add)
+    group.command("list", help="List tasks in order of name.")(list_tasks)
+    group.command("edit", help="Change a task's description or settings.")(edit)
+    group.command("cancel", help="Cancel tasks and reject their results.")(cancel)
+    group.command("retry", help="Retry failed or cancelled tasks.")(retry)
     group.command("purge", help="Remove finished tasks.")(purge)
-    group.command("postpone", help="In a worker's command: give the task back until others are done.")(
-        postpone
-    )
-    group.command("fail", help="In a worker's command: fail the task for good, with a reason.")(fail)
+    group.command("postpone", help="Postpone the current task until others are done.")(postpone)
+    group.command("fail", help="Fail the current task without further attempts.")(fail)
 
 
 def add(
@@ -129,11 +133,12 @@ def _warn_if_blocked(fleet: Fleet, tasks: list[str]) -> None:
 
 
 def list_tasks(
-    prefix: Annotated[str, typer.Argument(help="Only names that begin so.", metavar="[PREFIX]")] = "",
+    prefix: Annotated[str, typer.Argument(help="Only names with this prefix.", metavar="[PREFIX]")] = "",
     state: Annotated[
-        list[str] | None, typer.Option(help=f"Only these: {', '.join(STATES)}, {STUCK}.", metavar="STATE,...")
+        list[str] | None,
+        typer.Option(help=f"Only these states: {', '.join(STATES)}, {STUCK}.", metavar="STATE,..."),
     ] = None,
-    limit: Annotated[int, typer.Option(help="At most so many; 0: all.", min=0, metavar="N")] = 100,
+    limit: Annotated[int, typer.Option(help="Maximum number of tasks (0: all).", min=0, metavar="N")] = 100,
     json: Annotated[bool, typer.Option("--json", help="Print each task as a line of JSON.")] = False,
 ) -> int:
     with usage_errors("list"):
@@ -184,9 +189,9 @@ def edit(
     with board("edit") as fleet:
         state = fleet.edit(name, what, after=names(after), not_after=names(not_after), **settings)
         if state == "claimed":
-            say(f"{name}: edited; it is running, so this applies from its next try")
+            say(f"{name}: edited; it is running, so this applies from its next attempt")
         elif state in STOPPED:
-            say(f"{name}: edited, still {state}; `fleet retry` revives it")
+            say(f"{name}: edited, still {state}; `fleet retry` runs it again")
         else:
             say(f"{name}: edited, now {state}")
         _warn_if_blocked(fleet, [name])
@@ -197,9 +202,9 @@ def cancel(
     tasks: Names,
     reason: Annotated[str, typer.Option(help="Stored as the task's result.", metavar="TEXT")] = "",
     dependents: Annotated[
-        bool, typer.Option("--dependents", help="Also all that depend on them, directly or through others.")
+        bool, typer.Option("--dependents", help="Also cancel their direct and indirect dependents.")
     ] = False,
-    free: Annotated[bool, typer.Option("--free", help="Let their dependents go on without them.")] = False,
+    free: Annotated[bool, typer.Option("--free", help="Let their dependents run without them.")] = False,
     dry_run: DryRun = False,
 ) -> int:
     if dependents and free:
@@ -209,14 +214,14 @@ def cancel(
         outcomes = [fleet.cancel(name, reason, dependents=dependents, dry_run=dry_run) for name in chosen]
         cancelled = list(dict.fromkeys(name for outcome in outcomes for name in outcome["cancelled"]))
         verb = "would cancel" if dry_run else "cancelled"
-        say(f"{verb} {len(cancelled)}: {', '.join(cancelled)}" if cancelled else "cancelled already")
+        say(f"{verb} {len(cancelled)}: {', '.join(cancelled)}" if cancelled else "already cancelled")
         if free:
             _free(fleet, chosen, dry_run=dry_run)
         elif dependents and not dry_run and cancelled:
             say(f"to undo it: splitbrain fleet retry {shlex.join(chosen)} --dependents")
         elif blocked := list({n: n for outcome in outcomes for n in outcome["blocked"] if n not in chosen}):
             say(f"this blocks {len(blocked)}: {join_names(blocked, len(blocked))}")
-            say("add --free to let them go on, or --dependents to cancel them all; --dry-run shows either")
+            say("add --free to let them run, or --dependents to cancel them all; --dry-run shows either")
     return OK
 
 
@@ -248,7 +253,7 @@ def _in_states(
 def retry(
     tasks: Names,
     dependents: Annotated[
-        bool, typer.Option("--dependents", help="Also the dependents that were cancelled with them.")
+        bool, typer.Option("--dependents", help="Also retry the dependents that were cancelled with them.")
     ] = False,
     after: After = None,
     not_after: NotAfter = None,
@@ -281,7 +286,7 @@ def purge(
     tasks: Annotated[
         list[str] | None, typer.Argument(help="Default: all that are done or cancelled.", metavar="[NAME...]")
     ] = None,
-    failed: Annotated[bool, typer.Option("--failed", help="Failed tasks too.")] = False,
+    failed: Annotated[bool, typer.Option("--failed", help="Also remove failed tasks.")] = False,
     dry_run: DryRun = False,
 ) -> int:
     """Return 1 if a task that was named is kept."""
@@ -292,7 +297,7 @@ def purge(
         say(f"{count} {'would be purged' if dry_run else 'purged'}{': ' if count else ''}{listed}")
         if not outcome["kept"]:
             return OK
-        say(f"{outcome['kept']} kept, which tasks that are not done depend on")
+        say(f"{outcome['kept']} kept, because unfinished tasks depend on them")
         states, limit = ["done", "cancelled", *["failed"] * failed], LISTED_MAX + dry_run * count
         finished = tasks or [task["name"] for task in fleet.find(states, limit=limit).items]
         for name in [name for name in finished if name not in gone][:LISTED_MAX]:
@@ -306,7 +311,7 @@ def postpone(
     words: Annotated[
         list[str] | None,
         typer.Argument(
-            help="The prerequisites: new ones, each with its description; or NAME,... of tasks that exist.",
+            help="New prerequisites with their descriptions, or existing tasks separated by commas.",
             metavar="[NAME WHAT]...",
         ),
     ] = None,

@@ -7,50 +7,67 @@ import socket
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, NamedTuple
 
 import typer
 
 from fleet.client import Fleet
-from fleet.errors import Refused
+from fleet.errors import UNREACHABLE, Refused, Unknown
 from fleet.folder import find_project_dir
 from fleet.home import HOME
-from fleet.local import Local, free_name, members
-from fleet.overview import fetch_overview
+from fleet.local import STRATEGIES, Local, free_name, members
+from fleet.overview import Topology, fetch_overview, fetch_topology
 from fleet.ports import LOOPBACK, PORT, Addresses, free_port, host_port, is_free
+from harness.cli import fleet_hybrid
 from harness.cli.common import say
 from harness.cli.fleet_status import show, usage_errors
 from harness.cli.fleet_tasks import names
-from harness.errors import OK, UsageError, refused_file
+from harness.errors import OK, UsageError, one_line, refused_file
 from nodes.daemon import end
 from nodes.tcp.settings import address
 
-UNSUPPORTED = {
-    "hybrid": "notes by gossip beside claims and tasks by Raft do not exist yet",
-    "tendermint": "its blocks carry no time, so no lease would ever end; registers alone: "
-    "splitbrain cluster up --system bft --nodes 4 --env process",
-}
-"""The values of ``--strategy`` that are known but rejected, each with the reason."""
+JOIN_PATIENCE_S = 3.0
+
+
+class Seed(NamedTuple):
+    """What a node of a running fleet reports to a machine that is about to join."""
+
+    client: str
+    strategy: str
+    members: dict[str, str]
+    topology: Topology | None
 
 
 def up(
-    size: Annotated[
-        int | None, typer.Option("--members", help="1, 3, 5...: all on this machine.", min=1, metavar="N")
-    ] = None,
+    strategy: Annotated[
+        str, typer.Option(help="raft (the default), hybrid, or gossip (notes only).", metavar="NAME")
+    ] = "",
     host: Annotated[
-        str, typer.Option(help="This machine's address, for members and clients elsewhere.", metavar="HOST")
+        str, typer.Option(help="The address at which other machines reach this one.", metavar="HOST")
     ] = "",
     port: Annotated[int, typer.Option(help="The first of three ports.", min=0, max=65533, metavar="N")] = 0,
-    join: Annotated[str, typer.Option(help="A member of the fleet to join.", metavar="HOST:PORT")] = "",
-    key_file: Annotated[Path | None, typer.Option(help="The key of that fleet.", metavar="FILE")] = None,
-    strategy: Annotated[
-        str, typer.Option(help="raft; or gossip: notes alone, also while cut off.", metavar="NAME")
-    ] = "raft",
+    join: Annotated[
+        str,
+        typer.Option(help="The client address of any live node of the fleet to join.", metavar="HOST:PORT"),
+    ] = "",
+    key_file: Annotated[Path | None, typer.Option(help="A copy of that fleet's key.", metavar="FILE")] = None,
+    size: Annotated[
+        int | None,
+        typer.Option("--members", help="Raft: the number of nodes on this machine.", min=1, metavar="N"),
+    ] = None,
+    voters: Annotated[
+        int | None,
+        typer.Option(help="Hybrid: how many machines run Raft, 3 (the default) or 5.", metavar="N"),
+    ] = None,
+    replace_after: Annotated[
+        float | None,
+        typer.Option(help="Hybrid: seconds until a dead voter is replaced. Default: 300.", metavar="S"),
+    ] = None,
     hosts: Annotated[
-        list[str] | None, typer.Option(help="With gossip: the addresses of all machines.", metavar="HOST,...")
+        list[str] | None, typer.Option(help="Gossip: the addresses of all machines.", metavar="HOST,...")
     ] = None,
     restart: Annotated[
-        bool, typer.Option("--restart", help="Restart the members here one by one, as after an upgrade.")
+        bool, typer.Option("--restart", help="Restart the local nodes one by one, as after an upgrade.")
     ] = False,
     moved: Annotated[
         bool, typer.Option("--moved", help="This copy replaces the original, which will not run again.")
@@ -59,38 +76,79 @@ def up(
     """Create a fleet in the current directory, or restart its stopped members, and wait until it is available."""
     machines = ",".join(names(hosts))
     _check_options(strategy, size, join, machines)
-    if (key_file and not (join or machines)) or (join and size) or (machines and host):
-        raise UsageError(
-            "fleet up: --key-file needs --join or --hosts; --members no --join; --host no --hosts"
-        )
+    if key_file and not (join or machines):
+        raise UsageError("fleet up: --key-file needs --join or --hosts")
+    if machines and host:
+        raise UsageError("fleet up: --host and --hosts are mutually exclusive")
+    settings = fleet_hybrid.settings(voters, replace_after)
     secret = _read_key(key_file) if key_file or join else ""
     local = Local(Path.cwd())
     with usage_errors("up"):
         _check_not_nested(local)
+        # Check what can be checked before locking, which creates the directory.
+        seed = _ask_seed(join, key_file) if join and not local.processes else None
+        if seed is not None:
+            _check_strategy(seed.strategy, f"the fleet at {seed.client}", strategy, size, settings)
+        elif not local.exists:
+            _check_strategy(strategy or "raft", "the new fleet", strategy, size, settings)
         with local.locked():
-            if local.exists and not join:
-                _take_possession(local, moved=moved)
-                _check_existing(local, host, port, machines, size)
-                _start_again(local, restart=restart)
-                _grow(local, size or 1)
-            elif local.processes:
+            if local.exists and (not join or _has_joined(local, secret)):
+                _check_strategy(local.strategy, f"the fleet in {local.root}", strategy, size, settings)
+                _up_again(local, host, port, size, settings, restart=restart, moved=moved)
+            elif local.processes or (join and seed is None):
                 raise UsageError(
-                    f"fleet up: {local.root} belongs to a fleet already; without --join it starts again"
+                    f"fleet up: {local.root} already belongs to a fleet; run it without --join to restart that"
                 )
             else:
                 with _creating(local):
-                    if join:
-                        _join(local, join, key_file, secret, host, port)
+                    if seed is not None:
+                        _join(local, seed, secret, host, port, settings)
                     elif machines:
                         _create_gossip(local, machines.split(","), port or PORT, secret)
+                    elif strategy == "hybrid":
+                        fleet_hybrid.create(
+                            local, fleet_hybrid.listening_address(host or LOOPBACK, port), settings
+                        )
                     else:
                         _create(local, size or 1, host or LOOPBACK, port)
-            with local.client() as fleet:
-                if present := local.current_members(fleet):
-                    local.save_members(present)
-                show(fetch_overview(fleet, local.saved_members))
+            _show(local)
     _print_next_steps(local, machines, port or PORT)
     return OK
+
+
+def _up_again(
+    local: Local,
+    host: str,
+    port: int,
+    size: int | None,
+    settings: dict[str, int],
+    *,
+    restart: bool,
+    moved: bool,
+) -> None:
+    for process in local.processes.values():
+        fleet_hybrid.check_settings(settings, process.config)
+    _take_possession(local, moved=moved)
+    if local.strategy == "hybrid":
+        fleet_hybrid.move(local, host, port)
+    else:
+        _check_existing(local, host, port, size)
+    _start_again(local, restart=restart)
+    _grow(local, size or 1)
+
+
+def _show(local: Local) -> None:
+    with local.client() as fleet:
+        if local.strategy == "hybrid":
+            local.await_leader()
+        elif present := local.current_members(fleet):
+            local.save_members(present)
+        show(fetch_overview(fleet, local.saved_members))
+
+
+def _has_joined(local: Local, secret: str) -> bool:
+    """Return whether a hybrid node with this key is here already, so that the join command can be repeated."""
+    return local.strategy == "hybrid" and (local.root / "key").read_text().strip() == secret
 
 
 def _take_possession(local: Local, *, moved: bool) -> None:
@@ -101,7 +159,7 @@ def _take_possession(local: Local, *, moved: bool) -> None:
         taken = not all(is_free(*address(process.address)) for process in processes)
         original = "a fleet that uses its ports" if taken and local.is_separable else ""
     if original and moved and any(process.up for process in processes):
-        raise UsageError(f"fleet up: --moved: the members of {original} still run")
+        raise UsageError(f"fleet up: --moved: the nodes of {original} are still running")
     if not original or moved:
         local.settle_here()
     elif local.is_separable:
@@ -129,55 +187,75 @@ def _start_again(local: Local, *, restart: bool) -> None:
 
 def _check_options(strategy: str, size: int | None, join: str, hosts: str) -> None:
     """Raise UsageError if the options are unsupported or contradict each other."""
-    if strategy in UNSUPPORTED:
-        raise UsageError(f"fleet up: --strategy {strategy}: {UNSUPPORTED[strategy]}")
-    if strategy not in ("raft", "gossip"):
-        raise UsageError(f"fleet up: --strategy: expected raft or gossip, got {strategy!r}")
+    if strategy == "tendermint":
+        raise UsageError(
+            "fleet up: --strategy tendermint: its blocks carry no time, so leases would never expire; "
+            "for registers only, run: splitbrain cluster up --system bft --nodes 4 --env process"
+        )
+    if strategy and strategy not in STRATEGIES.values():
+        raise UsageError(f"fleet up: --strategy: expected raft, hybrid or gossip, got {strategy!r}")
     if (strategy == "gossip") != bool(hosts) or (hosts and (size or join)):
         raise UsageError(
-            "fleet up: --strategy gossip and --hosts HOST,HOST... go together, on each of these machines, "
-            "without --members and --join"
+            "fleet up: a gossip fleet needs both --strategy gossip and --hosts HOST,HOST on every machine, "
+            "without --members or --join"
         )
+    if join and size:
+        raise UsageError("fleet up: --members and --join are mutually exclusive")
     if size is not None and size % 2 == 0:
         raise UsageError(
-            f"fleet up: --members {size}: may lose {(size - 1) // 2}, as {size - 1} may; expected an odd number"
+            f"fleet up: --members {size}: {size} nodes tolerate no more failures than {size - 1}; "
+            "expected an odd number"
         )
 
 
-def _check_existing(local: Local, host: str, port: int, hosts: str, size: int | None) -> None:
+def _check_strategy(actual: str, which: str, wanted: str, size: int | None, settings: dict[str, int]) -> None:
+    """Raise UsageError if the options do not suit a fleet with the strategy ``actual``."""
+    if wanted not in ("", actual):
+        raise UsageError(f"fleet up: --strategy {wanted}: {which} uses {actual}")
+    if settings and actual != "hybrid":
+        raise UsageError(
+            f"fleet up: --voters and --replace-after need --strategy hybrid; {which} uses {actual}"
+        )
+    if size and actual == "hybrid":
+        raise UsageError(
+            "fleet up: --members: a hybrid fleet has one node on each machine; expected --voters"
+        )
+
+
+def _check_existing(local: Local, host: str, port: int, size: int | None) -> None:
     """Raise UsageError if the existing fleet has no member here, or the options ask for different settings."""
     processes = local.processes
     if not processes:
-        raise UsageError(f"fleet up: {local.root} has no member any more; --join adds one")
+        raise UsageError(f"fleet up: {local.root} no longer has a node; --join adds one")
     if size and (local.root / "fleet.json").exists() and size < len(local.saved_members):
         raise UsageError(
             f"fleet up: --members {size}: the fleet has {len(local.saved_members)}, and does not shrink"
         )
     name, process = next(iter(processes.items()))
-    if hosts and process.system != "notes":
-        raise UsageError(f"fleet up: --strategy gossip: the fleet in {local.root} uses raft")
     addresses = [address(each.address) for each in processes.values()]
     if host and all(host != used for used, _ in addresses):
         raise UsageError(
-            f"fleet up: --host {host}: {name} is at {process.address} already; "
+            f"fleet up: --host {host}: {name} is already at {process.address}; "
             f"while it is up, `splitbrain fleet replace {name} --host {host}` moves it"
         )
     if port and all(port != used for _, used in addresses):
-        raise UsageError(f"fleet up: --port {port}: {name} is at {process.address} already")
+        raise UsageError(f"fleet up: --port {port}: {name} is already at {process.address}")
 
 
 def _print_next_steps(local: Local, hosts: str, port: int) -> None:
     """Print the commands to try next, including the one with which other machines can join."""
     say()
-    say(f"data and key: {local.root}; what now: splitbrain fleet add, splitbrain fleet work, splitbrain-mcp")
-    first = next(iter(local.saved_members.values()))
+    say(f"data and key: {local.root}; next: splitbrain fleet add, splitbrain fleet work, splitbrain-mcp")
+    first, is_hybrid = next(iter(local.saved_members.values())), local.strategy == "hybrid"
     if hosts:
         line = f"--strategy gossip --hosts {hosts} --port {port}"
     elif address(first)[0] != LOOPBACK:
-        line = f"--join {Addresses.of(first).client}"
+        line = f"{'--strategy hybrid ' if is_hybrid else ''}--join {Addresses.of(first).client}"
     else:
+        if is_hybrid:
+            say("other machines cannot reach this node; to let them join: splitbrain fleet up --host ADDRESS")
         return
-    say(f"on another machine, with a copy of {local.root / 'key'}:")
+    say(f"on {'every other' if is_hybrid else 'another'} machine, with a copy of {local.root / 'key'}:")
     say(f"  splitbrain fleet up {line} --key-file key")
 
 
@@ -212,13 +290,43 @@ def _grow(local: Local, size: int) -> None:
         local.join(free_name((*local.saved_members, *local.processes)), host)
 
 
-def _join(local: Local, member: str, key_file: Path | None, secret: str, host: str, port: int) -> None:
-    """Add a member on this machine to a fleet elsewhere."""
-    with Fleet(member, str(key_file)) as fleet:
-        present = members(fleet)
-    local.create(secret)
-    local.save_members(present)
-    local.join(free_name(present), host or own_address(member), port=port)
+def _ask_seed(join: str, key_file: Path | None) -> Seed:
+    """Describe the fleet to join, as the first of the addresses ``join`` that responds sees it."""
+    why = ""
+    for client in join.split(","):
+        try:
+            address(client)
+        except ValueError as e:
+            raise UsageError(f"fleet up: --join: {e}") from e
+        try:
+            with Fleet(client, str(key_file), patience_s=JOIN_PATIENCE_S) as fleet:
+                if topology := fetch_topology(fleet):
+                    return Seed(client, "hybrid", {}, topology)
+            with Fleet(client, str(key_file)) as fleet:  # a Raft fleet may be electing a leader
+                present = members(fleet)
+        except (Refused, Unknown) as e:
+            why = str(e).partition("; `splitbrain")[0]
+            if isinstance(e, Refused) and e.code != UNREACHABLE:
+                break
+        else:
+            return Seed(client, "raft" if present else "gossip", present, None)
+    raise UsageError(one_line(f"fleet up: --join: {why}"))
+
+
+def _join(local: Local, seed: Seed, secret: str, host: str, port: int, settings: dict[str, int]) -> None:
+    """Add a node on this machine to a fleet elsewhere."""
+    host = host or own_address(seed.client)
+    if seed.topology is not None:
+        fleet_hybrid.check_settings(settings, seed.topology.settings)
+        fleet_hybrid.join(local, seed.topology, secret, fleet_hybrid.listening_address(host, port))
+    elif seed.members:
+        local.create(secret)
+        local.save_members(seed.members)
+        local.join(free_name(seed.members), host, port=port)
+    else:
+        raise UsageError(
+            f"fleet up: --join: the fleet at {seed.client} uses gossip, whose machines are fixed by --hosts"
+        )
 
 
 def _read_key(key_file: Path | None) -> str:
@@ -227,16 +335,19 @@ def _read_key(key_file: Path | None) -> str:
             "fleet up: --join: expected --key-file too, a copy of the first machine's .fleet/key"
         )
     try:
-        return key_file.read_text().strip()
+        secret = key_file.read_text(errors="replace").strip()
     except OSError as e:
         raise refused_file(key_file, e, "a copy of the first machine's .fleet/key") from e
+    if not secret:
+        raise UsageError(f"fleet up: --key-file: {key_file} is empty; expected a copy of .fleet/key")
+    return secret
 
 
 def _check_not_nested(local: Local) -> None:
     with suppress(Refused):
         if (other := Path(find_project_dir())) != local.root.parent:
             raise UsageError(
-                f"fleet up: {other} has a fleet, and this folder is in it; another one: mkdir .fleet"
+                f"fleet up: {other} has a fleet for this directory; for a separate one, mkdir .fleet first"
             )
 
 

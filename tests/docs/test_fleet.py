@@ -1,4 +1,4 @@
-"""docs/fleet.md: the project that changes, with the page's own plan, agent and commands."""
+"""docs/fleet.md: runs the page's own commands, plan and agent."""
 
 from __future__ import annotations
 
@@ -11,24 +11,67 @@ from pathlib import Path
 import pytest
 
 from fleet.client import Fleet
+from fleet.local import Local
 from tests.docs import pages
 from tests.fleet.running import running
 
 
+def section(title: str) -> str:
+    return pages.text("fleet.md").partition(f"# {title}\n")[2].partition("\n##")[0]
+
+
+def commands(text: str) -> list[str]:
+    return re.findall(r"^    (splitbrain .*)", text, re.MULTILINE)
+
+
+def run(line: str, directory: Path) -> str:
+    environment = {**os.environ, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
+    done = subprocess.run(
+        ["sh", "-c", line], cwd=directory, env=environment, capture_output=True, text=True, check=False
+    )
+    assert done.returncode == ("# exits with 1" in line), f"{line}\n{done.stdout}{done.stderr}"
+    return done.stdout
+
+
+@pytest.mark.nightly
+def test_the_quick_start_and_the_python_client(tmp_path: Path) -> None:
+    *lines, down = commands(section("Quick start"))
+    (tmp_path / "client.py").write_text(section("Python").split("```")[1].removeprefix("python"))
+    try:
+        assert "tasks: 2 done" in [run(line, tmp_path) for line in lines][-1]
+        run(f"{sys.executable} client.py", tmp_path)
+        assert "result: approved" in run("splitbrain fleet status review", tmp_path)
+    finally:
+        assert "stopped: n1" in run(down, tmp_path)
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("strategy", ["Raft", "Hybrid"])
+def test_a_second_machine_joins(tmp_path: Path, strategy: str) -> None:
+    found, join = (line.replace("10.0.0.5", "127.0.0.5") for line in commands(section(strategy)))
+    first, second = tmp_path / "first", tmp_path / "second"
+    first.mkdir()
+    second.mkdir()
+    try:
+        assert join.partition("#")[0].strip() in run(found, first)
+        (second / "key").write_text((first / ".fleet" / "key").read_text())
+        run("splitbrain fleet add job", first)
+        assert "tasks: 1 ready" in run(join, second)
+    finally:
+        Local(first).stop()
+        Local(second).stop()
+
+
 @pytest.mark.nightly
 def test_a_project_that_changes(tmp_path: Path) -> None:
-    section = pages.text("fleet.md").partition("## A project that changes")[2].partition("###")[0]
-    plan, agent = re.findall(r"^```\w+\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)
+    text = section("A project that changes")
+    plan, agent = re.findall(r"^```\w+\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
     (tmp_path / "plan.yaml").write_text(plan)
     (tmp_path / "agent.sh").write_text(agent)
-    environment = {**os.environ, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
     with running(tmp_path), Fleet(str(tmp_path)) as fleet:
-        for line in re.findall(r"^    (splitbrain .*)", section.rpartition("```")[2], re.MULTILINE):
-            done = subprocess.run(
-                ["sh", "-c", line], cwd=tmp_path, env=environment, capture_output=True, text=True, check=False
-            )
-            assert done.returncode == ("# exits with 1" in line), f"{line}\n{done.stdout}{done.stderr}"
+        for line in commands(text.rpartition("```")[2]):
+            output = run(line, tmp_path)
             if line.startswith("splitbrain fleet status"):
-                assert line.partition("# ")[2] in done.stdout
+                assert line.partition("# ")[2] in output
         assert fleet.task("release")["result"] == "published"
-        assert fleet.task("release")["after"] == ["tests", "docs", "changelog"]
+        assert fleet.task("release")["after"] == ["api", "docs", "changelog"]

@@ -30,6 +30,8 @@ def member(answer):
                 if reply is None:
                     del executed[session]
                     return
+                if isinstance(reply, dict) and reply.get("cut_off"):
+                    del executed[session]  # such a response is not stored in the session
                 if isinstance(reply, str):
                     self.wfile.write(reply.encode() + b"\n")
                     return

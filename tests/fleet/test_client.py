@@ -50,7 +50,7 @@ def test_when_nobody_serves_the_caller_learns_whether_it_may_have_happened(answe
 
 
 def test_no_running_fleet_is_one_clear_line():
-    with pytest.raises(Refused, match=r"no member of the fleet serves at 127.0.0.1:1: .*refused"):
+    with pytest.raises(Refused, match=r"the fleet is unavailable at 127.0.0.1:1: .*refused"):
         Fleet(at(1), patience_s=0.1).get("k")
 
 
@@ -64,7 +64,7 @@ def test_a_folder_without_a_fleet_is_one_clear_line(tmp_path, monkeypatch):
 def test_a_port_of_something_else_is_one_clear_line():
     with (
         member(lambda _: "<html>") as (port, _),
-        pytest.raises(Unknown, match="this is no member of a fleet"),
+        pytest.raises(Unknown, match="not a fleet node"),
     ):
         Fleet(at(port), patience_s=0).get("k")
 

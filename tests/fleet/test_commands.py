@@ -80,8 +80,8 @@ def test_tasks_are_done_in_their_order(fleet):
         out, err = one.communicate(timeout=WAIT_S)
     assert (one.returncode, out) == (0, "2 done\n")
     assert [line.partition(": ")[2] for line in err.splitlines()] == [
-        "api: begun, try 1", "api: done, api: write the API, 1",
-        "tests: begun, try 1", "tests: done, tests: test it, 1",
+        "api: started, try 1", "api: done, api: write the API, 1",
+        "tests: started, try 1", "tests: done, tests: test it, 1",
     ]  # fmt: skip
     assert fleet("status", "tests").splitlines() == [
         "tests: done, try 1", "what: test it", "after: api", "result: tests: test it, 1",
@@ -100,7 +100,7 @@ def test_notes_and_locks_from_the_shell(fleet, call, monkeypatch):
     fleet("note", "plan", "-", "--if-revision", str(revision))
     assert (fleet("note"), fleet("note", "plan")) == ("plan\n", "two\nlines\n")
     fleet("note", "plan", "--remove")
-    refused(call("fleet", "note", "plan"), "no note is called 'plan'")
+    refused(call("fleet", "note", "plan"), "no note named 'plan'")
     with Fleet() as board:
         board.add("task")
         board.claim(holder="w1")
@@ -114,7 +114,7 @@ def test_down_all_stops_workers_and_their_commands(fleet, tmp_path):
     fleet("add", "long")
     with worker("--lease", "3600", "--", "sh", "-c", "echo $$ > new; mv new pid; exec sleep 1000") as one:
         until((tmp_path / "pid").exists)
-        assert "workers ended: 1" in fleet("down", "--all")
+        assert "workers stopped: 1" in fleet("down", "--all")
         assert one.wait(WAIT_S) == 0
     assert not start_time(int((tmp_path / "pid").read_text()))
     assert "tasks: 1 ready" in fleet("up")
@@ -142,7 +142,7 @@ def test_a_command_that_fails_is_tried_again(fleet):
         out, err = one.communicate(timeout=WAIT_S)
     assert (one.returncode, out) == (1, "1 waiting, 1 failed\n")
     assert err.count("exit status 3") == 2
-    assert "failed: hopeless; to try one again: splitbrain fleet retry NAME" in fleet("status")
+    assert "failed: hopeless; to retry one: splitbrain fleet retry NAME" in fleet("status")
     assert fleet("add", "hopeless", "with new words") == "hopeless: retried, now ready\n"
     with worker("--until-done", "--", "sh", "-c", "echo $FLEET_WHAT, $FLEET_TRY") as other:
         assert other.communicate(timeout=WAIT_S)[0] == "2 done\n"
@@ -182,7 +182,7 @@ def test_who_comes_late_is_refused_by_name(fleet, tmp_path):
         (tmp_path / "go").touch()
         until(lambda: not start_time(int((tmp_path / "begun").read_text())))
         frozen.send_signal(signal.SIGCONT)
-        until(lambda: "came late and was refused: build by late" in fleet("status"))
+        until(lambda: "late results rejected: build by late" in fleet("status"))
     assert tasks(fleet)["done"] == 1
 
 
@@ -203,7 +203,7 @@ def test_a_fleet_outlives_its_shell_and_grows(fleet, call):
     refused(call("fleet", "up", "--host", "127.0.0.2"), "fleet replace n1 --host 127.0.0.2")
     refused(call("fleet", "up", "--strategy", "gossip", "--hosts", "127.0.0.2"), "uses raft")
     fleet("add", "x")
-    assert fleet("down").startswith("ended: n1;")
+    assert fleet("down").startswith("stopped: n1;")
     assert "away" in call("fleet", "status").out
     assert "1 ready" in fleet("up", "--members", "3")
     shown = fleet("replace", "n1", "--by", "n7")
@@ -227,7 +227,7 @@ def test_another_machine_joins_with_the_line_that_the_first_one_prints(call, tmp
         monkeypatch.chdir(first)
         left = call("fleet", "replace", "n1", "--by", "n2").out.splitlines()
         assert [line.split()[0] for line in left if "127.0.0" in line] == ["n2"]
-        refused(call("fleet", "up"), "has no member any more")
+        refused(call("fleet", "up"), "no longer has a node")
     finally:
         Local(first).stop()
         Local(second).stop()
@@ -255,10 +255,10 @@ def test_machines_that_are_cut_off_go_on_with_notes(call, tmp_path, monkeypatch)
             there.put("plan", None)
             assert there.keys() == {}
             for request in (lambda: there.claim(holder="me"), lambda: there.put("x", 1, if_revision=0)):
-                with pytest.raises(Refused, match="decide alone"):
+                with pytest.raises(Refused, match="accept writes independently"):
                     request()
-        refused(call("fleet", "add", "x"), "both sides of a split would give the same task or lock away")
-        assert call("fleet", "status").out.startswith("notes alone: ")
+        refused(call("fleet", "add", "x"), "both sides of a partition could grant the same task or lock")
+        assert call("fleet", "status").out.startswith("notes only: ")
     finally:
         first.stop()
         second.stop()
@@ -267,10 +267,10 @@ def test_machines_that_are_cut_off_go_on_with_notes(call, tmp_path, monkeypatch)
 @pytest.mark.parametrize(
     ("words", "expected"),
     [
-        ("up --members 2", ("may lose 0, as 1 may",)),
-        ("up --strategy hybrid", ("do not exist yet",)),
-        ("up --strategy tendermint", ("no lease would ever end",)),
-        ("up --strategy chain", ("expected raft or gossip",)),
+        ("up --members 2", ("2 nodes tolerate no more failures than 1",)),
+        ("up --strategy hybrid --voters 4", ("4 voters tolerate no more failures than 3; expected 3 or 5",)),
+        ("up --strategy tendermint", ("leases would never expire",)),
+        ("up --strategy chain", ("expected raft, hybrid or gossip",)),
         ("up --strategy gossip", ("--hosts",)),
         ("up --strategy gossip --hosts 203.0.113.1,203.0.113.2", ("cannot listen at any",)),
         ("up --join 127.0.0.1:1", ("--key-file",)),
@@ -302,7 +302,7 @@ def test_a_task_that_fits_into_no_environment_fails_alone():
     with worker("--until-done", "--", "true") as one:
         out, err = one.communicate(timeout=WAIT_S)
     assert (one.returncode, out) == (1, "1 done, 1 failed\n")
-    assert "huge: failed, it cannot be told to a command" in err
+    assert "huge: failed, it cannot be passed to a command" in err
 
 
 @pytest.mark.parametrize("command", ["up", "status", "down"])
@@ -319,4 +319,4 @@ def test_a_folder_inside_a_fleet_gets_no_fleet_of_its_own(call, tmp_path, monkey
     (tmp_path / "inner").mkdir()
     monkeypatch.chdir(tmp_path / "inner")
     refused(call("fleet", "up"), f"{tmp_path} has a fleet")
-    refused(call("fleet", "add", "x", "--after", "y"), "'y' is no task")
+    refused(call("fleet", "add", "x", "--after", "y"), "after: no task named 'y'")

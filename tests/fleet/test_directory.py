@@ -44,7 +44,7 @@ def test_a_copy_never_reaches_the_original_and_becomes_a_separate_board(at, tmp_
         (tmp_path / "a/.fleet/home.json").unlink()
     shutil.copytree(tmp_path / "a", tmp_path / "b")
     refused(at("b", "note", "k", "copy"), f"is a copy of {tmp_path}/a/.fleet")
-    assert at("b", "down", "--all").out == "no member was up\n"
+    assert at("b", "down", "--all").out == "no node was running\n"
     refused(at("b", "up", "--moved"), "still run")
     assert "now a separate board" in at("b", "up").out
     assert at("b", "note", "k").out == "original\n"
@@ -119,7 +119,7 @@ def test_a_member_restarts_after_what_a_full_disk_leaves_and_without_its_record(
     at("a", "note", "k", "kept")
     member = tmp_path / "a/.fleet/n1"
     (member / "process.json").unlink()
-    assert at("a", "down").out.startswith("ended: n1")
+    assert at("a", "down").out.startswith("stopped: n1")
     (member / "process.json").touch()
     (member / "wal.tmp").write_bytes(b"half a copy")
     with (member / "wal").open("ab") as log:

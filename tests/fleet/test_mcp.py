@@ -170,7 +170,7 @@ def test_an_agent_that_goes_gives_back_what_it_has(agents, end):
             "'if_revision' must be integer, got true",
         ),
         ("memory_store", {"key": "k" * 201, "value": 1}, "length <= 200"),
-        ("memory_store", {"key": "k", "value": "v" * (9 << 20)}, "members take 8,388,608"),
+        ("memory_store", {"key": "k", "value": "v" * (9 << 20)}, "the limit is 8,388,608"),
         ("memory_store", {"key": "k", "value": 1 << 70}, "64 bits"),
         ("task_create", {"name": "t", "after": ["nobody"]}, "'nobody' is no task"),
         ("task_create", {"name": "t", "after": [1]}, "'after' must be array of string, got [1]"),
@@ -235,7 +235,7 @@ def test_without_a_fleet_or_its_key_a_call_says_what_to_do(tmp_path, folder):
     address = members["n0"]["client"]
     for environment, said in [
         ({}, "`splitbrain fleet up` starts one"),
-        ({"SPLITBRAIN_FLEET": "127.0.0.1:1"}, "no member of the fleet serves at 127.0.0.1:1"),
+        ({"SPLITBRAIN_FLEET": "127.0.0.1:1"}, "the fleet is unavailable at 127.0.0.1:1"),
         ({"SPLITBRAIN_FLEET": address}, "clients that authenticate with the cluster's key"),
         ({"SPLITBRAIN_FLEET": address, "SPLITBRAIN_KEY_FILE": str(tmp_path / "key")}, "wrong key"),
     ]:
@@ -418,6 +418,6 @@ def test_the_official_client_takes_it(folder):
     assert "unknown tool 'swarm_init'" in seen["unknown"]
     assert "needs 'key'" in seen["missing"]
     assert "must be string" in seen["mistyped"]
-    assert "members take 8,388,608" in seen["huge"]
+    assert "the limit is 8,388,608" in seen["huge"]
     assert "wrong key" in seen["wrong_key"]
     assert seen["changes_by_errors"] == 0

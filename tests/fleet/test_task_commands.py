@@ -81,7 +81,7 @@ def test_a_file_is_added_whole_or_not_at_all(fleet, call):
         "max deaths: 2",
     ]
     assert "this blocks 1: b" in fleet("cancel", "a")
-    assert fleet("purge") == "0 purged\n1 kept, which tasks that are not done depend on\n  a: needed by b\n"
+    assert fleet("purge") == "0 purged\n1 kept, because unfinished tasks depend on them\n  a: needed by b\n"
     assert fleet("retry", "a") == "a: ready\n"
 
 
@@ -176,10 +176,10 @@ def test_the_dependents_of_a_dropped_feature_keep_their_order(fleet, board):
 def test_a_command_with_one_wrong_name_changes_nothing(board, call):
     board.cancel("logo")
     before = states(board)
-    refused(call("fleet", "retry", "logo", "nosuch"), "no task is called 'nosuch'")
+    refused(call("fleet", "retry", "logo", "nosuch"), "no task named 'nosuch'")
     refused(call("fleet", "retry", "logo", "db"), "'db' is ready; expected failed or cancelled")
     refused(call("fleet", "cancel", "db", "dcos"), "did you mean 'docs'")
-    refused(call("fleet", "add", "x", "--after", "dcos"), "after: 'dcos' is no task; did you mean 'docs'")
+    refused(call("fleet", "add", "x", "--after", "dcos"), "after: no task named 'dcos'; did you mean 'docs'")
     assert states(board) == before
 
 
@@ -206,7 +206,7 @@ def test_what_is_stuck_is_shown_with_its_cause(fleet, board, call):
 def test_an_edit_says_when_it_applies_and_a_cancellation_keeps_the_failure(fleet, board):
     board.add("a")
     claim = board.claim(holder="w")
-    assert "applies from its next try" in fleet("edit", "a", "--timeout", "60")
+    assert "applies from its next attempt" in fleet("edit", "a", "--timeout", "60")
     board.fail(claim, "no ink", again=False)
     assert fleet("edit", "a", "new").startswith("a: edited, still failed")
     fleet("cancel", "a")
@@ -221,7 +221,7 @@ def test_a_purge_names_what_goes_and_what_stays(fleet, board, call):
     board.cancel("api")
     board.cancel("docs", dependents=True)
     before = states(board)
-    kept = "1 kept, which tasks that are not done depend on\n  api: needed by ui\n"
+    kept = "1 kept, because unfinished tasks depend on them\n  api: needed by ui\n"
     assert fleet("purge", "--dry-run") == f"2 would be purged: ship, docs\n{kept}"
     assert states(board) == before
     assert fleet("purge") == f"2 purged: ship, docs\n{kept}"
@@ -255,7 +255,7 @@ def test_all_mistakes_of_a_file_are_named_at_once(board, call):
         call("fleet", "add", "--file", "plan.yaml"),
         "task 'a': priority: expected an integer, got 'low'",
         "did you mean 'timeout_s'",
-        "task 'b': after: 'serch' is no task (did you mean 'search'?)",
+        "task 'b': after: no task named 'serch' (did you mean 'search'?)",
         "task 'search': max_tries: Expected `int` >= 0",
         "quote a description",
         "task 'old' differs from the board in what",
@@ -311,7 +311,7 @@ def test_a_typo_gets_a_few_close_names(board, call):
     for words in (("status", "task-027"), ("cancel", "task-027"), ("edit", "task-027", "x")):
         refused(called := call("fleet", *words), "did you mean 'task-02")
         assert len(called.err) < 150
-    assert call("fleet", "status", "zzz").err.endswith("no task is called 'zzz'\n")
+    assert call("fleet", "status", "zzz").err.endswith("no task named 'zzz'\n")
     assert len(call("fleet", "list", "--limit", "0").out.splitlines()) == 301
     board.cancel("task-0000", dependents=True)
 

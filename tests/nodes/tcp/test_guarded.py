@@ -56,7 +56,7 @@ def test_who_holds_the_key_is_served_over_frames_however_large(node):
 @pytest.mark.parametrize(
     ("secret", "said"),
     [
-        (b"another", "wrong key: the member at 127.0.0.1"),
+        (b"another", "wrong key: the node at 127.0.0.1"),
         (b"", "serves only clients that authenticate with the cluster's key"),
     ],
 )

@@ -1,0 +1,109 @@
+"""What clients and ``fleet status`` make of a hybrid node's responses."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from fleet.client import Fleet, Refused, Unknown
+from fleet.presence import Presence
+from tests.fleet.mock import member
+from tests.fleet.test_commands import until
+
+WHY = "b is cut off from the core"
+CUT_OFF = {"type": "error", "code": 11, "cut_off": True, "text": WHY}
+GRANTED = {"type": "claim_ok", "name": "t", "token": 1, "until": 2}
+FOREVER_S = 3600
+
+
+def machine(state, *agents, voter=True):
+    described = {"state": state, "for_ms": 7000, "voter": voter, "address": "h:7400", "tags": {}}
+    return {**described, "agents": dict.fromkeys(agents, "")}
+
+
+STATUS = {
+    "type": "status_ok",
+    "node": "b",
+    "cut_off": True,
+    "why": WHY,
+    "leader": None,
+    "voters": ["a", "c", "d"],
+    "last_replacement": "e was removed",
+    "settings": {"voters": 3},
+    "machines": {
+        "a": machine("dead"),
+        "b": machine("alive", "idle", "odd\x1b[2J", voter=False),
+        "c": machine("suspect", "far"),
+        "d": machine("dead"),
+    },
+}
+
+
+def in_turn(*replies):
+    left = iter(replies)
+    return lambda _: next(left)
+
+
+def test_a_claim_fails_at_once_during_a_long_partition():
+    long = {**CUT_OFF, "cut_off_ms": FOREVER_S * 1000}
+    with member(lambda _: long) as (port, asked), Fleet(f"127.0.0.1:{port}", patience_s=FOREVER_S) as fleet:
+        with pytest.raises(Refused) as raised:
+            fleet.claim(holder="me", wait_s=FOREVER_S)
+        assert (raised.value.text, raised.value.body["cut_off"], len(asked)) == (WHY, True, 1)
+
+
+def test_a_claim_waits_for_an_election():
+    with (
+        member(in_turn({**CUT_OFF, "cut_off_ms": 700}, GRANTED)) as (port, _),
+        Fleet(f"127.0.0.1:{port}") as fleet,
+    ):
+        assert fleet.claim(holder="me").name == "t"
+
+
+def test_a_claim_that_may_have_reached_the_leader_is_never_reported_as_rejected():
+    answer = in_turn({**CUT_OFF, "code": 0}, {**CUT_OFF, "cut_off_ms": 10**9})
+    with member(answer) as (port, _), Fleet(f"127.0.0.1:{port}") as fleet, pytest.raises(Unknown, match=WHY):
+        fleet.claim(holder="me")
+
+
+def test_a_client_with_several_addresses_leaves_a_node_that_is_cut_off():
+    with (
+        member(lambda _: {**CUT_OFF, "cut_off_ms": 10**9}) as (first, _),
+        member(lambda _: GRANTED) as (second, _),
+        Fleet(f"127.0.0.1:{first},127.0.0.1:{second}") as fleet,
+    ):
+        assert fleet.claim(holder="me").name == "t"
+
+
+def test_status_shows_the_side_of_a_partition_and_idle_agents(call, monkeypatch):
+    replies = {"status": STATUS, "members": {"type": "members_ok", "members": {}}}
+    with member(lambda body: replies[body["type"]]) as (port, _):
+        monkeypatch.setenv("SPLITBRAIN_FLEET", f"127.0.0.1:{port}")
+        shown, as_json = call("fleet", "status"), json.loads(call("fleet", "status", "--json").out)
+        with Fleet() as fleet:
+            status = fleet.status()
+    lines = [" ".join(line.split()) for line in shown.out.splitlines() if line]
+    assert shown.code == 1
+    assert lines[:3] == [
+        f"NOT SERVING: {WHY}",
+        "this machine, b, is cut off from the leader: it reaches 2 of 4 machines and 1 of 3 voters",
+        "last replacement: e was removed",
+    ]
+    assert lines[4].startswith("b non-voter alive h:7401 idle, odd")
+    assert lines[5:7] == ["c voter suspect for 7 s h:7401 far", "a voter dead for 7 s h:7401"]
+    assert "\x1b" not in shown.out
+    assert [node["role"] for node in as_json["members"]] == ["away", "non-voter", "voter", "away"]
+    assert (status["cut_off"], status["machines"]["c"], status["agents"]["idle"]) == (WHY, ["far"], [])
+
+
+def test_an_agent_is_announced_until_it_exits_and_hears_of_a_partition(monkeypatch):
+    reports = []
+    with member(lambda body: STATUS if body["type"] == "status" else {"type": "present_ok"}) as (port, asked):
+        monkeypatch.setenv("SPLITBRAIN_FLEET", f"127.0.0.1:{port}")
+        presence = Presence("me", reports.append, ttl_s=0.03)
+        until(lambda: len(asked) > 4)
+        presence.close()
+        until(lambda: asked[-1].get("ttl_ms") == 0)
+    assert (asked[0]["agent"], asked[0]["ttl_ms"]) == ("me", 30)
+    assert reports == [f"waiting: {WHY}"]
