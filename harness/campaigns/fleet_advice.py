@@ -1,10 +1,11 @@
 """Recommends a protocol and cluster size for a fleet of agents, and builds a campaign that tests that cluster.
 
-| requirement | strategy | members |
+| requirement | strategy | nodes |
 |---|---|---|
 | one machine | Raft | 1 |
 | f machines may be lost | Raft | 2f + 1 |
-| members keep writing while the network is split | gossip | one on each machine |
+| notes stay writable during a partition | gossip | one on each machine |
+| the same, with tasks; or more machines than voters | hybrid | one on each machine, 3 or 5 of them voters |
 | b members may be Byzantine and f more may be lost | Tendermint | 3 (b + f) + 1 |
 """
 
@@ -16,8 +17,11 @@ import msgspec
 
 from harness.errors import UsageError
 
-Strategy = Literal["raft", "gossip", "tendermint"]
+Strategy = Literal["raft", "gossip", "hybrid", "tendermint"]
 
+VOTERS = (3, 5)
+"""the sizes of a hybrid fleet's Raft core"""
+NO_LEASES = "Tendermint's blocks carry no time, so leases would never expire"
 CHANGE_EVERY_S = 10
 """Assumed interval in which each agent makes one change and renews one lease."""
 CHANGES_MAX = 1000
@@ -26,6 +30,8 @@ SEEDS = 20
 """how many simulated runs test an advised configuration"""
 INTERVAL_S = 2
 """Seconds between faults of the same kind; short enough for every kind to occur in every run."""
+PROVED_NODES_MAX = 9
+"""A larger hybrid fleet is tested with this many nodes, which one machine can run as processes."""
 UNKNOWN_MAX = 2
 """Number of runs that may be inconclusive: by chance, a run can lack the operations that its checker needs."""
 
@@ -43,6 +49,8 @@ class Requirements(msgspec.Struct, frozen=True):
     liars: int = 0
     cut_off: bool = False
     """whether both sides of a split network must go on accepting writes"""
+    tasks: bool = False
+    """whether tasks and locks are required; without ``cut_off`` and ``liars`` they are always offered"""
 
 
 class Advice(msgspec.Struct, frozen=True):
@@ -59,31 +67,38 @@ class Advice(msgspec.Struct, frozen=True):
     reasons: list[str]
     start: str
     """the command that starts the cluster"""
+    voters: int = 0
+    """how many members of a hybrid fleet run Raft; 0 for the other strategies"""
 
     @property
     def headline(self) -> str:
-        members = "1 member" if self.members == 1 else f"{self.members} members"
-        protocol = self.strategy if self.strategy == "gossip" else self.strategy.capitalize()
-        return f"{members} of {protocol}, for {self.serves}"
+        protocol = self.strategy if self.strategy in ("gossip", "hybrid") else self.strategy.capitalize()
+        voters = f" with {self.voters} voters" if self.strategy == "hybrid" else ""
+        return f"{_count(self.members, f'{protocol} node')}{voters}, for {self.serves}"
 
 
 def advise(needs: Requirements) -> Advice:
-    """Return the smallest cluster that meets the requirements. Raises UsageError with the reason if none does."""
+    """Return the simplest cluster that meets the requirements. Raises UsageError with the reason if none does."""
     if needs.machines is not None and (needs.survive or 0) >= needs.machines:
         raise UsageError(
-            f"advise: --survive {needs.survive}: with {_n_machines(needs.machines)} "
+            f"advise: --survive {needs.survive}: with {_count(needs.machines, 'machine')}, "
             "at least one must be left to serve"
         )
     load = 2 * needs.agents / CHANGE_EVERY_S
-    if load > CHANGES_MAX and not needs.cut_off:
+    if needs.cut_off and not needs.tasks and not needs.liars:
+        return _gossip(needs, load)
+    if load > CHANGES_MAX:
         raise UsageError(
-            f"advise: --agents {needs.agents}: {load:,.0f} changes a second (a change and a renewal of each agent in "
-            f"{CHANGE_EVERY_S} s) pass one leader, which decides about {CHANGES_MAX:,}; more members do not add to "
-            "that: give each project a fleet of its own"
+            f"advise: --agents {needs.agents}: that is {load:,.0f} changes a second (one change and one renewal per "
+            f"agent every {CHANGE_EVERY_S} s), but one leader commits about {CHANGES_MAX:,} and more nodes do not "
+            "help; give each project its own fleet"
         )
     if needs.liars:
         return _tendermint(needs, load)
-    return _gossip(needs, load) if needs.cut_off else _raft(needs, load)
+    voters = 2 * max(needs.survive or 0, 1) + 1
+    if needs.cut_off or (voters in VOTERS and (needs.machines or 0) > voters):
+        return _hybrid(needs, voters, load)
+    return _raft(needs, load)
 
 
 def _raft(needs: Requirements, load: float) -> Advice:
@@ -91,42 +106,63 @@ def _raft(needs: Requirements, load: float) -> Advice:
     if survive is None:
         survive = 0 if (needs.machines or 1) < 3 else 1
     members = 2 * survive + 1
-    if needs.machines is not None and needs.machines < members:
-        n = needs.machines
-        raise UsageError(
-            f"advise: --survive {survive}: takes {members} machines, a member on each; of {n} members {n // 2 + 1} "
-            f"must agree, so {_only_n_may((n - 1) // 2)} be lost: floor(({n} - 1) / 2)"
-        )
+    _check_majority(f"--survive {survive}", needs, members)
     quorum = members // 2 + 1
     if survive:
         reasons = [
-            f"{_n_machines(survive)} may be lost: floor(({members} - 1) / 2) = {survive}, as {quorum} must agree",
-            "a side of a split network that has no majority serves nobody until it is healed",
+            _explain_majority(members, "machine"),
+            "during a partition, a side without a majority is unavailable",
         ]
     else:
         reasons = [
-            "one member survives kills and power losses of its machine, not the loss of its disk",
-            "two members would be worse: both must agree, so the loss of either stops them",
+            "one node survives kills and power losses, but not the loss of its disk",
+            "two nodes would be worse: both must agree, so losing either stops the fleet",
         ]
     reasons.append(_explain_load(needs, load))
     start = "splitbrain fleet up"
     if survive:
         start += " --host HOST1"
         reasons.append(
-            f"each member needs its own machine: the first prints the command for the other {members - 1}"
+            f"each node needs its own machine: the first prints the command for the other {members - 1}"
         )
     return Advice("raft", members, quorum, survive, 0, load, "notes, claims and tasks", reasons, start)
+
+
+def _hybrid(needs: Requirements, voters: int, load: float) -> Advice:
+    if voters not in VOTERS:
+        raise UsageError(
+            f"advise: --survive {needs.survive}: needs {voters} voters, but --cut-off with --tasks needs a hybrid "
+            f"fleet, which has at most {max(VOTERS)}"
+        )
+    _check_majority("--cut-off with --tasks", needs, voters)
+    members = needs.machines or voters
+    spare = members - voters
+    reasons = [
+        f"tasks and locks use Raft; {_explain_majority(voters, 'voter')}",
+        f"a dead voter is replaced automatically, from {_count(spare, 'other machine')}"
+        if spare
+        else "a dead voter is replaced automatically once another machine has joined",
+        "notes use gossip and stay writable during a partition; a side without a majority of voters rejects claims",
+        "of two concurrent writes to a note the later one wins; one that has not spread yet is lost with its machine",
+        _explain_load(needs, load),
+        f"the first machine prints one join command for the other {members - 1}",
+    ]
+    if not needs.cut_off:
+        reasons.append(f"if notes need if_revision or must never be lost, use Raft: --machines {voters}")
+    start = f"splitbrain fleet up --strategy hybrid --voters {voters} --host HOST1"
+    serves = "notes, claims and tasks"
+    return Advice("hybrid", members, voters // 2 + 1, voters // 2, 0, load, serves, reasons, start, voters)
 
 
 def _gossip(needs: Requirements, load: float) -> Advice:
     members = needs.machines if needs.machines is not None else (needs.survive or 1) + 1
     if members < 2:
-        raise UsageError("advise: --cut-off: takes 2 machines; a single one is never cut off from itself")
+        raise UsageError("advise: --cut-off: needs 2 machines; a single machine cannot be partitioned")
     reasons = [
-        f"each of the {members} members answers alone, so {members - 1} may be lost; after a split all become equal",
-        "of two writes that had not seen one another the later one stays",
-        "claims and tasks are refused: both sides of a split would give the same task away",
-        "notes by gossip beside claims and tasks by Raft, in one fleet, do not exist yet",
+        f"each of the {members} nodes responds alone, so {members - 1} may be lost; they converge after a partition",
+        "of two concurrent writes to a note the later one wins",
+        "claims and tasks are rejected, because both sides of a partition could grant the same task",
+        "if you need tasks or locks too, add --tasks for a hybrid fleet",
     ]
     hosts = ",".join(f"HOST{i + 1}" for i in range(members))
     start = f"splitbrain fleet up --strategy gossip --hosts {hosts}"
@@ -136,21 +172,23 @@ def _gossip(needs: Requirements, load: float) -> Advice:
 def _tendermint(needs: Requirements, load: float) -> Advice:
     if needs.cut_off:
         raise UsageError(
-            "advise: --cut-off: not with --liars; members that lie must be outvoted, and who is cut off writes alone"
+            "advise: --cut-off: not with --liars; Byzantine nodes must be outvoted, which an isolated node cannot do"
         )
+    if needs.tasks:
+        raise UsageError(f"advise: --tasks: not with --liars; {NO_LEASES}")
     survive = needs.survive or 0
     faulty = needs.liars + survive
     members = 3 * faulty + 1
-    if needs.machines is not None and needs.machines < members:
+    if (n := needs.machines) is not None and n < members:
         raise UsageError(
-            f"advise: --liars {needs.liars}: takes {members} machines, a member on each; of {needs.machines} members "
-            f"{_only_n_may((needs.machines - 1) // 3)} lie or be lost: floor(({needs.machines} - 1) / 3)"
+            f"advise: --liars {needs.liars}: needs {members} machines with one node each; of {n} nodes "
+            f"{_only_n_may((n - 1) // 3)} be Byzantine or lost: floor(({n} - 1) / 3)"
         )
     reasons = [
-        f"{faulty} of {members} members may lie or be lost: floor(({members} - 1) / 3) = {faulty}",
-        f"{2 * members // 3 + 1} must agree, and a client believes what {faulty + 1} say",
-        "claims and tasks are refused: blocks carry no time, so no lease would ever end",
-        "no protocol notices an agent that is wrong: members that lie are machines of somebody else",
+        f"{faulty} of {members} nodes may be Byzantine or lost: floor(({members} - 1) / 3) = {faulty}",
+        f"{2 * members // 3 + 1} must agree, and a client accepts a response once {faulty + 1} nodes give it",
+        f"claims and tasks are rejected: {NO_LEASES}",
+        "this protects against untrusted machines; no protocol detects an agent that is wrong",
         _explain_load(needs, load),
     ]
     start = f"splitbrain cluster up --system bft --nodes {members} --env process"
@@ -159,8 +197,23 @@ def _tendermint(needs: Requirements, load: float) -> Advice:
     )
 
 
-def _n_machines(count: int) -> str:
-    return f"{count} machine{'s' if count > 1 else ''}"
+def _check_majority(option: str, needs: Requirements, voters: int) -> None:
+    if (n := needs.machines) is not None and n < voters:
+        raise UsageError(
+            f"advise: {option}: needs {voters} machines with one node each; with {n}, a majority is {n // 2 + 1}, "
+            f"so {_only_n_may((n - 1) // 2)} be lost: floor(({n} - 1) / 2)"
+        )
+
+
+def _explain_majority(voters: int, noun: str) -> str:
+    lost = voters // 2
+    return (
+        f"{_count(lost, noun)} may be lost: floor(({voters} - 1) / 2) = {lost}, because {lost + 1} must agree"
+    )
+
+
+def _count(count: int, noun: str) -> str:
+    return f"{count} {noun}{'s' if count > 1 else ''}"
 
 
 def _only_n_may(count: int) -> str:
@@ -169,17 +222,25 @@ def _only_n_may(count: int) -> str:
 
 def _explain_load(needs: Requirements, load: float) -> str:
     return (
-        f"{needs.agents} agents make about {load:g} changes a second (a change and a renewal of each in "
-        f"{CHANGE_EVERY_S} s); one leader decides {CHANGES_MAX:,}"
+        f"{needs.agents} agents make about {load:g} changes a second (one change and one renewal each per "
+        f"{CHANGE_EVERY_S} s); one leader commits about {CHANGES_MAX:,}"
     )
 
 
 def campaign(advice: Advice) -> dict[str, Any]:
     """Return the contents of a campaign file that tests the recommended cluster under faults."""
+    from fleet.hybrid.system import SYSTEM as HYBRID  # noqa: PLC0415  slow to import
+
     defaults: dict[str, Any] = {"nodes": advice.members, "interval": INTERVAL_S}
     if advice.strategy == "gossip":
         defaults |= {"system": "notes"}
         matrix: dict[str, Any] = {"workload": ["g-set"], "nemesis": [["partition"]]}
+    elif advice.strategy == "hybrid":
+        # A spare node is added where there is none, or no voter could be replaced.
+        nodes = min(max(advice.members, advice.voters + 1), PROVED_NODES_MAX)
+        config = {**HYBRID.usual["config"], "voters": advice.voters}
+        defaults |= {"system": "hybrid", "nodes": nodes, "options": {"config": config}}
+        matrix = {"workload": [HYBRID.usual["workload"]], "nemesis": [["partition", "kill", "pause"]]}
     elif advice.strategy == "tendermint":
         defaults |= {"system": "bft", "liars": advice.may_lie}
         matrix = {"workload": ["register"], "nemesis": [["byzantine"]]}

@@ -16,31 +16,37 @@ from harness.storage.store import write_atomic
 
 
 def register(app: typer.Typer) -> None:
-    app.command("advise", help="How many members of which protocol a fleet of agents needs, and why.")(advise)
+    app.command("advise", help="Recommend a strategy and size for a fleet of agents.")(advise)
 
 
 def advise(
-    agents: Annotated[int, typer.Option(help="Agents that work at a time.", min=1, metavar="N")] = 10,
+    agents: Annotated[int, typer.Option(help="Number of concurrent agents.", min=1, metavar="N")] = 10,
     machines: Annotated[
-        int | None, typer.Option(help="Machines for members; as many as it takes.", min=1, metavar="N")
+        int | None, typer.Option(help="Machines available. Default: as many as needed.", min=1, metavar="N")
     ] = None,
     survive: Annotated[
-        int | None, typer.Option(help="Machines that may be lost; 1 of 3 and more.", min=0, metavar="N")
+        int | None,
+        typer.Option(
+            help="Machine failures to tolerate. Default: 1, given 3 or more machines.", min=0, metavar="N"
+        ),
     ] = None,
-    liars: Annotated[int, typer.Option(help="Members that may lie.", min=0, metavar="N")] = 0,
+    liars: Annotated[int, typer.Option(help="Byzantine nodes to tolerate.", min=0, metavar="N")] = 0,
     cut_off: Annotated[
-        bool, typer.Option("--cut-off", help="Each side of a split network goes on writing notes.")
+        bool, typer.Option("--cut-off", help="Notes must stay writable on both sides of a partition.")
     ] = False,
-    json: Annotated[bool, typer.Option("--json", help="Print the answer as JSON.")] = False,
+    tasks: Annotated[
+        bool, typer.Option("--tasks", help="With --cut-off: tasks and locks are needed too.")
+    ] = False,
+    json: Annotated[bool, typer.Option("--json", help="Print the recommendation as JSON.")] = False,
     prove: Annotated[
-        bool, typer.Option("--prove", help="Run the campaign that tests this configuration.")
+        bool, typer.Option("--prove", help="Test the recommended configuration under faults.")
     ] = False,
     store: StoreOption = Path(DEFAULT_STORE),
 ) -> int:
     """Print a recommended cluster configuration. With ``--prove``, also test it and return the test's exit code."""
     if json and prove:
-        raise UsageError("advise: --json and --prove exclude each other")
-    answer = advised(Requirements(agents, machines, survive, liars, cut_off))
+        raise UsageError("advise: --json and --prove are mutually exclusive")
+    answer = advised(Requirements(agents, machines, survive, liars, cut_off, tasks))
     if json:
         say(msgspec.json.encode(answer).decode())
         return 0

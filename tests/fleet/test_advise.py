@@ -20,7 +20,12 @@ from tests.command_line import Call, refused
         ("--machines 2", ("raft", 1, 1, 0, 0)),
         ("--machines 3", ("raft", 3, 2, 1, 0)),
         ("--survive 2", ("raft", 5, 3, 2, 0)),
-        ("--machines 4 --survive 1", ("raft", 3, 2, 1, 0)),
+        ("--machines 5 --survive 2", ("raft", 5, 3, 2, 0)),
+        ("--machines 9 --survive 3", ("raft", 7, 4, 3, 0)),
+        ("--machines 4 --survive 1", ("hybrid", 4, 2, 1, 0)),
+        ("--machines 40 --survive 2", ("hybrid", 40, 3, 2, 0)),
+        ("--cut-off --tasks", ("hybrid", 3, 2, 1, 0)),
+        ("--cut-off --tasks --survive 2", ("hybrid", 5, 3, 2, 0)),
         ("--cut-off --machines 3", ("gossip", 3, 1, 2, 0)),
         ("--liars 1", ("tendermint", 4, 3, 0, 1)),
         ("--liars 1 --survive 1", ("tendermint", 7, 5, 1, 1)),
@@ -37,13 +42,17 @@ def test_the_arithmetic(call: Call, flags: str, expected: tuple[object, ...]) ->
 @pytest.mark.parametrize(
     ("flags", "words"),
     [
-        ("--machines 4 --survive 2", ("takes 5 machines", "only 1 may be lost: floor((4 - 1) / 2)")),
+        ("--machines 4 --survive 2", ("needs 5 machines", "only 1 may be lost: floor((4 - 1) / 2)")),
         ("--machines 1 --survive 1", ("at least one must be left",)),
-        ("--machines 3 --liars 1", ("takes 4 machines", "none may lie")),
-        ("--machines 1 --cut-off", ("never cut off from itself",)),
+        ("--machines 3 --liars 1", ("needs 4 machines", "none may be Byzantine")),
+        ("--machines 1 --cut-off", ("cannot be partitioned",)),
         ("--liars 1 --cut-off", ("not with --liars",)),
+        ("--liars 1 --tasks", ("leases would never expire",)),
+        ("--cut-off --tasks --machines 2", ("needs 3 machines",)),
+        ("--cut-off --tasks --survive 3", ("needs 7 voters", "at most 5")),
+        ("--cut-off --tasks --agents 100000", ("20,000 changes a second",)),
         ("--agents 100000", ("20,000 changes a second", "1,000")),
-        ("--json --prove", ("exclude each other",)),
+        ("--json --prove", ("mutually exclusive",)),
     ],
 )
 def test_a_wish_that_cannot_be_granted(call: Call, flags: str, words: tuple[str, ...]) -> None:
@@ -55,7 +64,7 @@ def test_the_answer_gives_its_reason_and_the_command(call: Call) -> None:
     assert "floor((3 - 1) / 2) = 1" in called.out
     assert "40 agents make about 8 changes a second" in called.out
     assert called.out.splitlines()[-1] == "start it: splitbrain fleet up --host HOST1"
-    assert "each member needs its own machine" in called.out
+    assert "each node needs its own machine" in called.out
 
 
 @pytest.mark.parametrize(
@@ -64,6 +73,8 @@ def test_the_answer_gives_its_reason_and_the_command(call: Call) -> None:
         Requirements(),
         Requirements(survive=1),
         Requirements(machines=3, cut_off=True),
+        Requirements(machines=4, cut_off=True, tasks=True),
+        Requirements(machines=7, survive=2),
         Requirements(liars=1),
         Requirements(liars=1, survive=1),
     ],
