@@ -134,7 +134,7 @@ def test_a_failure_is_told_without_shrinking_or_a_slow_diagram(limit, tmp_path, 
     monkeypatch.setattr("splitbrain._api.MESSAGES_S", 0)
     (tmp_path / "slow.py").write_text(PROTOCOL)
     result = splitbrain.hunt(tmp_path / "slow.py", invariants=[never_holds], store=tmp_path, **limit)
-    with pytest.raises(AssertionError, match=r"(?s)smaller: splitbrain shrink .*never_holds.*report: "):
+    with pytest.raises(AssertionError, match=r"(?s)further: splitbrain shrink .*never_holds.*report: "):
         result.assert_valid()
     assert not list(tmp_path.rglob("shrunk"))
     assert 'id="messages"' not in result.report.read_text()

@@ -106,11 +106,11 @@ class Waiting:
         (
             CallError(10, "no: topology", definite=True),
             1,
-            "n0 answered `topology` with error 10: no: topology",
+            "n0 responded to `topology` with error 10: no: topology",
         ),
         (CallError(0, "n0 exited with status 2: boom", definite=False), 1, "n0 exited with status 2: boom ("),
         (CallError(11, "not yet", definite=True), 3, None),
-        (CallError(11, "never", definite=True), 999, "n0 answered `topology` with error 11: never"),
+        (CallError(11, "never", definite=True), 999, "n0 responded to `topology` with error 11: never"),
         (
             CallTimeoutError(),
             999,
