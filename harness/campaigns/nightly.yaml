@@ -1,4 +1,4 @@
-# Every workload under every fault type, alone and combined (about an hour).
+# Every workload under every fault type, alone and combined. Takes about an hour.
 name: nightly
 defaults: {system: raft, nodes: 5, rate: 200}
 runs:

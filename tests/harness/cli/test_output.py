@@ -10,10 +10,12 @@ from typing import Any
 import pytest
 import typer
 
+import harness.running.run
 import splitbrain
 from checkers.result import NOT_CHECKED, Anomaly, Result, merge
 from harness.cli import app_of
 from harness.cli.common import result_lines
+from harness.running.run import Outcome
 from tests.command_line import Call
 
 SMALL = ("--seed", "1", "--nodes", "3", "--time-limit", "1", "--rate", "50")
@@ -75,6 +77,17 @@ def test_an_invalid_run_shows_each_violation_once_and_nothing_else() -> None:
     everything = "\n".join(printed(NO_EFFECT, UNDECIDED, BROKEN, verbose=True))
     assert "did-not-bite" in everything
     assert UNDECIDED.why in everything
+
+
+def test_a_campaign_lists_only_the_violations_of_a_run(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
+    results = [NO_EFFECT, UNDECIDED, BROKEN, Result("invalid", "set-full", [Anomaly("lost")])]
+    monkeypatch.setattr(
+        harness.running.run, "execute", lambda _, folder, **__: Outcome("invalid", results, {}, folder)
+    )
+    Path("c.yaml").write_text("name: c\nbaseline: false\nseeds: [1]\n")
+    out = call("run", "c.yaml", "--jobs", "1", "--no-shrink").out
+    assert "also: invariants:invariant-violated\n" in out
+    assert "did-not-bite" not in out
 
 
 def test_a_failed_invariant_is_stated_once(tmp_path: Path) -> None:
