@@ -327,14 +327,14 @@ class Tasks(Running):
     def _record_claim(self, task: _Task, claim: _Claim, begin: int) -> None:
         """Check a successful claim for anomalies and record it."""
         last = task.last
-        given = f"{who(claim.done)} was given it at {seconds(claim.done.time)}, with token {claim.token}"
+        given = f"{who(claim.done)} claimed it at {seconds(claim.done.time)} with token {claim.token}"
         self._check_claim_order(task, claim, begin, given)
         self._check_cancelled(task, begin, given, claim.invoke, claim.done)
         self._check_backoff(task, claim, given)
         twin = task.claims.setdefault(claim.token, claim)
         if twin is not claim or (last is not None and last.end < begin and claim.token < last.token):
             other = twin if twin is not claim or last is None else last
-            text = f"{given}, after {who(other.done)} had been given it with token {other.token}"
+            text = f"{given}, after {who(other.done)} had claimed it with token {other.token}"
             self._report("token-not-monotonic", task, text, claim.invoke, claim.done, other.done)
             task.claims[claim.token] = claim  # if a token is issued twice, the later claim owns it
         elif last is not None:
@@ -348,9 +348,9 @@ class Tasks(Running):
                 self._unjudged += 1
             elif overlap:
                 text = (
-                    f"{who(first.done)} held it with token {first.token}, for {seconds(first.lease)} from "
-                    f"{seconds(first.begin)} on at least, and {who(second.done)} was given it with token "
-                    f"{second.token} at {seconds(second.done.time)}"
+                    f"{who(first.done)} held it with token {first.token} for at least {seconds(first.lease)} "
+                    f"from {seconds(first.begin)}, but {who(second.done)} claimed it with token {second.token} "
+                    f"at {seconds(second.done.time)}"
                 )
                 if first.done.process == second.done.process:
                     text += " (two claims by one process count as two workers)"
@@ -374,7 +374,7 @@ class Tasks(Running):
                 self._report_early_claim(other, task, claim)
         if task.finished is not None and (claim.token > task.finished[0] or begin > task.finished[2]):
             _, done, _ = task.finished
-            text = f"{given}, though the result of {who(done)} was accepted at {seconds(done.time)}"
+            text = f"{given}, although the result from {who(done)} had been accepted at {seconds(done.time)}"
             self._report("reopened", task, text, done, claim.invoke, claim.done)
 
     def _check_backoff(self, task: _Task, claim: _Claim, given: str) -> None:
@@ -384,13 +384,16 @@ class Tasks(Running):
         backoff, failed = min(self._plan[name].backoffs, default=0), last.failure.time
         early = claim.done.time < failed + backoff * 9 // 10 - MS
         if early and self._fault_free.clocks_undisturbed(failed) and not self._plan.may_have_restarted(name):
-            text = f"{given}, though a try failed at {seconds(failed)} and its backoff is {seconds(backoff)}"
+            text = (
+                f"{given}, although an attempt failed at {seconds(failed)} and its backoff is "
+                f"{seconds(backoff)}"
+            )
             self._report("retried-too-soon", task, text, last.failure, claim.invoke, claim.done)
 
     def _report_early_claim(self, other: _Task, task: _Task, claim: _Claim) -> None:
         text = (
-            f"{who(claim.done)} was given it at {seconds(claim.done.time)}, though it depends on {_name(other)}, "
-            "which nobody had finished"
+            f"{who(claim.done)} claimed it at {seconds(claim.done.time)}, although it depends on "
+            f"{_name(other)}, which was not finished"
         )
         self._report("claimed-too-early", task, text, claim.invoke, claim.done)
 
@@ -413,13 +416,16 @@ class Tasks(Running):
             ):
                 last = task.last
                 text = (
-                    f"{who(invoke)} was told at {seconds(op.time)} that no task is ready, and this one was: "
+                    f"{who(invoke)} was told at {seconds(op.time)} that no task was ready, but this task was "
+                    "ready: "
                 )
                 if last is None:
-                    text += "nobody had been given it"
+                    text += "it had never been claimed"
                 else:
-                    text += f"{who(last.done)} had been given it at {seconds(last.done.time)} and held it no longer"
-                text += ". The system has lost the task, or holds it back"
+                    text += (
+                        f"{who(last.done)} had claimed it at {seconds(last.done.time)} and no longer held it"
+                    )
+                text += ". The system has lost the task or is withholding it"
                 seen = (last.invoke, last.done) if last is not None else ()
                 self._report("withheld", task, text, *seen, invoke, op)
 
@@ -439,10 +445,10 @@ class Tasks(Running):
             return
         asked, told, _ = claim.overdue
         text = (
-            f"{who(asked)} was told at {seconds(told.time)} that no task is ready, and {who(op)} saw at "
-            f"{seconds(op.time)} that {who(claim.done)} still held this one, though its lease of "
-            f"{seconds(claim.lease)} from {seconds(claim.begin)} on had run out while the cluster served. The system "
-            "extends leases, perhaps at each change of leader"
+            f"{who(asked)} was told at {seconds(told.time)} that no task was ready, and {who(op)} saw at "
+            f"{seconds(op.time)} that {who(claim.done)} still held this task, although its lease "
+            f"({seconds(claim.lease)}, starting at {seconds(claim.begin)}) had expired while the cluster was "
+            "available. The system extends leases, perhaps at each leader change"
         )
         self._report("withheld", task, text, claim.invoke, claim.done, asked, told, invoke, op)
 
@@ -469,7 +475,7 @@ class Tasks(Running):
         if op.type != "ok" or self._repeats(task, invoke):
             return
         # A task that is done cannot be cancelled, so a result and a cancellation conflict in either order.
-        accepted = f"the {HOLDER_REQUESTS[invoke.f]} of {who(op)} was accepted at {seconds(op.time)}"
+        accepted = f"the {HOLDER_REQUESTS[invoke.f]} from {who(op)} was accepted at {seconds(op.time)}"
         cancelled = self._check_cancelled(task, end if invoke.f == "done" else begin, accepted, invoke, op)
         if not cancelled and claim is not None and claim.revoked is not None and claim.revoked[1] < begin:
             gone = gone or claim.revoked[0]  # a retry does not give the task back to its holder
@@ -478,15 +484,14 @@ class Tasks(Running):
         if invoke.f == "done" and task.finished is not None:
             _, first, _ = task.finished
             text = (
-                f"the result of {who(op)} was accepted at {seconds(op.time)}, and that of {who(first)} had been "
-                f"at {seconds(first.time)}"
+                f"the result from {who(op)} was accepted at {seconds(op.time)}, but the result from "
+                f"{who(first)} had already been accepted at {seconds(first.time)}"
             )
             self._report("finished-twice", task, text, first, invoke, op)
         elif gone is not None:
             text = (
-                f"the {HOLDER_REQUESTS[invoke.f]} of {who(op)} with token {token} was accepted "
-                f"at {seconds(op.time)}, though "
-                f"it no longer held the task: {_proof(gone)}"
+                f"the {HOLDER_REQUESTS[invoke.f]} from {who(op)} with token {token} was accepted at "
+                f"{seconds(op.time)}, although that worker no longer held the task: {_proof(gone)}"
             )
             self._report(
                 "stale-token-accepted", task, text, *((claim.done,) if claim else ()), gone, invoke, op
@@ -521,8 +526,8 @@ class Tasks(Running):
             if task.finished is not None and task.finished[2] < begin and state != DONE:
                 _, done, _ = task.finished
                 text = (
-                    f"{who(op)} saw it as {state} at {seconds(op.time)}, though the result of {who(done)} was "
-                    f"accepted at {seconds(done.time)}"
+                    f"{who(op)} saw it as {state} at {seconds(op.time)}, although the result from {who(done)} "
+                    f"had been accepted at {seconds(done.time)}"
                 )
                 self._report("reopened", task, text, done, invoke, op)
             if state != CANCELLED:
@@ -532,8 +537,8 @@ class Tasks(Running):
             holder, token = self._holders.get(identity(entry.get("holder"))), entry.get("token")
             if state == CLAIMED and holder is not None and not holder.unknown and token not in holder.tokens:
                 text = (
-                    f"{who(op)} saw at {seconds(op.time)} that {entry['holder']} holds it with token {token}, and "
-                    "none of the claims of that worker was given this token"
+                    f"{who(op)} saw at {seconds(op.time)} that {entry['holder']} held it with token {token}, "
+                    "but none of that worker's claims returned this token"
                 )
                 self._report("held-by-nobody", task, text, invoke, op)
         if only is None:
@@ -553,7 +558,7 @@ class Tasks(Running):
 
     def _check_complete(self, shown: Mapping[Hashable, Any], invoke: Op, begin: int, op: Op) -> None:
         """Check that a list of all tasks has those that were added, and all or none of each batch."""
-        saw = f"{who(op)} saw a list of all tasks at {seconds(op.time)}"
+        saw = f"{who(op)} listed all tasks at {seconds(op.time)}"
 
         def is_missing(task: _Task) -> bool:
             name = identity(task.name)
@@ -561,7 +566,7 @@ class Tasks(Running):
 
         for task in self._tasks.values():
             if task.added is not None and task.added < begin and is_missing(task):
-                self._report("lost-task", task, f"{saw}, and this one was missing", invoke, op)
+                self._report("lost-task", task, f"{saw}, but this task was missing", invoke, op)
         for batch in self._batches:
             tasks = [self._task(name) for name, _ in new_tasks(batch)]
             there = [
@@ -570,7 +575,10 @@ class Tasks(Running):
                 if identity(task.name) in shown and self._adds[identity(task.name)] == 1
             ]
             for task in [task for task in tasks if there and task.added is None and is_missing(task)]:
-                text = f"{saw} without it, but with {_name(there[0])}, which {who(batch)} added in the same request"
+                text = (
+                    f"{saw}; this task was missing but {_name(there[0])} was present, although {who(batch)} "
+                    "had added both in one request"
+                )
                 self._report("half-added", task, text, batch, invoke, op)
 
     # --- changes of the plan ------------------------------------------------------------------------------
@@ -589,14 +597,14 @@ class Tasks(Running):
                 task.added = end
                 if task.finished is None:
                     self._open_tasks[identity(task.name)] = task
-        accepted = f"the {invoke.f} of {who(op)} was accepted at {seconds(op.time)}"
+        accepted = f"the {invoke.f} from {who(op)} was accepted at {seconds(op.time)}"
         if invoke.f in ("cancel", "purge"):
             self._check_removal(invoke, begin, op, end, accepted)
         elif invoke.f != "add":
             for task in changed:
                 if self._plan.is_in_cycle(identity(task.name), self._open_tasks):
                     self._report(
-                        "cycle-accepted", task, f"{accepted}, and it now waits for itself", invoke, op
+                        "cycle-accepted", task, f"{accepted}, so the task now depends on itself", invoke, op
                     )
 
     def _check_removal(self, invoke: Op, begin: int, op: Op, end: int, accepted: str) -> None:
@@ -610,11 +618,17 @@ class Tasks(Running):
         for task in map(self._task, names):
             if invoke.f == "purge" and task.added is not None and not self._may_be_finished(task):
                 self._report(
-                    "lost-task", task, f"{accepted} and removed it, though it was unfinished", invoke, op
+                    "lost-task",
+                    task,
+                    f"{accepted} and removed the task, although it was unfinished",
+                    invoke,
+                    op,
                 )
             elif invoke.f == "cancel" and task.finished is not None:
                 done = task.finished[1]
-                text = f"{accepted}, and so was the result of {who(done)} at {seconds(done.time)}"
+                text = (
+                    f"{accepted}, but the result from {who(done)} was also accepted, at {seconds(done.time)}"
+                )
                 self._report("cancel-ignored", task, text, done, invoke, op)
             elif invoke.f == "cancel" and task.last is not None and task.last.end < begin:
                 task.last.revoked = task.last.revoked or (op, end)
@@ -622,7 +636,7 @@ class Tasks(Running):
     def _check_cancelled(self, task: _Task, before: int, happened: str, *ops: Op) -> bool:
         """Report ``cancel-ignored`` if the task has been cancelled for certain since the position ``before``."""
         if cancel := self._plan[identity(task.name)].cancelled.proof(before, on=True):
-            text = f"{happened}, though {who(cancel)} had cancelled it at {seconds(cancel.time)}"
+            text = f"{happened}, although {who(cancel)} had cancelled it at {seconds(cancel.time)}"
             self._report("cancel-ignored", task, text, cancel, *ops)
         return cancel is not None
 
@@ -656,7 +670,7 @@ class Tasks(Running):
         why = "" if self._claimed else "no task was claimed"
         left = [_name(task) for task in self._open_tasks.values() if not self._may_be_finished(task)]
         if self._claimed and self._final and left and not self._given_up:
-            why = f"in the end {plural(len(left), 'task')} had no result ({listing(left, 3)})"
+            why = f"{plural(len(left), 'task')} had no result at the end of the run ({listing(left, 3)})"
         if self._reused:
             why = (
                 f"could not check {plural(self._reused, 'operation')} on tasks that may have been purged and added"
@@ -669,11 +683,15 @@ class Tasks(Running):
     def _untested(self) -> Iterable[str]:
         """Return caveats for a valid verdict: the properties that this history did not test."""
         if self._unjudged:
-            yield f"two-holders is not judged under clock faults, where {plural(self._unjudged, 'lease')} ended early"
+            yield (
+                f"{plural(self._unjudged, 'lease')} ended early during clock faults, when two-holders is not "
+                "checked"
+            )
         if not self._fenced:
             yield (
-                "the check of tokens was not tested: no serving member got a stale result for an unfinished task. "
-                "Raise freeze_percent, concurrency or time_limit, and let the client follow redirects to the leader"
+                "fencing was not tested: no serving node received a stale result for an unfinished task. "
+                "Increase freeze_percent, concurrency or time_limit, and let the client follow redirects to "
+                "the leader"
             )
 
 
@@ -685,8 +703,12 @@ def _proof(gone: Op) -> str:
     """Describe the op ``gone`` as evidence that a claim had ended, e.g. "its release was accepted at ..."."""
     at = seconds(gone.time)
     if gone.f == "claim":
-        return f"{who(gone)} had been given it at {at}"
-    return f"{who(gone)} saw so at {at}" if gone.f == "tasks" else f"its {gone.f} was accepted at {at}"
+        return f"{who(gone)} had claimed it at {at}"
+    return (
+        f"a listing by {who(gone)} at {at} showed that the claim had ended"
+        if gone.f == "tasks"
+        else f"its {gone.f} was accepted at {at}"
+    )
 
 
 def _finishes_task(op: Op) -> bool:
@@ -707,12 +729,12 @@ def _entries(op: Op) -> Iterable[dict[str, Any]]:
 def _field(op: Op, name: str, value: Any = None) -> Any:
     value = op.value if value is None else value
     if not isinstance(value, dict) or value.get(name) is None:
-        raise MalformedHistoryError(f"op {op.index}: expected a map with {name}, got {value!r}")
+        raise MalformedHistoryError(f"op {op.index}: expected a map with the field {name}, got {value!r}")
     return value[name]
 
 
 def _token(op: Op) -> int:
     token = _field(op, "token")
     if type(token) is not int:
-        raise MalformedHistoryError(f"op {op.index}: a token is an integer, not {token!r}")
+        raise MalformedHistoryError(f"op {op.index}: a token must be an integer, got {token!r}")
     return token
