@@ -12,7 +12,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-RUN = "--bug short-read-quorum --nemesis partition:isolated-leader --nodes 3 --seed 1"
+RUN = "--bug no-sessions --nemesis partition --workload txn-list-append --nodes 3 --seed 1"
 WIDTH, HEIGHT = 1100, 840
 BROWSERS = ("chromium", "chromium-browser", "google-chrome")
 FLAGS = (

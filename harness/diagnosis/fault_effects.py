@@ -24,7 +24,7 @@ def effects(faults: Sequence[Fault], incident: Incident, suspicion: Suspicion, r
     if suspicion.votes is not None and (elected := run.elected(suspicion.votes)):
         until = max(until, elected[0])
     before = [fault for fault in faults if fault.active(0, until)][-FAULTS_MAX:]
-    clauses = []
+    clauses: list[str] = []
     for fault in before:
         name = f"the {fault.family.replace('-', ' ')}"
         if fault.family not in ("partition", "kill", "pause", "power-loss"):
@@ -37,7 +37,8 @@ def effects(faults: Sequence[Fault], incident: Incident, suspicion: Suspicion, r
             or _takeover(fault, name, until, run)
             or _conflict(fault, name, suspicion)
         )
-        if clause:
+        # Overlapping faults can share one effect, such as an election. It follows the fault's name and a comma.
+        if clause and not any(other.endswith(clause.rpartition(f"{name},")[2]) for other in clauses):
             clauses.append(clause)
     if not clauses and run.case.is_shrunk:
         clauses = list(dict.fromkeys(fault.seen for fault in before))

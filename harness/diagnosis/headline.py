@@ -227,7 +227,7 @@ def _cause(case: Case, found: Findings) -> str:
     if not (faults or case.is_run):
         return f"This happened at {when}."
     if not faults:
-        return "The run fails without any faults."
+        return "This happened although no fault was injected."
     descriptions = [describe_fault(fault, found.roles) for fault in incident.suspects]
     if case.is_smallest:
         return _proven_cause(descriptions, case.without)

@@ -181,3 +181,15 @@ def test_a_hunt_lists_lost_data_before_more_frequent_outages():
         "set-full:lost",
         "takeover:standstill",
     ]
+
+
+def test_overlapping_faults_name_their_common_election_once(tmp_path):
+    run = Run()
+    run.event(MS, "n0", "role", role="leader", term=1)
+    run.fault(0, 1 * S, "start", targets=["n0"])
+    run.fault(1, 1 * S, "start", "link", targets=["n0"])
+    run.event(2 * S, "n1", "role", role="leader", term=2)
+    write = run.does(3 * S, 3 * S + MS, "n1", "write", 2)
+    wrong = run.does(4 * S, 5 * S, "n0", "read", None, 1)
+    found = Anomaly("nonlinearizable", write + wrong, data={"op": wrong[0]})
+    assert "\n".join(run.write(tmp_path, invalid("linearizability", found))).count("n1 replaced n0") == 1

@@ -293,7 +293,7 @@ def test_what_took_effect_twice_is_told_of_who_took_it(tmp_path):
     assert promised.startswith("Guarantee: Snapshot isolation: a transaction reads from a single snapshot")
     assert told == [
         "On key 3, an element appears more than once in a list.",
-        "The run fails without any faults.",
+        "This happened although no fault was injected.",
         "An append sent to n0 while n2 was leader took effect twice.",
         "Suspect: n2 (leader of term 1)",
         "Likely defect: A request that arrives twice is executed twice.",
