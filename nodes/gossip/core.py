@@ -109,6 +109,8 @@ class Gossip:
         self.status: dict[str, Any] = {}
         """the last ``status`` event written to the trace"""
         self._now = Now(0, 0)
+        if config.discover:  # only then is it an ``IntroducingCore``, which hosts expect to learn addresses
+            self.address = self._address
 
     def handle(self, event: kernel.Event, now: Now) -> list[Effect]:
         self._now = now
@@ -134,7 +136,7 @@ class Gossip:
             self._tick(GOSSIP, self.config.gossip_interval_ms * MS, first=True)
         return self.out.take()
 
-    def address(self, name: str) -> str:
+    def _address(self, name: str) -> str:
         """Return the address that the node ``name`` has announced, or ""."""
         return self.membership.addresses.get(name, "")
 
@@ -359,7 +361,8 @@ class Gossip:
 
     def _is_log_outdated(self) -> bool:
         idle_max = self.config.idle_records_max
-        return self.out.recorded > idle_max + self.replica.log.size * (3 if idle_max else 1)
+        addresses = len(self.members.names) if self.config.discover else 0
+        return self.out.recorded > idle_max + addresses + self.replica.log.size * (3 if idle_max else 1)
 
     def _rewrite_log(self) -> None:
         self.out.compact([*self.replica.records(), *self.membership.records()])

@@ -51,7 +51,11 @@ def test_without_it_a_node_ignores_strangers_and_passes_addresses_on_as_tags():
     node, tags = One(n=2), (("@", "host:1"),)
     node.receive("n1", News((Claim("n1", "alive", 1, "n1", tags), Claim("x", "alive", 1, "x", tags))))
     members = node.ask(type="members")["members"]
-    assert (list(members), members["n1"]["tags"], node.core.address("n1")) == (["n0", "n1"], dict(tags), "")
+    assert (list(members), members["n1"]["tags"], hasattr(node.core, "address")) == (
+        ["n0", "n1"],
+        dict(tags),
+        False,
+    )
 
 
 def test_it_needs_a_mesh():
