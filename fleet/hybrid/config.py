@@ -50,7 +50,7 @@ class HybridConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return min(self.gossip.probe_interval_ms * -(-nodes // POLLERS), self.raft.forward_ms // 2)
 
     def fresh_ms(self, nodes: int) -> int:
-        """Return the longest gap between the polls of a healthy node. It allows for a lost one."""
+        """Return the longest gap between the polls of a healthy node, with time for a slow response."""
         return self.poll_ms(nodes) + 2 * self.raft.election_ms_max
 
 
@@ -78,10 +78,19 @@ def parse(given: Mapping[str, Any]) -> HybridConfig:
 
 def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
     """Choose random settings for both protocols, and waiting times that a fault can outlast."""
-    drawn = {**raft.tuned(draws, trip_ms, sync_ms), **gossip.tuned(draws, trip_ms, sync_ms)}
+    drawn = raft.tuned(draws, trip_ms, sync_ms)
     election_ms = drawn["election_ms_max"]
+    # Both protocols keep about the same pace. Otherwise the faster one would use up the run's steps while idle.
+    probe_ms = drawn["election_ms_min"] * draws.choice((1, 1, 2))
     return {
         **drawn,
+        "probe_interval_ms": probe_ms,
+        "probe_timeout_ms": probe_ms // 2,
+        "gossip_interval_ms": probe_ms // draws.choice((2, 5)),
+        "reconnect_interval_ms": 3 * probe_ms,
+        "push_pull_interval_ms": probe_ms * draws.choice((10, 30)),
+        "message_bytes_max": draws.choice((512, 1 << 14)),
+        "idle_records_max": draws.choice((20, 1000)),
         "voters": draws.choice((3, 3, 5)),
         "founders": draws.choice((0, 0, 0, 1, 3)),
         "replace_after_ms": election_ms * draws.choice((1, 2, 4)),
@@ -97,6 +106,7 @@ def small(draws: Draws, config: Mapping[str, Any]) -> dict[str, Any]:
     election_ms = config["election_ms_max"]
     return {
         **drawn,
+        "reconnect_interval_ms": 2 * config["probe_interval_ms"],
         "replace_after_ms": election_ms,
         "healthy_after_ms": election_ms // draws.choice((1, 4)),
     }
@@ -129,6 +139,7 @@ def judging(n: int, config: Mapping[str, Any]) -> dict[str, Any]:
     settings = parse(config)
     return {
         "local_operations": ["read", "write", "add"],  # of the workloads that use notes
+        "monotonic_replicas": True,
         "replace_after_s": settings.replace_after_ms / 1000,
         "healthy_after_s": settings.healthy_after_ms / 1000,
         "contact_s": (settings.fresh_ms(n) + settings.raft.election_ms_max) / 1000,

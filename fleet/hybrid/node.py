@@ -33,7 +33,7 @@ from nodes.kernel import (
     Trace,
 )
 from nodes.raft.core import LEADER
-from nodes.raft.messages import Forwarded
+from nodes.raft.messages import Forward, Forwarded
 
 OF_GOSSIP = frozenset(get_args(GossipMessage))
 RECORD_BYTES = 200
@@ -57,7 +57,7 @@ class Hybrid:
         self.id, self.config = node_id, config
         self.gossip = Part(edge)
         self.raft = Part(self.voter_type(node_id, voters, config, edge))
-        self.relay = self.relay_type(self.raft.core, tuple(sorted(voters)))
+        self.relay = self.relay_type(self.raft.core)
         self._token = 0
         self._out: list[Effect] = []
         self._now = Now(0, 0)
@@ -118,7 +118,9 @@ class Hybrid:
         return self._out
 
     def _on_start(self, event: Start) -> None:
-        parts: tuple[Part[Any], ...] = (self.raft, self.gossip)
+        if event.recovered:
+            self.raft.core.forget_founders()
+        parts: tuple[Part[Any], ...] = (self.raft, self.gossip)  # a founder's first write must be Raft's
         for part, records in zip(parts, split(event.recovered), strict=True):
             start = replace(event, recovered=records)
             part.first = start, part.core.handle(start, self._now)
@@ -126,7 +128,7 @@ class Hybrid:
         first, second = (e for e in self._out if type(e) is Trace and e.kind == "started")
         first.data.update(second.data)  # checkers take each such event for a restart
         self._out.remove(second)
-        self.relay.search()
+        self.relay.start()
 
     def _on_receive(self, event: Receive) -> None:
         message = event.message
@@ -139,6 +141,8 @@ class Hybrid:
         elif type(message) is Forwarded and self.relay.awaits(message):
             self.relay.on_forwarded(message)
         else:
+            if type(message) is Forward and self.raft.core.role is not LEADER:
+                self._out.append(Send(event.src, self.relay.view))  # it may name the next leader
             self._batch.append(event)
 
     def _on_timer(self, event: Timer) -> None:
@@ -184,7 +188,7 @@ class Hybrid:
         """Tell the relay if Raft has found or lost its leader, or has committed other voters."""
         voter = self.raft.core
         can_serve = voter.role is LEADER or voter.leader_ms is not None
-        seen = (voter.term, voter.configurations.at(voter.commit)[0]) if can_serve else None
+        seen = (voter.term, voter.committed_at()) if can_serve else None
         if seen != self._followed:
             self._followed = seen
             if seen:

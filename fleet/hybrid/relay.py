@@ -32,11 +32,11 @@ class Relayed(msgspec.Struct, gc=False):
 
 
 class Relay:
-    def __init__(self, voter: Voter, founders: tuple[str, ...]) -> None:
+    def __init__(self, voter: Voter) -> None:
         self.id, self.voter, self.edge = voter.id, voter, voter.edge
         self.out: list[Effect] = []
         self.now_ns = 0
-        self.view = View(0, "", -1, founders)
+        self.view = View(0, "", -1, ())
         self.requests: dict[tuple[str, int], Relayed] = {}
         self.cut_off = False
         self.following = False
@@ -72,8 +72,13 @@ class Relay:
         self._reached()
         return [Request(client, msg_id, request.body) for (client, msg_id), request in held.items()]
 
+    def start(self) -> None:
+        """Begin with the voters in the node's own log, if it has ever been one."""
+        self.view = replace(self.view, voters=tuple(sorted(self.voter.members.voters)))
+        self.search()
+
     def search(self) -> None:
-        """Begin to look for the leader: at the start, and when the Raft part has lost it."""
+        """Begin to look for the leader."""
         self.following, self._silent_ns = False, self.now_ns
         self._arm(self.voter.config.heartbeat_ms * MS)
 
@@ -131,7 +136,7 @@ class Relay:
             self.view = replace(view, term=m.term, leader=m.leader)
         if m.index > view.index:
             self.view = replace(self.view, index=m.index, voters=m.voters, removal=m.removal or view.removal)
-            if m.voters != view.voters:
+            if m.voters != view.voters or view.index < 0:
                 self._report_voters(view.voters)
 
     def _reached(self) -> None:
@@ -156,7 +161,8 @@ class Relay:
         voters = self.view.voters
         added, removed = sorted({*voters} - {*before}), sorted({*before} - {*voters})
         why = self.view.removal if removed else "the core takes healthy nodes until it has its size"
-        data = {"voters": list(voters), "added": added, "removed": removed, "why": why if before else ""}
+        changed = before and voters != before
+        data = {"voters": list(voters), "added": added, "removed": removed, "why": why if changed else ""}
         self.out.append(Trace("voters", data))
 
     # --- requests ---------------------------------------------------------------------------------------------

@@ -22,9 +22,9 @@ from nodes.gossip.members import GONE
 from nodes.kernel import Send
 from nodes.raft import changes
 from nodes.raft.config import LONG_AGO
-from nodes.raft.configurations import Change, Configuration
+from nodes.raft.configurations import Change, Configuration, Configurations
 from nodes.raft.core import LEADER, MS
-from nodes.raft.messages import PreVote
+from nodes.raft.messages import Beginning, PreVote
 
 SNAPSHOT = "snapshot"
 """a timer that the node fires when gossip's records are due for compaction"""
@@ -49,11 +49,24 @@ class Voter(Member):
         """node -> when this one last began to add it"""
         self._receivers[Seek] = self._on_seek
 
+    def forget_founders(self) -> None:
+        """Rely on the log alone, after a restart. Changed settings must not change who the first voters were."""
+        self.configurations = Configurations(())
+
+    def _on_start(self, event: kernel.Start) -> None:
+        super()._on_start(event)
+        if self.members.voters and not event.recovered:
+            self._persist((Beginning(0, 0, self.members),))
+
     # --- for the other parts of the node ----------------------------------------------------------------------
 
     def view(self) -> View:
-        index, members = self.configurations.at(self.commit)
-        return View(self.term, self.leader or "", index, tuple(sorted(members.voters)), self.removal)
+        voters = tuple(sorted(self.configurations.at(self.commit)[1].voters))
+        return View(self.term, self.leader or "", self.committed_at(), voters, self.removal)
+
+    def committed_at(self) -> int:
+        """Return the index of the last committed configuration; -1 while the commit index may be outdated."""
+        return self.configurations.at(self.commit)[0] if self.log.term_at(self.commit) == self.term else -1
 
     @property
     def is_member(self) -> bool:

@@ -6,7 +6,7 @@ recovery time. Any other keeps getting requests until the liveness checkers have
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Container, Mapping
 from typing import Protocol
 
 import msgspec
@@ -27,6 +27,8 @@ OVERDUE = 3
 class Simulated(Cluster, Protocol):
     positions: Mapping[tuple[str, str], int]
     """(kind of trace event, node) -> how far the running node has got, such as its commit index"""
+    core: Container[str]
+    """the nodes that replicate the log"""
 
 
 class EarlyEnd:
@@ -66,7 +68,10 @@ class EarlyEnd:
             if goal is None and self._served:
                 goal = dict(sorted(reached))
             if goal is not None and all(
-                cluster.positions.get((kind, node), 0) >= at for kind, at in goal.items() for node in nodes
+                cluster.positions.get((kind, node), 0) >= at
+                for kind, at in goal.items()
+                for node in nodes
+                if kind == "status" or node in cluster.core
             ):
                 break
             if goal is None or poll >= POLLS:

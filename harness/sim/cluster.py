@@ -107,6 +107,9 @@ class SimCluster:
         self._roles = system.roles
         self._leader: str | None = None
         self.positions: dict[tuple[str, str], int] = {}
+        self._has_core = "voter-replacement" in system.monitors
+        self.core: Container[str] = self.nodes
+        """the nodes that replicate the log: all, unless a node has named fewer in a ``voters`` event"""
         self._waiting: dict[tuple[str, int], Callable[[dict[str, Any], str], None]] = {}
         """(client, msg_id) -> a function to call with each answer and the name of the node that gave it"""
         self._in_force = ActiveFaults()
@@ -292,6 +295,8 @@ class SimCluster:
             self.positions[kind, node] = position(kind, data) or 0
         elif kind == "started":
             self.positions = {place: at for place, at in self.positions.items() if place[1] != node}
+        elif kind == "voters" and self._has_core and self._leader in (None, node):
+            self.core = data["voters"]
         elif kind == "role" and self._roles.leads(data):
             self._leader = node
             self._prompts.elected(node)

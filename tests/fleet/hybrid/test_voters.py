@@ -126,3 +126,20 @@ def test_a_replaced_voter_stops_campaigning_although_all_voters_that_it_knows_ar
     assert net.run(4000).voters("a") == ["d", "e", "f"]
     net.sent.clear()
     assert not [message for _, _, message in net.run(1000).sent if type(message) is RequestPreVote]
+
+
+def test_raising_the_setting_grows_the_core_by_ordinary_changes():
+    net = Net().found(*"abcde")
+    net.config["voters"] = 5
+    for name in "abcde":
+        net.start(name)
+    assert [net.status(name)["voters"] for name in "ad"] == [["a", "b", "c"], []]
+    assert net.run(4000).voters("d") == list("abcde")
+    assert [event["node"] for event in net.traced("promoting")] == ["d", "e"]
+
+
+def test_a_voter_that_restarts_while_cut_off_reports_the_voters_in_its_log():
+    net = Net().found("a").join("b", "c", seed="a").run(3000)
+    net.apart = {"b"}
+    net.start("b")
+    assert net.run(1000).voters("b") == ["a", "b", "c"]
