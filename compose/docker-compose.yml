@@ -1,18 +1,21 @@
-# A cluster to play with, by compose. Its image is the node's own:
+# A cluster for experiments, with one profile for each protocol:
 #
-#   splitbrain cluster image                                     builds it, and tags it splitbrain-node:latest
+#   splitbrain cluster image                                     builds the image splitbrain-node:latest
 #   NODES=5 docker compose -f compose/docker-compose.yml --profile raft up -d
 #   NODES=5 docker compose -f compose/docker-compose.yml --profile gossip up -d
 #   NODES=4 docker compose -f compose/docker-compose.yml --profile bft up -d
+#   NODES=9 VOTERS=5 docker compose -f compose/docker-compose.yml --profile hybrid up -d
 #
 # | variable | what | default |
 # |---|---|---|
-# | NODES | members, for the life of the cluster | 3 |
+# | NODES | the number of nodes, fixed for the life of the cluster | 3 |
+# | VOTERS | hybrid: how many of the nodes run Raft | 3 |
+# | REPLACE_AFTER_MS | hybrid: how long a voter must be dead before it is replaced | 30000 |
 # | NODE_IMAGE | the node's image | splitbrain-node:latest |
 # | SPLITBRAIN_KEY | the secret of the links | splitbrain |
-# | CLIENT_PORTS, METRICS_PORTS | ranges on 127.0.0.1, at least one port for each member | 7200-7249, 7300-7349 |
+# | CLIENT_PORTS, METRICS_PORTS | ranges on 127.0.0.1, at least one port for each node | 7200-7249, 7300-7349 |
 #
-# Each replica finds out which one it is (nodes/replica.py). Profiles of other protocols join as the protocols do.
+# Each replica derives its node name from DNS (nodes/replica.py).
 name: ${COMPOSE_PROJECT_NAME:-splitbrain}
 
 x-node: &node
@@ -44,6 +47,16 @@ services:
       SPLITBRAIN_KEY: ${SPLITBRAIN_KEY:-splitbrain}
       SPLITBRAIN_REPLICAS: ${NODES:-3}
       SPLITBRAIN_REPLICA_NAMES: ${COMPOSE_PROJECT_NAME:-splitbrain}-gossip-{}
+
+  hybrid:
+    <<: *node
+    profiles: [hybrid]
+    command: [hybrid]
+    environment:
+      SPLITBRAIN_KEY: ${SPLITBRAIN_KEY:-splitbrain}
+      SPLITBRAIN_REPLICAS: ${NODES:-3}
+      SPLITBRAIN_REPLICA_NAMES: ${COMPOSE_PROJECT_NAME:-splitbrain}-hybrid-{}
+      SPLITBRAIN_CONFIG: '{"voters": ${VOTERS:-3}, "replace_after_ms": ${REPLACE_AFTER_MS:-30000}}'
 
   # Each validator generates a key that signs its votes and links, and publishes the public key at its first start.
   bft:

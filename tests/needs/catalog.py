@@ -115,6 +115,7 @@ NEEDS = {
         privileged=True,
         missing=_docker,
     ),
+    "compose": Need(("docker-compose",), includes=("docker",)),
     "dockerd": Need(
         ("dockerd", "docker"),
         includes=("docker", "namespaces"),

@@ -1,0 +1,101 @@
+"""The hybrid on real clusters: in every environment, a dead voter is replaced and the run is valid."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+
+from benchmarks import hybrid_containers
+from fleet.client import Fleet
+from harness.live.containers.image import ensure
+from tests.fleet.test_commands import until
+from tests.harness.live.engines import held_engine
+from tests.harness.live.ssh_hosts import Hosts
+
+pytestmark = pytest.mark.nightly
+
+COMPOSE = Path(__file__).parents[3] / "compose" / "docker-compose.yml"
+
+
+@pytest.fixture
+def engine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[object]:
+    with held_engine(tmp_path_factory) as client:
+        yield client
+
+
+def check_run(call, *flags: str) -> None:
+    called = call("test", "--system", "hybrid", "--seed", "1", "--rate", "50", *flags)
+    assert called.code == 0, called
+    [found] = Path("store").glob("*/2*/results.json")
+    results = {result["checker"]: result for result in json.loads(found.read_text())["results"]}
+    assert {results[name]["verdict"] for name in ("convergence", "tasks", "lock", "voter-replacement")} == {
+        "valid"
+    }
+    assert results["voter-replacement"]["coverage"]["removed"] >= 1
+
+
+@pytest.mark.parametrize("transport", ["stdio", "tcp"])
+def test_as_processes(call, transport: str) -> None:
+    check_run(call, "--env", "process", "--transport", transport)
+
+
+@pytest.mark.needs("docker")
+@pytest.mark.usefixtures("engine")
+def test_in_containers(call) -> None:
+    check_run(call, "--env", "docker")
+
+
+@pytest.mark.needs("namespaces", "sshd")
+def test_over_ssh(call, tmp_path_factory: pytest.TempPathFactory) -> None:
+    hosts = Hosts(tmp_path_factory.mktemp("hosts"), 5)
+    try:
+        check_run(call, "--env", "ssh", "--hosts", str(hosts.file))
+    finally:
+        hosts.end()
+
+
+@pytest.mark.needs("docker")
+@pytest.mark.usefixtures("engine")
+def test_the_container_benchmark_passes_and_fails_without_replacement(monkeypatch, capsys) -> None:
+    small = "--nodes 4 --voters 3 --deaths 1 --claims 5 --ratio-max inf --replace-after".split()  # noqa: SIM905
+    assert hybrid_containers.main([*small, "1"]) == 0, capsys.readouterr().out
+    # Nobody is replaced for an hour, and the benchmark does not wait for that.
+    survive = hybrid_containers.survive
+
+    def impatient(cluster, deaths, _):
+        monkeypatch.setattr(hybrid_containers, "PATIENCE_S", 15.0)
+        survive(cluster, deaths, 0)
+
+    monkeypatch.setattr(hybrid_containers, "survive", impatient)
+    assert hybrid_containers.main([*small, "3600"]) == 1
+    assert "is replaced" in capsys.readouterr().out.splitlines()[-1]
+
+
+@pytest.mark.external  # continuous integration does not install Compose
+@pytest.mark.needs("compose")
+def test_the_compose_profile(engine) -> None:
+    project = f"splitbrain-test-{os.getpid()}"
+    variables = {"NODES": "4", "REPLACE_AFTER_MS": "1000", "NODE_IMAGE": ensure(engine)}
+    environment = {**os.environ, **variables, "COMPOSE_PROJECT_NAME": project}
+
+    def compose(*words: str) -> str:
+        command = ["docker-compose", "-f", str(COMPOSE), "--profile", "hybrid", *words]
+        return subprocess.run(command, env=environment, capture_output=True, text=True, check=True).stdout
+
+    try:
+        compose("up", "-d")
+        with Fleet(compose("port", "--index", "4", "hybrid", "7200").strip(), patience_s=60) as fleet:
+            fleet.add("job")
+            assert fleet.topology()["voters"] == ["n0", "n1", "n2"]
+            engine.containers.get(f"{project}-hybrid-1").remove(force=True)
+            until(lambda: fleet.topology()["voters"] == ["n1", "n2", "n3"])
+            assert fleet.claim(holder="me").name == "job"
+    finally:
+        with suppress(subprocess.CalledProcessError):
+            compose("down", "--volumes")
