@@ -134,6 +134,11 @@ class Node:
         self.reign: Reign | None = None
 
 
+def _may_change_members(core: Raft, effects: Sequence[Any]) -> bool:
+    """Return whether a membership change is in progress. A leader may take its next step after any event."""
+    return core.unsettled or any(type(e) is Trace and e.kind == "members" for e in effects)
+
+
 def _at(core: Raft, now_ns: int, guard: Callable[[], bool]) -> bool:
     """Return what a guard of ``core`` would say at the time ``now_ns``."""
     present, core.now_ns = core.now_ns, now_ns
@@ -263,8 +268,7 @@ class RaftState:
             and effects
             and m.term < node.term
             and (kind is Appended or kind is HeartbeatReply or kind is Vote)
-            # A leader may take the next step of a membership change after any event.
-            and not (core.unsettled or any(type(e) is Trace and e.kind == "members" for e in effects))
+            and not _may_change_members(core, effects)
         ):
             why = f"{core.id} is in term {node.term}, but acts on {kind.__name__} of term {m.term} from {src}"
             raise ViolationError("StaleRejected", why)
@@ -279,7 +283,8 @@ class RaftState:
             type(e) is Send and e.to == src and getattr(e.message, "term", 0) > m.term for e in effects
         ):
             raise ViolationError("StaleRejected", f"{core.id} does not respond to {what} with its later term")
-        if alone and (core.commit != node.commit or any(type(e) in (Persist, SetTimer) for e in effects)):
+        acts = core.commit != node.commit or any(type(e) in (Persist, SetTimer) for e in effects)
+        if alone and acts and not (node.role is LEADER and _may_change_members(core, effects)):
             raise ViolationError("StaleRejected", f"{core.id} is in term {node.term}, but acts on {what}")
 
     def _voted(self, node: Node) -> None:

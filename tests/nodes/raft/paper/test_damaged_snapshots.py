@@ -203,3 +203,12 @@ def test_a_leader_does_not_campaign():
     c.queue.clear()  # its first Append and heartbeat are lost, and a late copy of n2's request arrives
     c.arrive("n2", "n0", RequestPreVote(term, log.last_index, log.last_term))
     assert (c.core("n0").role, c.core("n0").pre_votes) == ("leader", None)
+
+
+def test_the_invariants_let_a_leader_continue_a_membership_change_after_a_stale_message():
+    c = Net(3).boot()
+    c.script("spare n3", "kill n3", "request n0 c9:1 add_member member=n3", "settle")
+    assert list(c.core("n0").members.learners) == ["n3"]
+    c.do_pass(10_000)  # the learner's time runs out between two events
+    c.arrive("n1", "n0", Append(0, 0, 0, (), 0))
+    assert not c.core("n0").members.learners
