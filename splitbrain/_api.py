@@ -209,8 +209,6 @@ def hunt(
                 "hunt: --jobs: worker processes must import the system and invariants; define them at the "
                 "top level of a module"
             )
-        if "env" not in fields:
-            base = msgspec.structs.replace(base, env=test_command.default_env(base.system, base.bin))
         seconds = minutes * 60 * effort if minutes else 1e9
         prepared = prepare(msgspec.structs.replace(base, seed=1), called + seconds)
         space, left_s = prepared.space, called + seconds - time.monotonic()
@@ -305,6 +303,8 @@ def spec_of(system: object, invariants: Any, fields: dict[str, Any], command: st
     if isinstance(plain.get("nemesis"), str):
         plain["nemesis"] = test_command.split_names(plain["nemesis"])
     name = slug(Path(str(plain.get("bin") or shown)).stem)
+    if "env" not in plain:
+        plain["env"] = test_command.default_env(system, plain.get("bin"))
     return test_command.spec_of({"name": name, **plain, "system": system, "invariants": named}, command)
 
 

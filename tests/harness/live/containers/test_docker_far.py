@@ -111,7 +111,7 @@ def test_its_clock_is_turned_into_ours(there: Any, by_tls: str, tmp_path: Path) 
     faults = [fault(800, 1600, "kill:leader", "leader")]
     outcome = valid("docker", tmp_path / "run", faults, nodes=3, time_limit=3)
     judged = {result.checker: result for result in outcome.results}
-    assert "one clock" not in str(judged["raft-invariants"].coverage)
+    assert "not_judged" not in judged["raft-invariants"].coverage
     times = [json.loads(line)["time"] for line in (tmp_path / "run" / "trace.jsonl").open()]
     assert max(abs(time) for time in times) < 600 * 10**9
 
