@@ -107,7 +107,11 @@ class Metrics:
         self, gauges: dict[str, int]
     ) -> Iterator[tuple[str, str, Iterable[tuple[str, int | float]]]]:
         yield "role", "gauge", [(f'{{role="{self.role}"}}', 1)]
-        numbers = [(name, value) for name, value in self.reported.items() if type(value) is int]
+        numbers = [
+            (name, value)
+            for name, value in self.reported.items()
+            if type(value) is int and name not in gauges
+        ]
         for name, value in (*numbers, ("client_connections", self.client_connections)):
             yield name, "gauge", [("", value)]
         for name, value in gauges.items():

@@ -10,6 +10,7 @@ import asyncio
 import os
 import socket
 import ssl
+from collections import deque
 from collections.abc import Callable
 from typing import cast
 
@@ -27,6 +28,7 @@ DIAL_S = 1.0
 """the time limit for connecting, and again for the handshake"""
 BACKOFF_S_MIN = 0.02
 BACKOFF_S_MAX = 0.5
+TROUBLES_MAX = 8
 ABANDON_S = 60.0
 """how long a link that may be abandoned keeps dialling after the last message for its peer"""
 UNACKNOWLEDGED_MS = 2_000
@@ -66,13 +68,14 @@ class Outgoing:
         self._queue_bytes = 0
         self._down = False
         """whether the last attempt to connect failed; until one succeeds, messages are lost"""
-        self._last_trouble = ""
+        self._troubles: deque[str] = deque(maxlen=TROUBLES_MAX)
+        """the latest reasons that were logged since the link was last up"""
         self._wire: _Wire | None = None
         self._task: asyncio.Task[None] | None = None
 
     def open(self) -> None:
-        """Start the background task that keeps the link connected."""
-        self._task = asyncio.get_running_loop().create_task(self._keep())
+        """Start the task that keeps the link connected, unless it runs: two would evict each other's connections."""
+        self._task = self._task or asyncio.get_running_loop().create_task(self._keep())
 
     def send(self, payload: bytes) -> None:
         """Queue a message; ``flush`` sends it."""
@@ -134,7 +137,7 @@ class Outgoing:
                 continue
             backoff = BACKOFF_S_MIN
             self._down = False
-            self._last_trouble = ""
+            self._troubles.clear()
             self._counters.connections += 1
             self._log.info("link_up", peer=self.peer)
             if not wire.ended.done():
@@ -164,12 +167,12 @@ class Outgoing:
         return wire
 
     def _trouble(self, error: Exception) -> None:
-        """Log a connection error, suppressing consecutive duplicates."""
+        """Log a connection error, unless it repeats a recent one."""
         reason = str(error) or "timed out"
         refused = isinstance(error, RefusedError | ssl.SSLError)
         self._counters.refusals += refused
-        if reason != self._last_trouble:
-            self._last_trouble = reason
+        if reason not in self._troubles:
+            self._troubles.append(reason)
             say = self._log.error if refused else self._log.warning
             say("peer_refused" if refused else "peer_unreachable", peer=self.peer, reason=reason)
 

@@ -391,3 +391,44 @@ def test_a_link_to_an_unreachable_peer_is_abandoned_once_nothing_is_sent(
 
     monkeypatch.setattr(outgoing, "ABANDON_S", 0.0)
     run(main)
+
+
+def test_a_link_that_is_opened_twice_connects_once() -> None:
+    """A node opens its links at startup, after the protocol may have sent to a peer that it recalls from its log."""
+
+    async def main() -> None:
+        hub = Hub()
+        a = link(await hub.open())
+        a.open()
+        say(a, b"1")
+        await until(lambda: bool(hub.heard))
+        assert a._counters.dials == 1
+        await a.close()
+        hub.close()
+
+    run(main)
+
+
+def test_errors_that_alternate_are_logged_once_each() -> None:
+    async def main() -> None:
+        counters, log = LinkCounters(), Notes()
+
+        def address() -> tuple[str, int]:
+            raise OSError(("timed out", "no route")[counters.dials % 2])
+
+        made = Outgoing(
+            "n1", address, lambda nonce: Dialler(KEY, "c", "n0", "n1", nonce), None, counters, log
+        )  # type: ignore[arg-type]
+        made.open()
+        await until(lambda: counters.dials > 3)
+        assert [line["reason"] for line in log.of("peer_unreachable")] == ["no route", "timed out"]
+        await made.close()
+
+    run(main)
+
+
+def test_a_gauge_of_the_protocol_is_rendered_once() -> None:
+    rendered = Metrics([], gauges={"voters": ("voters", "voters")}).render(voters=3)
+    assert [line for line in rendered.splitlines() if line.startswith("splitbrain_voters")] == [
+        "splitbrain_voters 3"
+    ]
