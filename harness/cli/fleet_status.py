@@ -222,7 +222,7 @@ def _hybrid_lines(topology: Topology) -> list[str]:
         for name, machine in (*live.items(), *((name, topology.machines[name]) for name in dead[:ROWS_MAX]))
     ]
     voters, wanted = topology.voters, topology.settings["voters"]
-    side = "is cut off from the leader" if topology.cut_off else "is on the majority side"
+    side = "is cut off from the leader" if topology.cut_off else "is connected to the leader"
     output = [
         (
             f"this machine, {topology.node}, {side}: it reaches {len(live)} of {len(topology.machines)} machines "
@@ -231,9 +231,16 @@ def _hybrid_lines(topology: Topology) -> list[str]:
     ]
     if len(voters) < wanted and not topology.cut_off:
         how = (
-            f"join {wanted - len(live)} more machine(s)" if len(live) < wanted else "more are being promoted"
+            f"add {wanted - len(live)} more, with `fleet up --join`"
+            if len(live) < wanted
+            else "more are being promoted"
         )
         output.append(f"only {len(voters)} of {wanted} voters: {how}")
+    if (lost := [name for name in voters if name not in live]) and not topology.cut_off:
+        wait_s = topology.settings["replace_after_ms"] / 1000
+        has_spare = not live.keys() <= set(voters)
+        then = f"replaced after {wait_s:g} s" if has_spare else "no spare machine can replace them"
+        output.append(f"dead voters: {', '.join(lost)}; {then}")
     if topology.last_replacement:
         output.append(f"last replacement: {one_line(topology.last_replacement)}")
     output += ["", *columns(("machine", "role", "state", "clients", "agents"), rows)]

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import json
 
+import msgspec
 import pytest
 
 from fleet.client import Fleet, Refused, Unknown
+from fleet.overview import Overview, Topology
 from fleet.presence import Presence
+from harness.cli.fleet_status import lines
 from tests.fleet.mock import member
 from tests.fleet.test_commands import until
 
@@ -30,7 +33,7 @@ STATUS = {
     "leader": None,
     "voters": ["a", "c", "d"],
     "last_replacement": "e was removed",
-    "settings": {"voters": 3},
+    "settings": {"voters": 3, "replace_after_ms": 300_000},
     "machines": {
         "a": machine("dead"),
         "b": machine("alive", "idle", "odd\x1b[2J", voter=False),
@@ -83,18 +86,31 @@ def test_status_shows_the_side_of_a_partition_and_idle_agents(call, monkeypatch)
         shown, as_json = call("fleet", "status"), json.loads(call("fleet", "status", "--json").out)
         with Fleet() as fleet:
             status = fleet.status()
-    lines = [" ".join(line.split()) for line in shown.out.splitlines() if line]
+    rows = [" ".join(line.split()) for line in shown.out.splitlines() if line]
     assert shown.code == 1
-    assert lines[:3] == [
+    assert rows[:3] == [
         f"NOT SERVING: {WHY}",
         "this machine, b, is cut off from the leader: it reaches 2 of 4 machines and 1 of 3 voters",
         "last replacement: e was removed",
     ]
-    assert lines[4].startswith("b non-voter alive h:7401 idle, odd")
-    assert lines[5:7] == ["c voter suspect for 7 s h:7401 far", "a voter dead for 7 s h:7401"]
+    assert rows[4].startswith("b non-voter alive h:7401 idle, odd")
+    assert rows[5:7] == ["c voter suspect for 7 s h:7401 far", "a voter dead for 7 s h:7401"]
     assert "\x1b" not in shown.out
     assert [node["role"] for node in as_json["members"]] == ["away", "non-voter", "voter", "away"]
     assert (status["cut_off"], status["machines"]["c"], status["agents"]["idle"]) == (WHY, ["far"], [])
+
+
+@pytest.mark.parametrize(("spare", "then"), [("alive", "replaced after 300 s"), ("dead", "no spare machine")])
+def test_status_says_what_will_happen_to_a_dead_voter(spare, then):
+    machines = {
+        "a": machine("dead"),
+        "b": machine(spare, voter=False),
+        "c": machine("alive"),
+        "d": machine("alive"),
+    }
+    topology = msgspec.convert({**STATUS, "node": "c", "cut_off": False, "machines": machines}, Topology)
+    shown = lines(Overview(0, {"ready": 0}, [], [], [], [], [], hybrid=topology))
+    assert f"dead voters: a; {then}" in "\n".join(shown)
 
 
 def test_an_agent_is_announced_until_it_exits_and_hears_of_a_partition(monkeypatch):

@@ -47,7 +47,7 @@ def agents(directory: Path) -> set[str]:
 def test_machines_join_through_any_other_and_share_the_board(at, tmp_path):
     a, b, c = (tmp_path / name for name in "abc")
     founded = at("a", *HYBRID, "--voters", "5", "--host", "127.0.0.2").out
-    assert "only 1 of 5 voters: join 4 more" in founded
+    assert "only 1 of 5 voters: add 4 more" in founded
     line = f"splitbrain fleet up --strategy hybrid --join {described(a)['client']} --key-file key"
     assert founded.splitlines()[-1].strip() == line
     at("a", "add", "job")
@@ -73,7 +73,7 @@ def test_machines_join_through_any_other_and_share_the_board(at, tmp_path):
             metrics = page.read().decode()
         assert f'splitbrain_agent_up{{machine="{described(c)["name"]}",agent="the \\"agent\\""}} 1' in metrics
         assert metrics.count("splitbrain_machine_up{") == 3
-        assert "majority side: it reaches 3 of 3 machines" in at("a", "status").out
+        assert "connected to the leader: it reaches 3 of 3 machines" in at("a", "status").out
         assert agent.tool("task_claim")["name"] == "job"
         assert agent.tool("task_complete", name="job")["success"]
     finally:
