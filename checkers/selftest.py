@@ -80,7 +80,8 @@ def cases(name: str) -> list[Case]:
     for number, case in enumerate(found):
         if len(case.twin) + len(case.twin_trace) != 1:
             raise PairsError(
-                f"pairs/{name}.yaml: case {number}: the twin must differ in exactly one op or event"
+                f"pairs/{name}.yaml: case {number}: the twin (the modified history) must differ in exactly one op or "
+                "event"
             )
         if not case.anomaly and case.verdict != "unknown":
             raise PairsError(f"pairs/{name}.yaml: case {number}: expected an anomaly, or the verdict unknown")
@@ -189,9 +190,11 @@ def problem_of(name: str, case: Case) -> str:
         if case.anomaly and types != [case.anomaly]:
             return f"{how}: the twin shows {', '.join(types) or 'nothing'} instead of only {case.anomaly}"
         if case.reason and case.reason != result.reason:
-            return f"{how}: the twin is unknown for the reason {result.reason!r}, not {case.reason!r}"
+            return (
+                f"{how}: the twin's verdict is unknown with the reason {result.reason!r}, not {case.reason!r}"
+            )
         if case.why and case.why not in result.why:
-            return f"{how}: the twin is unknown because {result.why!r}, not {case.why!r}"
+            return f"{how}: the twin's verdict is unknown with the explanation {result.why!r}; expected {case.why!r}"
         witnesses = [a for a in result.anomalies if a.op_indexes or a.trace_indexes]
         if case.anomaly and not (witnesses and all(a.explanation for a in result.anomalies)):
             return f"{how}: an anomaly has no witness ops or events, or no explanation"

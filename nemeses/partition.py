@@ -50,7 +50,7 @@ Cut: TypeAlias = tuple[Links, dict[str, Any]]
 """(links to cut, details of the cut for the run's record)"""
 DIRECTIONS = ("in", "out")
 EXPELLED = "expelled"
-IDLE = "no node sent another anything over the links that were cut"
+IDLE = "no messages were sent over the links that were cut"
 """the reason that a report gives if no message was refused"""
 between = Between
 """the old name of ``Between``, which nemeses of other packages use"""
@@ -335,7 +335,8 @@ FAMILY = Family(
         ),
         Shape(
             "successive-leaders",
-            "a leader is cut off with a minority, then each of the next two leaders (Figure 8 of the Raft paper)",
+            "a leader is cut off with a minority, and then the next two leaders are cut off in turn (Figure 8 of the "
+            "Raft paper)",
             3,
             (("leader", 1),),
             nodes_min=3,
@@ -344,7 +345,7 @@ FAMILY = Family(
         ),
         Shape(
             "every-leader",
-            "each leader in turn is cut off as the previous one reconnects",
+            "each leader in turn is cut off as the previous leader reconnects",
             8,
             (("leader", 1),),
             nodes_min=3,

@@ -96,7 +96,7 @@ FAMILY = Family(
         ),
         Shape(
             "stutter",
-            "one node is paused repeatedly, and barely runs in between",
+            "one node is paused repeatedly, and barely runs between pauses",
             4,
             percent=(60, 120),
             bout=_stutter,

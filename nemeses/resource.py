@@ -60,7 +60,7 @@ async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator
         nodes = {n: tell(before[n], after[n]) for n in chosen.nodes}
         bit = any(map(starved, nodes.values()))
         stood = [name for name, node in nodes.items() if node.get("throttled_ns")]
-        idle = {"idle": unasked(stood, "short of a processor")} if stood and not bit else {}
+        idle = {"idle": unasked(stood, "starved of CPU")} if stood and not bit else {}
         effect.evidence = {"nodes": nodes, "bit": bit, **idle}
     finally:
         await each(port, chosen.nodes, lambda node: _heal(port, node, slow=slow))

@@ -93,7 +93,7 @@ async def trapped(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator
         strikes = steps.disarm(handle)
     effect.evidence = {"strikes": msgspec.to_builtins(strikes), "bit": bool(strikes)}
     if not strikes:
-        effect.evidence["idle"] = "the step that it waited for never came"
+        effect.evidence["idle"] = "the step that would trigger the fault never occurred"
 
 
 _SHUT_DOWN = crash.crashing(lambda port, node: cast("StepPort", port).shut_down(node))
@@ -149,7 +149,12 @@ FAMILY = Family(
     (
         Shape(DROP, "one message is lost", 3, _WHO, (_MESSAGE, _NTH), nodes_min=2),
         Shape(
-            DELAY, "one message is overtaken by later ones", 3, _WHO, (_MESSAGE, _NTH, _DELAY), nodes_min=2
+            DELAY,
+            "one message is overtaken by later messages",
+            3,
+            _WHO,
+            (_MESSAGE, _NTH, _DELAY),
+            nodes_min=2,
         ),
         Shape(DUPLICATE, "one message arrives again later", 3, _WHO, (_MESSAGE, _NTH, _DELAY), nodes_min=2),
         Shape(

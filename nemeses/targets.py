@@ -100,9 +100,9 @@ async def resolve(target: Target, port: FaultPort, stream: Draws) -> Resolved:
         known = port.leader()
         detail["leader"] = known
         if known is None:
-            detail["fallback"] = f"no leader known: drew {leader}"
+            detail["fallback"] = f"no leader known: chose {leader} at random"
         elif not able(states, known):
-            detail["fallback"] = f"{known} is down or paused: drew {leader}"
+            detail["fallback"] = f"{known} is down or paused: chose {leader} at random"
         else:
             leader = known
     if target == "random":

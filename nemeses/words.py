@@ -78,7 +78,8 @@ def unasked(nodes: Sequence[str], how: str) -> str:
     """Explain that pausing or throttling these nodes had no visible effect because no message reached them."""
     it = "it was" if len(nodes) == 1 else "they were"
     return (
-        f"no message reached {listing(nodes)} while {it} {how}; more clients or a higher rate would send some"
+        f"no message reached {listing(nodes)} while {it} {how}; more clients or a higher rate would produce more "
+        "messages"
     )
 
 

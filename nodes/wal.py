@@ -350,7 +350,11 @@ class Wal:
             if logs and not log.leads_to(logs[0]):
                 if number < durable:
                     if number + 1 == logs[0].number:
-                        errors.append(WalCorruptError(self._log(number), log.end, "what followed is missing"))
+                        errors.append(
+                            WalCorruptError(
+                                self._log(number), log.end, "the records after this point are missing"
+                            )
+                        )
                     break
                 logs = []  # they follow a torn write
             logs = [log, *logs]

@@ -76,7 +76,7 @@ class Header(NamedTuple):
 def read_header(name: str, data: bytes) -> Header:
     """Read the header of a file. Raises WalCorruptError."""
     if len(data) < SECTOR:
-        raise WalCorruptError(name, len(data), f"the header of {SECTOR} bytes is cut short")
+        raise WalCorruptError(name, len(data), f"the {SECTOR}-byte header is truncated")
     magic, version, crc = _IDENTITY.unpack_from(data)
     if crc != crc32(data[: _IDENTITY.size - 4]) or magic != MAGIC:
         raise WalCorruptError(name, 0, "not the header of a write-ahead log")
@@ -85,7 +85,9 @@ def read_header(name: str, data: bytes) -> Header:
     marker = _read_offset(name, data, MARKER_AT, "the marker of the synced length")
     synced = marker & ~FOLLOWED
     if synced > len(data):
-        raise WalCorruptError(name, len(data), f"{synced} bytes were synced, {len(data)} are there")
+        raise WalCorruptError(
+            name, len(data), f"{synced} bytes were synced, but the file has only {len(data)} bytes"
+        )
     more = 0
     if version != ALONE and data[MORE_AT : MORE_AT + _MARKER.size].strip(b"\0"):
         more = _read_offset(name, data, MORE_AT, "a length")

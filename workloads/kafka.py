@@ -23,7 +23,8 @@ OPTIONS = (
         5,
         0,
         50,
-        "percentage of operations that commit offsets; as many read committed offsets, and the rest are sends",
+        "percentage of operations that commit offsets; the same percentage of operations read the committed offsets, "
+        "and the remaining operations are sends",
     ),
 )
 Messages = dict[str, list[tuple[int, Any]] | None] | None

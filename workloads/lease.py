@@ -25,7 +25,7 @@ OPTIONS = (
         40,
         0,
         100,
-        "percentage of a holder's operations that use the lease; the rest release it",
+        "percentage of a holder's operations that use the lease; the remaining operations release the lease",
     ),
 )
 

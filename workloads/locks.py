@@ -21,7 +21,10 @@ from workloads.port import Call, Workload
 from workloads.replies import field, ok
 
 USES = Option("use_percent", 40, 0, 90, "percentage of a token holder's operations that use the token")
-KEY_S = "seconds before keys are replaced, because a client that got no response may hold one forever; 0 means never"
+KEY_S = (
+    "seconds before keys are replaced, because a client that got no response may hold a key forever; 0 means "
+    "never"
+)
 
 
 class RequestNames(msgspec.Struct, frozen=True):

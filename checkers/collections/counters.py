@@ -313,8 +313,8 @@ class PnCounter(Running):
         none = "no read succeeded" if self._check_all_reads else "no read succeeded in the final phase"
         if not self._check_all_reads and not self._final and any(key.late for key in self._keys.values()):
             none = (
-                "the last reads do not reflect every addition, but they are not marked as final (set the "
-                "option quiet if they are)"
+                "the last reads do not reflect every addition, but they are not marked as final (set the option "
+                "quiet to treat them as final)"
             )
         return conclude(self.name, self.anomalies, found, coverage, "" if judged else none)
 

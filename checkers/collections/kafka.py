@@ -259,9 +259,9 @@ class Kafka(Running):
                 other, first = next(iter(here.items()))
                 value = log.sends[other].value if other in log.sends else other
                 text = (
-                    f"offset {message.offset} of key {log.key} held {_value(value)} for "
-                    f"{_describe_operation(first)} and "
-                    f"{_value(message.value)} for {_describe_operation(by)}"
+                    f"offset {message.offset} of key {log.key} held {_value(value)} according to "
+                    f"{_describe_operation(first)}, but {_value(message.value)} according to "
+                    f"{_describe_operation(by)}"
                 )
                 self._report("inconsistent-offsets", [first, by], text)
             here[name] = by
@@ -270,9 +270,9 @@ class Kafka(Running):
             if places:
                 offset, first = next(iter(places.items()))
                 text = (
-                    f"message {_value(message.value)} of key {log.key} was at offset {offset} "
-                    f"for {_describe_operation(first)} and "
-                    f"at offset {message.offset} for {_describe_operation(by)}"
+                    f"message {_value(message.value)} of key {log.key} was at offset {offset} according to "
+                    f"{_describe_operation(first)}, but at offset {message.offset} according to "
+                    f"{_describe_operation(by)}"
                 )
                 self._report("duplicate", [first, by], text)
             places[message.offset] = by

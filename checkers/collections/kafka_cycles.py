@@ -162,7 +162,7 @@ class Precedence:
         if cls == WR:
             return f"{two} polled what {one} sent to key {key}"
         if cls == WW:
-            return f"{one} sent a message to key {key} and {two} sent the next one"
+            return f"{one} sent a message to key {key} and {two} sent the next message to that key"
         return (
             f"{one} came before {two} in the same process"
             if cls == PROCESS

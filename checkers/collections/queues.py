@@ -273,9 +273,9 @@ class TotalQueue(Queue):
                 "undelivered"
             )
         return (
-            f"{plural(waiting, 'value')} remained undelivered, but indeterminate dequeues may have taken them. "
-            "If the client returns the dequeued value even when its acknowledgement fails, set the checker "
-            "option crashed_take: false to report them as lost"
+            f"{plural(waiting, 'value')} remained undelivered, but indeterminate dequeues may have taken them. If "
+            "the client returns the dequeued value even when its acknowledgement fails, set the checker option "
+            "crashed_take: false to report these values as lost"
         )
 
     def _report_lost(self, found: Findings, value: _Value, empty: Op | None, crashed: int) -> None:

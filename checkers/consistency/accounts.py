@@ -136,9 +136,9 @@ class ExpectedBalances:
             "difference, and "
         )
         text = (
-            f"after the last transfer, {who(read.op)} read {_shown(read.balances, differing)} at "
-            f"{moment(read.op)}; the acknowledged transfers imply {_shown(expected, differing)}; "
-            f"{unsure if self._unsure else ''}no later read agrees with them"
+            f"after the last transfer, {who(read.op)} read {_shown(read.balances, differing)} at {moment(read.op)}; "
+            f"the acknowledged transfers imply {_shown(expected, differing)}; {unsure if self._unsure else ''}no "
+            "later read agrees with the transfers"
         )
         account = self._out_of_range(read.balances) or differing[0]
         found.keep(

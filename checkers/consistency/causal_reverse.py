@@ -110,5 +110,7 @@ class CausalReverse(Running):
             "reads": self._reads,
             "reads_with_a_past": self._checked_reads,
         }
-        unknown = "" if self._checked_reads else "no read saw a write that followed another"
+        unknown = (
+            "" if self._checked_reads else "no read saw a write that began after another write had completed"
+        )
         return conclude(self.name, self.anomalies, self.found, coverage, unknown)

@@ -327,14 +327,14 @@ class Tasks(Running):
     def _record_claim(self, task: _Task, claim: _Claim, begin: int) -> None:
         """Check a successful claim for anomalies and record it."""
         last = task.last
-        given = f"{who(claim.done)} claimed it at {seconds(claim.done.time)} with token {claim.token}"
+        given = f"{who(claim.done)} claimed the task at {seconds(claim.done.time)} with token {claim.token}"
         self._check_claim_order(task, claim, begin, given)
         self._check_cancelled(task, begin, given, claim.invoke, claim.done)
         self._check_backoff(task, claim, given)
         twin = task.claims.setdefault(claim.token, claim)
         if twin is not claim or (last is not None and last.end < begin and claim.token < last.token):
             other = twin if twin is not claim or last is None else last
-            text = f"{given}, after {who(other.done)} had claimed it with token {other.token}"
+            text = f"{given}, after {who(other.done)} had claimed the same task with token {other.token}"
             self._report("token-not-monotonic", task, text, claim.invoke, claim.done, other.done)
             task.claims[claim.token] = claim  # if a token is issued twice, the later claim owns it
         elif last is not None:
@@ -348,9 +348,9 @@ class Tasks(Running):
                 self._unjudged += 1
             elif overlap:
                 text = (
-                    f"{who(first.done)} held it with token {first.token} for at least {seconds(first.lease)} "
-                    f"from {seconds(first.begin)}, but {who(second.done)} claimed it with token {second.token} "
-                    f"at {seconds(second.done.time)}"
+                    f"{who(first.done)} held the task with token {first.token} for at least {seconds(first.lease)} "
+                    f"from {seconds(first.begin)}, but {who(second.done)} claimed the task with token "
+                    f"{second.token} at {seconds(second.done.time)}"
                 )
                 if first.done.process == second.done.process:
                     text += " (two claims by one process count as two workers)"
@@ -385,14 +385,14 @@ class Tasks(Running):
         early = claim.done.time < failed + backoff * 9 // 10 - MS
         if early and self._fault_free.clocks_undisturbed(failed) and not self._plan.may_have_restarted(name):
             text = (
-                f"{given}, although an attempt failed at {seconds(failed)} and its backoff is "
+                f"{given}, although an attempt failed at {seconds(failed)} and the task's backoff is "
                 f"{seconds(backoff)}"
             )
             self._report("retried-too-soon", task, text, last.failure, claim.invoke, claim.done)
 
     def _report_early_claim(self, other: _Task, task: _Task, claim: _Claim) -> None:
         text = (
-            f"{who(claim.done)} claimed it at {seconds(claim.done.time)}, although it depends on "
+            f"{who(claim.done)} claimed the task at {seconds(claim.done.time)}, although it depends on "
             f"{_name(other)}, which was not finished"
         )
         self._report("claimed-too-early", task, text, claim.invoke, claim.done)
@@ -526,18 +526,18 @@ class Tasks(Running):
             if task.finished is not None and task.finished[2] < begin and state != DONE:
                 _, done, _ = task.finished
                 text = (
-                    f"{who(op)} saw it as {state} at {seconds(op.time)}, although the result from {who(done)} "
-                    f"had been accepted at {seconds(done.time)}"
+                    f"{who(op)} saw the task in state {state} at {seconds(op.time)}, although the result from "
+                    f"{who(done)} had been accepted at {seconds(done.time)}"
                 )
                 self._report("reopened", task, text, done, invoke, op)
             if state != CANCELLED:
                 self._check_cancelled(
-                    task, begin, f"{who(op)} saw it as {state} at {seconds(op.time)}", invoke, op
+                    task, begin, f"{who(op)} saw the task in state {state} at {seconds(op.time)}", invoke, op
                 )
             holder, token = self._holders.get(identity(entry.get("holder"))), entry.get("token")
             if state == CLAIMED and holder is not None and not holder.unknown and token not in holder.tokens:
                 text = (
-                    f"{who(op)} saw at {seconds(op.time)} that {entry['holder']} held it with token {token}, "
+                    f"{who(op)} saw at {seconds(op.time)} that {entry['holder']} held the task with token {token}, "
                     "but none of that worker's claims returned this token"
                 )
                 self._report("held-by-nobody", task, text, invoke, op)
@@ -636,7 +636,7 @@ class Tasks(Running):
     def _check_cancelled(self, task: _Task, before: int, happened: str, *ops: Op) -> bool:
         """Report ``cancel-ignored`` if the task has been cancelled for certain since the position ``before``."""
         if cancel := self._plan[identity(task.name)].cancelled.proof(before, on=True):
-            text = f"{happened}, although {who(cancel)} had cancelled it at {seconds(cancel.time)}"
+            text = f"{happened}, although {who(cancel)} had cancelled the task at {seconds(cancel.time)}"
             self._report("cancel-ignored", task, text, cancel, *ops)
         return cancel is not None
 
@@ -703,7 +703,7 @@ def _proof(gone: Op) -> str:
     """Describe the op ``gone`` as evidence that a claim had ended, e.g. "its release was accepted at ..."."""
     at = seconds(gone.time)
     if gone.f == "claim":
-        return f"{who(gone)} had claimed it at {at}"
+        return f"{who(gone)} had claimed the task at {at}"
     return (
         f"a listing by {who(gone)} at {at} showed that the claim had ended"
         if gone.f == "tasks"

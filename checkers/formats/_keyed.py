@@ -18,7 +18,7 @@ KEY_KINDS = (INT, STR, BOOL, OTHER)
 """kinds of values that can be keys"""
 
 APART = "values are read as [key value]"
-TOGETHER = "values are read as lists; the option keys=true reads them as [key value]"
+TOGETHER = "values are read as lists; the option keys=true reads each value as a [key value] pair"
 
 
 class _Parts(NamedTuple):

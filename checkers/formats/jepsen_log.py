@@ -130,7 +130,7 @@ def _cached_values(text: str, parsed: dict[str, list[Any]]) -> list[Any]:
     values = parsed.get(text)
     if values is None:
         if not text.strip() or text.strip() in _TRUNCATED_LITERALS:
-            raise EdnError(0, f"the op has no value, not even nil; {WRAPPED}")
+            raise EdnError(0, f"the op's value is missing (expected a value or nil); {WRAPPED}")
         values = _values(text)
         if len(text) <= MEMO_TEXT_MAX:
             if len(parsed) > MEMO_MAX:

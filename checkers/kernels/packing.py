@@ -136,7 +136,7 @@ class Packing:
             self.word = unpack("q", pack("d", value))[0]
             return FLOAT
         if depth >= DEPTH_MAX:
-            raise MalformedHistoryError(f"a value is nested deeper than {DEPTH_MAX}")
+            raise MalformedHistoryError(f"a value is nested more than {DEPTH_MAX} levels deep")
         base = self.top
         if isinstance(value, (list, tuple)):
             for item in value:
@@ -149,7 +149,7 @@ class Packing:
             return self.close(MAP, len(value), base)
         if isinstance(value, int):  # a subclass of int, such as an IntEnum
             return self.put(int(value), depth)
-        raise MalformedHistoryError(f"{value!r} is no value of a history: expected what JSON can say")
+        raise MalformedHistoryError(f"{value!r} cannot be stored in a history; expected a JSON value")
 
     def hold(self, kind: int) -> None:
         """Push the value just encoded onto the stack of items for the enclosing list or map."""

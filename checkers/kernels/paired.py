@@ -35,7 +35,7 @@ class Paired:
             if process in self.open:
                 first = self.open[process][0].index
                 raise MalformedHistoryError(
-                    f"op {op.index}: process {process} invokes {op.f} while its op {first} is not completed"
+                    f"op {op.index}: process {process} invokes {op.f} while its op {first} is still pending"
                 )
             self.open[process] = op, position
             self.began(op, position)
@@ -45,7 +45,7 @@ class Paired:
                 self.ended(pair[0], pair[1], op, position)
             elif op.type != "info":  # as in Jepsen, an info op without an invocation is only a log entry
                 raise MalformedHistoryError(
-                    f"op {op.index}: {op.type} of process {process} completes no invocation"
+                    f"op {op.index}: process {process} has a completion ({op.type}) without an invocation"
                 )
 
     # --- for subclasses -------------------------------------------------------------------------------------

@@ -37,10 +37,12 @@ class Extent(Enum):
     of possible states is complete.
     """
 
-    WHOLE = "no order of these operations, whatever all others did; all states"
-    ELEMENTS = "the same; the states that there are by these operations alone"
-    SOME = "the same; some of the states"
-    NEARBY = "no order of all operations until then; all states"
+    WHOLE = "these operations have no valid order, regardless of the other operations; all possible states are listed"
+    ELEMENTS = (
+        "these operations have no valid order; only the states that these operations produce are listed"
+    )
+    SOME = "these operations have no valid order; only some of the possible states are listed"
+    NEARBY = "the operations up to that point have no valid order; all possible states are listed"
 
 
 class Smallest(NamedTuple):

@@ -165,5 +165,5 @@ def is_served(op: Op) -> bool:
 
 
 def timed_out(error: object) -> bool:
-    """Return whether an error is a client-side timeout, such as ``timeout`` or ``no answer in time``."""
+    """Return whether an error is a client-side timeout, such as ``timeout`` or ``no response in time``."""
     return isinstance(error, str) and "time" in error

@@ -293,8 +293,8 @@ class Progress(Running):
             return f"no operations were invoked {since}"
         if self._contended >= self._asked_count:
             return (
-                f"no operation succeeded {since}, but everything that clients requested may have been held by "
-                "other clients"
+                f"no operation succeeded {since}, but every lock or lease that clients requested may have been held "
+                "by other clients"
             )
         if self._heal is not None and self._end >= self._heal.time + self._bound:
             return f"no operation succeeded {since}, but no client waited as long as {seconds(SILENT_NS)}"
@@ -368,9 +368,9 @@ class Progress(Running):
             else "no faults were injected"
         )
         text = (
-            f"{since}; none of the {plural(silent.asked, 'operation')} invoked on {what} {silent.name} after a "
-            f"grace period of {seconds(self._bound)} had succeeded by {seconds(self._end)}, although "
-            f"operations on other {what}s had{f'; last error: {silent.error}' if silent.error else ''}"
+            f"{since}; none of the {plural(silent.asked, 'operation')} invoked on {what} {silent.name} after a grace "
+            f"period of {seconds(self._bound)} had succeeded by {seconds(self._end)}, although operations on other "
+            f"{what}s had succeeded{f'; last error: {silent.error}' if silent.error else ''}"
         )
         indexes = [*([heal.index] if heal is not None else []), *silent.shown]
         return Anomaly(kind, indexes, explanation=text, data={what: silent.name})

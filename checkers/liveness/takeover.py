@@ -188,8 +188,8 @@ class Takeover(Stepwise):
         advice = (
             f"ttl_ms must exceed the fastest failover ({soonest} ms), but the longest lease lasted {lasted} ms"
             if lasted <= soonest
-            else "leases outlasted the fastest failover, but none was contended at the time; try more faults (a "
-            "longer time_limit), a higher rate, or fewer keys"
+            else "leases outlasted the fastest failover, but no lease was contended at the time; try more faults "
+            "(a longer time_limit), a higher rate, or fewer keys"
         )
         return f"no client requested a lease that another client held across a leader change: {advice}"
 

@@ -274,8 +274,8 @@ def _lost_to(
         if own or sights.get(update.replica, {}).get(value, update.begin) < update.begin:
             yield Wrong(
                 "lost-update",
-                f"that value comes from {_describe(winner)}, but {update.node} had already seen it when it "
-                f"accepted {_describe(update)}, so that later, acknowledged write was lost",
+                f"that value comes from {_describe(winner)}, but {update.node} had already seen that write when it "
+                f"accepted {_describe(update)}, so the later write was acknowledged and then lost",
                 [winner, update],
             )
             return
@@ -307,14 +307,14 @@ def multi_value(case: Case, value: Any) -> Iterator[Wrong]:
             if over is not None and not any(identity(u.invoke.value) == ident for u in others):
                 yield Wrong(
                     "superseded-value",
-                    f"{_describe(update)} is still present, although {_describe(over)} had seen it and should "
-                    "have replaced it",
+                    f"{_describe(update)} is still present, although {_describe(over)} had seen that value and "
+                    "should have replaced it",
                     [update, over],
                 )
         elif all(_follows(u, update) is False for u in others):
             yield Wrong(
                 "missing-update",
-                f"{_describe(update)} is missing, although no other write had seen it and could have "
+                f"{_describe(update)} is missing, although no other write had seen that value, so none could have "
                 "replaced it",
                 [update],
             )

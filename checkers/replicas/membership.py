@@ -265,10 +265,10 @@ class Membership(Stepwise):
             "back-from-the-dead",
             [],
             sorted({process.event, dead_event, view.event}),
-            f"{member} {process.how} at {seconds(process.time)}, and {observer} marked it dead at "
-            f"{seconds(dead_at)} (incarnation {view.dead_incarnation}). While {member} was still down, "
-            f"{observer} marked it alive again at {seconds(view.time)}{details}, although the claim's "
-            f"incarnation ({view.incarnation}) was no newer than that of the death",
+            f"{member} {process.how} at {seconds(process.time)}, and {observer} marked it dead at {seconds(dead_at)} "
+            f"(incarnation {view.dead_incarnation}). While {member} was still down, {observer} marked it alive again "
+            f"at {seconds(view.time)}{details}, although the new incarnation number ({view.incarnation}) was no "
+            "higher than the one in which it was marked dead",
             member=member,
             observer=observer,
         )

@@ -106,8 +106,8 @@ class ElectionRules(Stepwise):
             self._note(
                 "ElectionSafety",
                 [known[1], index],
-                f"{n.name} became leader of term {term} at {seconds(time)}, but {known[0]} had already done so "
-                f"at {seconds(known[2])}: two leaders in one term",
+                f"{n.name} became leader of term {term} at {seconds(time)}, but {known[0]} had already become leader "
+                f"of that term at {seconds(known[2])}: two leaders in one term",
                 term=term,
                 nodes=[known[0], n.name],
             )

@@ -126,7 +126,10 @@ class RaftInvariants(ElectionRules):
             "anomalies": dict(sorted(self._counts.items())),
         }
         if not self._one_clock:
-            coverage["not_judged"] = "majorities at commit time, because the nodes do not share a clock"
+            coverage["not_judged"] = (
+                "whether a majority had stored each entry when it was committed, because the nodes do not share "
+                "a clock"
+            )
         if self._found:
             why = "violated: " + ", ".join(sorted(self._counts))
             return Result("invalid", self.name, list(self._found), why, coverage)

@@ -57,8 +57,8 @@ class Regression(NamedTuple):
         if self.kind == VANISHED:
             return f"{had}, and later lost it ({moment(last.done)}), although nothing had replaced it"
         return (
-            f"{had}, dropped it ({moment(self.steps[1].done)}) and then contained it again "
-            f"({moment(last.done)}), although it was written only once"
+            f"{had}, lost that value ({moment(self.steps[1].done)}) and then contained it again "
+            f"({moment(last.done)}), although the value was written only once"
         )
 
 

@@ -126,8 +126,8 @@ def _returned(story: _Element) -> tuple[str, list[TraceEvent]]:
     others = sorted({event.node for event, _ in story.returns[1:]} - {taker})
     spread = f". {plural(len(others), 'more node')} then accepted it: {listing(others)}" if others else ""
     text = (
-        f"How it came back: {_undone(remove)}. At {seconds(back.time)} {source} sent it back to {taker}: "
-        f"{why}{taker} had dropped its tombstone at {seconds(forgot.time)}, so it treated the element as "
+        f"How the element reappeared: {_undone(remove)}. At {seconds(back.time)} {source} sent the element back to "
+        f"{taker}: {why}{taker} had dropped its tombstone at {seconds(forgot.time)}, so it treated the element as "
         f"new{spread}"
     )
     return text, [*(add for name, add in story.adds.items() if name == _id(back)), remove.event, forgot, back]
@@ -136,10 +136,10 @@ def _returned(story: _Element) -> tuple[str, list[TraceEvent]]:
 def _stayed(remove: _Remove, ignorant: list[str]) -> tuple[str, list[TraceEvent]]:
     """Explain that a removed element survived because the members in ``ignorant`` never received the remove."""
     forgot = sorted(remove.forgot.values(), key=lambda event: event.index)
-    text = f"Why it is still there: {_undone(remove)}, and {listing(ignorant)} never learned of the remove"
+    text = f"Why the element is still present: {_undone(remove)}, and {listing(ignorant)} never learned of the remove"
     if forgot:
         text += (
-            f": {listing([event.node for event in forgot])} knew of it, but began dropping the tombstone at "
+            f": {listing([event.node for event in forgot])} knew of the remove, but began dropping the tombstone at "
             f"{seconds(forgot[0].time)}, before every node had received it"
         )
     return text, [remove.event, *forgot]

@@ -108,7 +108,10 @@ def _complaints(family: str, row: dict[str, int], planned: list[str], idle: str)
     remedy = REMEDY if family in ON_LINKS and row[MISSED] else ""
     if family in planned and not row[BIT]:
         rest = ", ".join(f"{row[k]} {_WORDS[k]}" for k in OUTCOMES[1:] if row[k])
-        rest = rest or "none was injected; increase time_limit or decrease interval to fit one in"
+        rest = (
+            rest
+            or "none was injected; increase time_limit or decrease interval so that a fault fits into the run"
+        )
         return [f"no {family} fault took effect ({rest}){idle and f': {idle}'}{remedy}"]
     if row[MISSED] * 2 > applied:
         return [f"{row[MISSED]} of {plural(applied, f'{family} fault')} had no effect{remedy}"]

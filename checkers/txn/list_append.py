@@ -411,9 +411,8 @@ class NonCycleAnomalies:
             first = int(reads[low])
             key = self._key(first)
             sentence = (
-                f"These transactions all read {named(key)} as "
-                f"{shown(self._list(first)[: int(found.base[first])])} and then appended to it, so all but one "
-                "of them missed another's append."
+                f"These transactions all read {named(key)} as {shown(self._list(first)[: int(found.base[first])])} "
+                "and then appended to it, so all but one of them missed another transaction's append."
             )
             self.out.report(
                 "lost-update", [self._txn(m) for m in reads[low : min(high, low + 4)]], sentence, key

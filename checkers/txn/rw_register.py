@@ -249,7 +249,7 @@ class _NonCycleAnomalies:
             key = micro.key_of(members[0])
             value = text(micro.value_of(members[0]))
             sentence = f"These transactions all read {named(key)} as {value} and then wrote it, "
-            sentence += "so all but one of them missed another's write."
+            sentence += "so all but one of them missed another transaction's write."
             self.out.report("lost-update", [self._txn(m) for m in members], sentence, key)
 
     def _cyclic(self) -> None:

@@ -21,7 +21,7 @@ Strategy = Literal["raft", "gossip", "hybrid", "tendermint"]
 
 VOTERS = (3, 5)
 """the sizes of a hybrid fleet's Raft core"""
-NO_LEASES = "Tendermint's blocks carry no time, so leases would never expire"
+NO_LEASES = "Tendermint's blocks have no timestamps, so leases would never expire"
 CHANGE_EVERY_S = 10
 """Assumed interval in which each agent makes one change and renews one lease."""
 CHANGES_MAX = 1000
@@ -81,8 +81,8 @@ def advise(needs: Requirements) -> Advice:
     """Return the simplest cluster that meets the requirements. Raises UsageError with the reason if none does."""
     if needs.machines is not None and (needs.survive or 0) >= needs.machines:
         raise UsageError(
-            f"advise: --survive {needs.survive}: with {_count(needs.machines, 'machine')}, "
-            "at least one must be left to serve"
+            f"advise: --survive {needs.survive}: with {_count(needs.machines, 'machine')}, at least one machine must "
+            "survive to serve requests"
         )
     load = 2 * needs.agents / CHANGE_EVERY_S
     if needs.cut_off and not needs.tasks and not needs.liars:
@@ -90,8 +90,8 @@ def advise(needs: Requirements) -> Advice:
     if load > CHANGES_MAX:
         raise UsageError(
             f"advise: --agents {needs.agents}: that is {load:,.0f} changes a second (one change and one renewal per "
-            f"agent every {CHANGE_EVERY_S} s), but one leader commits about {CHANGES_MAX:,} and more nodes do not "
-            "help; give each project its own fleet"
+            f"agent every {CHANGE_EVERY_S} s), but one leader commits about {CHANGES_MAX:,} a second, and more nodes "
+            "do not help; give each project its own fleet"
         )
     if needs.liars:
         return _tendermint(needs, load)
@@ -123,7 +123,7 @@ def _raft(needs: Requirements, load: float) -> Advice:
     if survive:
         start += " --host HOST1"
         reasons.append(
-            f"each node needs its own machine: the first prints the command for the other {members - 1}"
+            "each node needs its own machine; the first machine prints the join command for the others"
         )
     return Advice("raft", members, quorum, survive, 0, load, "notes, claims and tasks", reasons, start)
 
@@ -139,13 +139,16 @@ def _hybrid(needs: Requirements, voters: int, load: float) -> Advice:
     spare = members - voters
     reasons = [
         f"tasks and locks use Raft; {_explain_majority(voters, 'voter')}",
-        f"a dead voter is replaced automatically, from {_count(spare, 'other machine')}"
+        f"a dead voter is replaced automatically by a node chosen from {_count(spare, 'other machine')}"
         if spare
         else "a dead voter is replaced automatically once another machine has joined",
         "notes use gossip and stay writable during a partition; a side without a majority of voters rejects claims",
-        "of two concurrent writes to a note the later one wins; one that has not spread yet is lost with its machine",
+        (
+            "if two writes to a note are concurrent, the later write wins; a write that is not replicated yet is "
+            "lost if its machine is lost"
+        ),
         _explain_load(needs, load),
-        f"the first machine prints one join command for the other {members - 1}",
+        "the first machine prints one join command for all the other machines",
     ]
     if not needs.cut_off:
         reasons.append(f"if notes need if_revision or must never be lost, use Raft: --machines {voters}")
@@ -159,8 +162,11 @@ def _gossip(needs: Requirements, load: float) -> Advice:
     if members < 2:
         raise UsageError("advise: --cut-off: needs 2 machines; a single machine cannot be partitioned")
     reasons = [
-        f"each of the {members} nodes responds alone, so {members - 1} may be lost; they converge after a partition",
-        "of two concurrent writes to a note the later one wins",
+        (
+            f"each of the {members} nodes responds independently, so {members - 1} of them may be lost; the nodes "
+            "converge after a partition"
+        ),
+        "if two writes to a note are concurrent, the later write wins",
         "claims and tasks are rejected, because both sides of a partition could grant the same task",
         "if you need tasks or locks too, add --tasks for a hybrid fleet",
     ]
@@ -172,10 +178,11 @@ def _gossip(needs: Requirements, load: float) -> Advice:
 def _tendermint(needs: Requirements, load: float) -> Advice:
     if needs.cut_off:
         raise UsageError(
-            "advise: --cut-off: not with --liars; Byzantine nodes must be outvoted, which an isolated node cannot do"
+            "advise: --cut-off cannot be combined with --liars; Byzantine nodes must be outvoted, and an isolated "
+            "node cannot outvote them"
         )
     if needs.tasks:
-        raise UsageError(f"advise: --tasks: not with --liars; {NO_LEASES}")
+        raise UsageError(f"advise: --tasks cannot be combined with --liars; {NO_LEASES}")
     survive = needs.survive or 0
     faulty = needs.liars + survive
     members = 3 * faulty + 1
@@ -186,9 +193,12 @@ def _tendermint(needs: Requirements, load: float) -> Advice:
         )
     reasons = [
         f"{faulty} of {members} nodes may be Byzantine or lost: floor(({members} - 1) / 3) = {faulty}",
-        f"{2 * members // 3 + 1} must agree, and a client accepts a response once {faulty + 1} nodes give it",
+        (
+            f"{2 * members // 3 + 1} nodes must agree, and a client accepts a response once {faulty + 1} nodes have "
+            "returned it"
+        ),
         f"claims and tasks are rejected: {NO_LEASES}",
-        "this protects against untrusted machines; no protocol detects an agent that is wrong",
+        "this protects against untrusted machines; no protocol can detect that an agent's work is wrong",
         _explain_load(needs, load),
     ]
     start = f"splitbrain cluster up --system bft --nodes {members} --env process"
@@ -208,7 +218,8 @@ def _check_majority(option: str, needs: Requirements, voters: int) -> None:
 def _explain_majority(voters: int, noun: str) -> str:
     lost = voters // 2
     return (
-        f"{_count(lost, noun)} may be lost: floor(({voters} - 1) / 2) = {lost}, because {lost + 1} must agree"
+        f"{_count(lost, noun)} may be lost: floor(({voters} - 1) / 2) = {lost}, because {lost + 1} {noun}s must "
+        "agree"
     )
 
 
@@ -222,8 +233,8 @@ def _only_n_may(count: int) -> str:
 
 def _explain_load(needs: Requirements, load: float) -> str:
     return (
-        f"{needs.agents} agents make about {load:g} changes a second (one change and one renewal each per "
-        f"{CHANGE_EVERY_S} s); one leader commits about {CHANGES_MAX:,}"
+        f"{needs.agents} agents make about {load:g} changes a second (one change and one renewal per agent every "
+        f"{CHANGE_EVERY_S} s); one leader commits about {CHANGES_MAX:,} a second"
     )
 
 

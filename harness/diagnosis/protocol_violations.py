@@ -150,7 +150,7 @@ def _not_durable(step: _Step, run: Evidence) -> Suspicion:
     how = f"{event.node} committed {entry} when fewer than a majority of the nodes had it on disk{holders}."
     nodes = [append.node for append in unsynced]
     if nodes:
-        how += f" {words.listing(nodes)} had appended it but not yet synced it."
+        how += f" {words.listing(nodes)} had appended the entry but not yet synced it."
     members = [e.data["voters"] for e in log_replicas.before(event, run, "members") if e.node == event.node]
     voters = set(members[-1] if members else run.case.nodes)
     if nodes and 2 * len(voters & {*stored, *nodes}) > len(voters):
@@ -276,7 +276,7 @@ def _resurrected(step: _Step, _: Evidence) -> Suspicion:
     if unaware := step.anomaly.data.get("unaware"):
         how += f", but {words.listing(unaware)} never learned of the removal"
     elif "returned" not in step.anomaly.data:
-        how += f", yet {words.listing(step.nodes)} still had it at the end of the run"
+        how += f", yet {words.listing(step.nodes)} still had the element at the end of the run"
     if dropped := next((event for event in step.events if event.kind == "forgot"), None):
         how += f"; {words.listing(nodes)} dropped the tombstone, starting at {words.seconds(dropped.time)} s"
     if returned := step.anomaly.data.get("returned"):

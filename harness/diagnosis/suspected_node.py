@@ -84,7 +84,7 @@ def fallback_suspicion(incident: Incident, run: Evidence, *, is_first: bool = Fa
 _MISREAD_DIAGNOSES = {
     "duplicate-elements": ("An append sent to {0} took effect twice.", REPEATED),
     "G1a": (
-        "The write failed on {0} but still took effect; {1} returned it.",
+        "The write failed on {0} but still took effect; {1} returned its value.",
         "A write that was rejected or rolled back can be read (dirty read).",
     ),
     "G1b": (
@@ -103,7 +103,7 @@ def _diagnose_loss(incident: Incident, run: Evidence, who: str, rival: str, *, i
     had = "had" if missing == "no node" else "did not have"
     known = "was read on" if incident.was_read else "was acknowledged by"
     next_leader = _next_leader_clause(incident, run)
-    how = f"{what} {known} {who}{rival}{next_leader}; at the end of the run, {missing} {had} it."
+    how = f"{what} {known} {who}{rival}{next_leader}; at the end of the run, {missing} {had} that write."
     if incident.was_read and next_leader:
         defect = UNCOMMITTED
     elif any(run.was_down(node, incident.damaged, incident.seen) for node in incident.answered):

@@ -136,8 +136,8 @@ def _diagnose_counter(incident: Incident, run: Evidence) -> Suspicion:
     if extra is None or extra.time > incident.seen:
         return Suspicion(how=how, defect="An update is lost, applied late, or counted more than once.")
     return Suspicion(
-        how=f"At {words.seconds(extra.time)} s, {extra.node} had counted more updates than clients had sent it. "
-        f"{how}",
+        how=f"At {words.seconds(extra.time)} s, {extra.node} had counted more updates than clients had sent to "
+        f"that node. {how}",
         who=extra.node,
         defect="An update is counted again, for example when a request or message arrives twice.",
         nodes=frozenset({extra.node}),

@@ -222,7 +222,7 @@ class Hunter(Conductor):
         """Drop the fault family that was on trial in a run whose cluster did not start."""
         for family in self._on_trial.pop(job.planned.number, ()):
             self._long -= 1
-            self._dropped[family] = f"the system does not start with them enabled: {failure.message}"
+            self._dropped[family] = f"the system does not start with these faults enabled: {failure.message}"
             self._dropped_beside_others |= {family} if shared else set()
             return f"stopped injecting {family} faults because {self._dropped[family]}"
         while shared and self._dropped_beside_others:  # it was the other clusters after all

@@ -122,7 +122,7 @@ class LiveRuntime:
             if not reply.cancelled() or _cancelling():
                 raise
             raise CallTimeoutError(
-                f"{', '.join(nodes)} did not answer within {timeout_ns / 1e9:g} s"
+                f"{', '.join(nodes)} did not respond within {timeout_ns / 1e9:g} s"
             ) from None
         finally:
             timer.cancel()

@@ -223,8 +223,8 @@ def _check_nemesis(planned: Plan) -> None:
         family = found.name
         if found.visits and planned.adapter is None:
             raise UsageError(
-                f"nemesis: {name} sends client requests to the nodes, but {planned.spec.system} has no "
-                "client file; expected one, such as system: ./client.py"
+                f"nemesis: {name} sends client requests to the nodes, but {planned.spec.system} has no client file; "
+                "expected a client file, such as system: ./client.py"
             )
         # Only built-in fault families are checked here; plug-ins do their own checking.
         if nemeses.built_in(family) and family not in able:
@@ -323,7 +323,7 @@ def _check_checkers(planned: Plan) -> None:
     spec = planned.spec
     if spec.histories and planned.adapter is None:
         raise UsageError(
-            "histories: this key requires a client file that writes them, such as system: ./client.py"
+            "histories: this key requires a client file that writes the histories, such as system: ./client.py"
         )
     places = {
         "checkers": spec.checkers,

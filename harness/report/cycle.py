@@ -17,11 +17,11 @@ LINE_CHARS, KEY_CHARS = 36, 12
 
 
 KINDS = {
-    "ww": "the second overwrote what the first wrote",
-    "wr": "the second read what the first wrote",
-    "rw": "the second overwrote what the first read",
-    "process": "the same process ran the second after the first",
-    "realtime": "the second began after the first completed",
+    "ww": "the second transaction overwrote a value that the first wrote",
+    "wr": "the second transaction read a value that the first wrote",
+    "rw": "the second transaction overwrote a value that the first read",
+    "process": "the same process ran the second transaction after the first",
+    "realtime": "the second transaction began after the first completed",
 }
 """Legend text for each kind of dependency. "It" is the transaction that the arrow points to."""
 

@@ -83,7 +83,7 @@ def draw(case: Case, about: About) -> str:
     ]
     named = sum(len(result.anomalies) for result in blamed(case))
     if named > len(incidents):
-        rest = ", and results.json has all of them" if case.is_run else ""
+        rest = ", and results.json lists all anomalies" if case.is_run else ""
         notes.append(f"{named:,} anomalies were found; the first {len(incidents)} are shown here{rest}.")
     return assets.render(
         "report.html.j2",

@@ -194,7 +194,7 @@ class Caller:
             if last or runtime.now() + pause >= deadline:
                 if refusal is not None:
                     raise refusal
-                raise CallTimeoutError(f"{rejection}no answer in time")
+                raise CallTimeoutError(f"{rejection}no response in time")
             await runtime.sleep_until(runtime.now() + pause)
             pause = min(2 * pause, 8 * self._pause_ns)
             at = (at + 1) % len(self._nodes)

@@ -102,7 +102,7 @@ class Roster:
         """Return an error reply on behalf of ``node`` if it is a spare that is not running, else None."""
         if node not in self.asleep or self._cluster.up(node):
             return None
-        return {"type": "error", "code": 11, "text": f"{node} is a spare: it belongs to no cluster"}
+        return {"type": "error", "code": 11, "text": f"{node} is a spare and is not a member of any cluster"}
 
     async def seen(self) -> dict[str, dict[str, str]]:
         """Query every running node for its membership view. Return {responding node: {member: state}}."""
@@ -168,7 +168,7 @@ class Roster:
         """Add and remove nodes until the membership equals ``wanted``. Return a log line per attempted change."""
         cluster, log, refusals = self._cluster, [], 0  # type: ClusterControl, list[str], int
         if self._membership is None:
-            return ["the members of this system cannot change"]
+            return ["this system does not support membership changes"]
         deadline_ns = max(0 if self._short else deadline_ns, cluster.now() + ATTEMPTS * self._attempt_ns)
         while True:
             states = await self.refresh()
@@ -223,7 +223,7 @@ class Roster:
             self.asleep.discard(name)
             await self._cluster.admit(name, (*self.members, name))
             if not self._cluster.up(name):
-                return "it does not start"
+                return "the node did not start"
             self._outside.discard(name)
             self._departed.discard(name)
         if membership.promote:
@@ -236,7 +236,7 @@ class Roster:
         self._msg_id += 1
         if membership.leave:
             if not self._cluster.serving(name):
-                return "it is down, and would come back with what it has"
+                return "the node is down, and would restart with its existing data"
             self._departed.add(name)
             if await self._once(name, {"type": membership.leave}) == {}:
                 self._outside.add(name)  # the node keeps running to hand over its data
@@ -254,7 +254,7 @@ class Roster:
 
     async def _ask(self, body: dict[str, Any], deadline_ns: int, but: str = "") -> str:
         """Send a request to each member in turn, leader first, until success, a permanent error or the deadline."""
-        cluster, answer = self._cluster, "nobody answers"
+        cluster, answer = self._cluster, "no node responded"
         self._msg_id += 1
         while True:
             leader = cluster.leader()
@@ -266,7 +266,7 @@ class Roster:
                 if error is None or (error and error["code"] not in DEFINITE):
                     self._unanswered += 1
                 if error is None:
-                    answer = "no answer"
+                    answer = "no response"
                 elif not error:
                     return "ok"
                 else:

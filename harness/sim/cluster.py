@@ -217,7 +217,7 @@ class SimCluster:
         reply = await wait(arm)
         self._waiting.pop((client, msg_id), None)  # two faults may send the same request at once
         if reply is EXPIRED:
-            raise CallTimeoutError(f"{node} did not answer within {timeout_ns / 1e9:g} s")
+            raise CallTimeoutError(f"{node} did not respond within {timeout_ns / 1e9:g} s")
         return reply  # type: ignore[no-any-return]
 
     async def ask_all(
@@ -247,7 +247,7 @@ class SimCluster:
         del self._waiting[client, msg_id]
         if reply is EXPIRED:
             self._prompts.timed_out((client, msg_id, body))
-            raise CallTimeoutError(f"no answer to believe within {timeout_ns / 1e9:g} s")
+            raise CallTimeoutError(f"not enough matching responses within {timeout_ns / 1e9:g} s")
         if self._prompts.armed and reply.get("type") != "error":
             self._prompts.answered(nodes[0])
         return reply  # type: ignore[no-any-return]

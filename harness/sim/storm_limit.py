@@ -95,4 +95,4 @@ def _describe(node: str, event: Event) -> str:
             return f"clients asked {node} to {event.body.get('type')}"
         case Timer():
             return f"{node} was woken by its timer {event.name}"
-    return f"{node} was told of {type(event).__name__.lower()}"
+    return f"{node} received a {type(event).__name__.lower()} event"

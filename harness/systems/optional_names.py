@@ -164,10 +164,12 @@ def settings_of(file: UserFile) -> dict[str, Any]:
             del found[name]
         elif is_read and name not in file.declared and form.release > known and not form.meant(value, uses):
             how = (
-                f'declare {DECLARATIONS} = {{"{name}": {name}}} to make it one, '
+                f'declare {DECLARATIONS} = {{"{name}": {name}}} to make it a setting, '
                 "or use None as the value to silence this warning"
             )
-            _warn(file, f"{name} is not treated as a setting, because the file uses it itself; {how}")
+            _warn(
+                file, f"{name} is not treated as a setting, because the file's own code uses that name; {how}"
+            )
             del found[name]
     _warn_of_typos(file, uses)
     return found

@@ -88,7 +88,7 @@ class ClientFileAdapter(Adapter):
                 )
             if self._command is None:
                 raise ValueError(
-                    f"system: {self.name} has no command; an image built from packages and files needs one"
+                    f"system: {self.name} has no command; an image built from packages and files needs a command"
                 )
 
     def command(self, place: Place) -> list[str]:

@@ -136,7 +136,7 @@ class Member:
             case Request():
                 body = {name: value for name, value in event.body.items() if name != "signature"}
                 if not self._signed_by_client(event.client, event.msg_id, body, event.body.get("signature")):
-                    text = f"not signed by a client of {self._public.chain}"
+                    text = f"the request is not signed by a client of {self._public.chain}"
                     out.append(
                         Reply(event.client, event.msg_id, kernel.error(kernel.MALFORMED_REQUEST, text))
                     )

@@ -32,7 +32,9 @@ and a quorum's signatures it still fits into a frame, although msgpack can take 
 Identity: TypeAlias = tuple[str, int]
 """(client, ``msg_id``) of a request"""
 
-FULL = kernel.error(kernel.TIMEOUT, "too many requests wait at this member; another one may have taken it")
+FULL = kernel.error(
+    kernel.TIMEOUT, "too many requests are pending on this node; another node may have accepted this request"
+)
 """The error is not definite, as the request may still be executed: every member that has it may propose it, and a
 liar may do so although it has answered with this error.
 """

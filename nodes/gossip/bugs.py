@@ -136,7 +136,7 @@ BUGS: dict[str, Bug] = {
             member("Silent", SilentAccusers), (("membership", "live-seen-dead"),), "kill", client_symptom=False),
         Bug("refutes-in-vain", 26, "a refutation does not use a higher incarnation than the accusation",
             member("InVain", RefutesInVain), (("membership", "live-seen-dead"),), "pause", client_symptom=False),
-        Bug("no-local-health", 27, "a slow member blames others for its own slowness",
+        Bug("no-local-health", 27, "a slow member does not detect its own slowness, and suspects healthy members",
             NeverDoubtsItself, (("membership", "false-positive"),), "resource",
             client_symptom=False),
         Bug("answers-out-of-order", 28, "requested updates are accepted out of order, so the updates in the gaps "

@@ -429,7 +429,7 @@ class Gossip:
     def _wait(self, _: dict[str, Any]) -> dict[str, Any]:
         return kernel.error(
             kernel.TEMPORARILY_UNAVAILABLE,
-            f"{self.id} began without data, and waits for that of another member",
+            f"{self.id} started without data and is waiting for its initial sync from another node",
         )
 
     def _members(self, _: dict[str, Any]) -> dict[str, Any]:
@@ -454,7 +454,7 @@ class Gossip:
     def _force_leave(self, body: dict[str, Any]) -> dict[str, Any]:
         member = body["member"]
         if member == self.id or member not in self.members.names:
-            return kernel.error(kernel.NODE_NOT_FOUND, f"no other member {member!r}")
+            return kernel.error(kernel.NODE_NOT_FOUND, f"{member!r} is not another member of this cluster")
         unsure = not self.joined and (self.restarted or self.replica.young)
         self.membership.remove(self.members.claim(member), self._now.monotonic_ns, unsure=unsure)
         return {"type": "force_leave_ok"}

@@ -179,7 +179,7 @@ class _Node:
         original, at = cluster.made.updates[dot]
         _require(
             _content(record) == _content(original),
-            "the node logs update {} with contents that differ from its writer's",
+            "the node logs update {} with contents that differ from the writer's copy",
             dot,
         )
         self._touched[at] = record

@@ -56,15 +56,15 @@ def refuse(body: Body) -> Body | None:
 def _malformed(kind: str, body: Body) -> str | None:
     key, crdt = body.get("key"), body.get("crdt")
     if key is not None and type(key) not in (str, int):
-        return "a key is a string or an integer"
+        return "a key must be a string or an integer"
     if kind == "write" and crdt not in (None, *WRITES):
-        return f"a write takes as crdt one of {', '.join(WRITES)}"
+        return f"the crdt of a write must be one of {', '.join(WRITES)}"
     if crdt is not None and crdt not in tuple(READS):
-        return f"crdt is one of {', '.join(READS)}"
+        return f"crdt must be one of {', '.join(READS)}"
     if kind == "add" and ("element" in body) == ("delta" in body):
-        return "add takes an element, or a delta"
+        return "add requires either an element or a delta"
     if kind == "add" and type(body.get("delta", 0)) is not int:
-        return "a delta is an integer"
+        return "a delta must be an integer"
     return None
 
 
@@ -97,7 +97,10 @@ class Requests:
             data, origin = self._replica.data, self._replica.origin
             seen = data.seen("count", body.get("key"), origin, None)
             if abs(body["delta"] + sum(update.value for update in seen)) > COUNT_MAX:
-                return kernel.error(kernel.PRECONDITION_FAILED, f"{origin} has added as much as it can")
+                return kernel.error(
+                    kernel.PRECONDITION_FAILED,
+                    f"the total added by {origin} would exceed the counter's limit",
+                )
             return self._update("count", body, "delta", time_ns)
         return self._update("add", body, "element", time_ns)
 

@@ -58,9 +58,9 @@ def requested(client: str, msg_id: int, body: dict[str, Any]) -> Change:
 def impossible(change: Change, members: Configuration) -> str:
     """Return why a change does not apply to these members, or ""."""
     if change.leaves and change.leaves not in members:
-        return f"{change.leaves} is no member"
+        return f"{change.leaves} is not a member"
     if change.joins in members:
-        return f"{change.joins} is a member already"
+        return f"{change.joins} is already a member"
     if not change.joins and len(members.voters) == 1:
         return f"{change.leaves} is the last member"
     return ""
@@ -84,7 +84,7 @@ def add_learner(members: Configuration, change: Change, address: str) -> Configu
 
 
 def drop_learner(members: Configuration, change: Change) -> Configuration:
-    text = f"{change.joins} did not catch up in time, and was taken out again"
+    text = f"{change.joins} did not catch up in time and was removed"
     return Configuration(
         members.voters, {}, replace(change, reply=kernel.error(kernel.TEMPORARILY_UNAVAILABLE, text))
     )

@@ -722,7 +722,7 @@ class Raft:
             self._answer(client, msg_id, {"type": "transfer_leadership_ok", "to": self.successor}, origin)
             self._send_take_over()
         else:
-            self._decline(client, msg_id, "no other member can be asked to lead", origin)
+            self._decline(client, msg_id, "there is no other member to transfer leadership to", origin)
 
     def _hand_over(self) -> bool:
         """Choose the most up-to-date voter that can take over as the successor. Return False if there is none."""
@@ -816,19 +816,23 @@ class Raft:
         if not change.joins:
             return changes.remove(members, change)
         if book and not address:
-            why = f"expected the address of {change.joins}: {self.id} does not know it"
+            why = f"{self.id} does not know the address of {change.joins}; expected an address in the request"
             return changes.reject(members, change, why)
         return changes.add_learner(members, change, address)
 
     def _not_now(self, at: int, members: Configuration) -> str:
         """Return why a membership change cannot start right now, or "" if it can."""
         if self.edition < 1:
-            return "members of an earlier release are there still"
+            return "some members may still run an earlier release"
         if self.successor:
-            return f"{self.id} hands over to {self.successor}"
+            return f"{self.id} is transferring leadership to {self.successor}"
         if members.under_way or at > self.commit:
-            return "another change of members is under way"
-        return "" if self._may_change_members() else f"{self.id} has only begun to lead"
+            return "another membership change is in progress"
+        return (
+            ""
+            if self._may_change_members()
+            else (f"{self.id} is a new leader and has not yet committed an entry in its term")
+        )
 
     def _may_change_members(self) -> bool:
         """Return whether this leader may change the membership, which requires a commit in its own term.
@@ -902,7 +906,7 @@ class Raft:
             or self._has_quorum_without(members, change.leaves)
         ):
             return ""
-        return f"without {change.leaves}, no majority of the voters is responding and up to date"
+        return f"without {change.leaves}, too few voters are responsive and up to date to form a majority"
 
     def _has_quorum_without(self, members: Configuration, leaves: str) -> bool:
         """Return whether a majority of the voters other than ``leaves`` responds and needs no snapshot."""
@@ -1167,7 +1171,9 @@ class Raft:
         elif origin is None and self.leader is not None:
             self._forward(client, msg_id, body)
         else:
-            self._decline(client, msg_id, f"{self.id} does not lead" if origin else self._no_leader(), origin)
+            self._decline(
+                client, msg_id, f"{self.id} is not the leader" if origin else self._no_leader(), origin
+            )
 
     def _refuse(self, body: dict[str, Any]) -> dict[str, Any] | None:
         """Return an error reply for an invalid request, else None."""
@@ -1176,9 +1182,9 @@ class Raft:
     def _no_leader(self) -> str:
         """Return why this node has no leader to forward a request to."""
         if not self.members.voters:
-            return f"{self.id} is a spare: it belongs to no cluster yet"
+            return f"{self.id} is a spare and has not joined a cluster yet"
         if self.lacks_state:
-            return f"no leader is known, and {self.id} cannot lead: its snapshots are damaged"
+            return f"no leader is known, and {self.id} cannot become leader because its snapshots are damaged"
         return "no leader is known" if self._belongs() else f"{self.id} was removed from the cluster"
 
     def _serve(self, client: str, msg_id: int, body: dict[str, Any], origin: str | None) -> None:
@@ -1193,9 +1199,9 @@ class Raft:
         elif (client, msg_id) in self.pending:
             self._await_commit(client, msg_id, origin)
         elif self.hand_over.successor:
-            self._decline(client, msg_id, f"{self.id} hands over to {self.successor}", origin)
+            self._decline(client, msg_id, f"{self.id} is transferring leadership to {self.successor}", origin)
         elif not self._has_capacity():
-            why = f"too much waits for a majority to store what {self.id} has"
+            why = f"{self.id} has too many uncommitted entries waiting to be stored by a majority"
             self._decline(client, msg_id, why, origin)
         else:
             self.pending[client, msg_id] = (origin,)
@@ -1233,7 +1239,9 @@ class Raft:
     def _forward(self, client: str, msg_id: int, body: dict[str, Any]) -> None:
         assert self.leader is not None
         if self.leader_ms is None:  # without the leader's time the request could not expire
-            self._decline(client, msg_id, f"{self.id} has had no heartbeat from {self.leader} yet", None)
+            self._decline(
+                client, msg_id, f"{self.id} has not received a heartbeat from {self.leader} yet", None
+            )
             return
         self.forwarded.pop((client, msg_id), None)
         since = self.leader_ms
@@ -1279,7 +1287,7 @@ class Raft:
             client, msg_id, request = overdue
             late_ms = (self.now_ns - request.first_ns) // MS - self.config.forward_ms
             if late_ms > self._held_ms(request.body):
-                why = f"{self.leader} does not respond; the outcome is unknown"
+                why = f"{self.leader} is not responding; the outcome is unknown"
                 self._answer(client, msg_id, kernel.error(kernel.TIMEOUT, why), None)
                 continue
             request.sent_ns, request.since = self.now_ns, request.since or self.leader_ms or 0
@@ -1302,12 +1310,14 @@ class Raft:
 
         Reads get a definite error. All others get an "outcome unknown" error, since they may take effect.
         """
-        unknown = kernel.error(kernel.TIMEOUT, f"{self.leader} leads no more; the outcome is unknown")
+        unknown = kernel.error(
+            kernel.TIMEOUT, f"{self.leader} is no longer the leader; the outcome is unknown"
+        )
         for (client, msg_id), origins in self.pending.items():
             for origin in origins:
                 self._answer(client, msg_id, unknown, origin)
         self.pending = {}
-        undone = kernel.error(kernel.TEMPORARILY_UNAVAILABLE, f"{self.leader} leads no more")
+        undone = kernel.error(kernel.TEMPORARILY_UNAVAILABLE, f"{self.leader} is no longer the leader")
         for read in self.reads.take_confirming() + self.reads.take_queued():
             self._answer(read.client, read.msg_id, undone, read.origin)
         for (client, msg_id), request in self.forwarded.items():

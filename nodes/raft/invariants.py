@@ -282,7 +282,9 @@ class RaftState:
         if not any(
             type(e) is Send and e.to == src and getattr(e.message, "term", 0) > m.term for e in effects
         ):
-            raise ViolationError("StaleRejected", f"{core.id} does not respond to {what} with its later term")
+            raise ViolationError(
+                "StaleRejected", f"{core.id} does not respond to {what} with its own, higher term"
+            )
         acts = core.commit != node.commit or any(type(e) in (Persist, SetTimer) for e in effects)
         if alone and acts and not (node.role is LEADER and _may_change_members(core, effects)):
             raise ViolationError("StaleRejected", f"{core.id} is in term {node.term}, but acts on {what}")
@@ -318,7 +320,7 @@ class RaftState:
             raise ViolationError("StaleRejected", f"{core.id} denies {what} without reporting its own term")
         if free and kind is Vote and m.term > core.term:
             raise ViolationError(
-                "TermAdopted", f"{core.id} stays in term {core.term}, though it denies {what}"
+                "TermAdopted", f"{core.id} stays in term {core.term}, although it denies {what}"
             )
         if kind is PreVote and (core.term, core.vote) != (node.term, node.vote):
             raise ViolationError("VoteKept", f"{core.id} changes its term or vote when asked to grant {what}")
@@ -456,7 +458,7 @@ class RaftState:
         if _remember(self._summaries, commit, summary) != summary:
             raise ViolationError(
                 "SameState",
-                f"{core.id}'s state at index {commit} differs from the state that another node had there",
+                f"{core.id}'s state at index {commit} differs from the state that another node had at that index",
             )
         node.commit, node.machine = commit, core.machine
 
@@ -568,8 +570,8 @@ class RaftState:
         state = crc32(_encode((core.machine.figures, core.machine.tables, sessions.now, live)))
         if _remember(self._states, at, state) != state:
             why = (
-                f"{core.id}'s data or sessions at index {at} differ from those of the node that took a "
-                "snapshot there"
+                f"{core.id}'s data or sessions at index {at} differ from those of the node that took a snapshot at "
+                "that index"
             )
             raise ViolationError("SameState", why)
         members = _names(core.configurations.at(at)[1])

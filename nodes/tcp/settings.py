@@ -105,7 +105,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     tcp.add_argument(
         "--join",
         metavar="n0=HOST:PORT,...",
-        help="join a running cluster through these nodes; not with --members",
+        help="join a running cluster through these nodes; cannot be combined with --members",
     )
     tcp.add_argument(
         "--bind",
@@ -209,7 +209,7 @@ def config_of(given: argparse.Namespace, environment: Mapping[str, str]) -> TcpC
         own = given.bind, peer_port
     if seeds and not (own and own[1]):
         raise ValueError(
-            f"--join: other nodes must dial this one; expected {given.node}=HOST:PORT in --peers"
+            f"--join: other nodes must be able to connect to this node; expected {given.node}=HOST:PORT in --peers"
         )
     unsigned = tuple(filter(None, (given.unsigned_peers or "").split(",")))
     if unknown := sorted(set(unsigned) - set(known)):

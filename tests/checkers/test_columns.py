@@ -131,7 +131,7 @@ def test_endless_nesting_is_refused() -> None:
     deep: list[object] = []
     for _ in range(300):
         deep = [deep]
-    with pytest.raises(MalformedHistoryError, match="nested deeper"):
+    with pytest.raises(MalformedHistoryError, match=r"nested more than \d+ levels deep"):
         History.from_ops([Op(0, 0, 0, "invoke", "f", None, deep)])
 
 

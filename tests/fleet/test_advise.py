@@ -43,10 +43,10 @@ def test_the_arithmetic(call: Call, flags: str, expected: tuple[object, ...]) ->
     ("flags", "words"),
     [
         ("--machines 4 --survive 2", ("needs 5 machines", "only 1 may be lost: floor((4 - 1) / 2)")),
-        ("--machines 1 --survive 1", ("at least one must be left",)),
+        ("--machines 1 --survive 1", ("at least one machine must survive",)),
         ("--machines 3 --liars 1", ("needs 4 machines", "none may be Byzantine")),
         ("--machines 1 --cut-off", ("cannot be partitioned",)),
-        ("--liars 1 --cut-off", ("not with --liars",)),
+        ("--liars 1 --cut-off", ("cannot be combined with --liars",)),
         ("--liars 1 --tasks", ("leases would never expire",)),
         ("--cut-off --tasks --machines 2", ("needs 3 machines",)),
         ("--cut-off --tasks --survive 3", ("needs 7 voters", "at most 5")),

@@ -14,7 +14,7 @@ from fleet.client import AsyncFleet, Fleet, Refused, Unknown
 from tests.fleet.mock import member
 
 NO_LEADER = {"type": "error", "code": 11, "text": "no leader"}
-LEADS_NO_MORE = {"type": "error", "code": 0, "text": "n0 leads no more; the outcome is unknown"}
+LEADS_NO_MORE = {"type": "error", "code": 0, "text": "n0 is no longer the leader; the outcome is unknown"}
 STORED = {"type": "put_ok", "revision": 5}
 
 

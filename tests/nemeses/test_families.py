@@ -316,12 +316,12 @@ def test_no_leader_falls_back_on_a_draw_and_says_so() -> None:
     effect = run(play(kill("leader"), port))
     assert len(effect.targets) == 1
     assert effect.detail["leader"] is None
-    assert effect.detail["fallback"] == f"no leader known: drew {effect.targets[0]}"
+    assert effect.detail["fallback"] == f"no leader known: chose {effect.targets[0]} at random"
     port = FakePort()
     port.states["n0"].paused = True
     effect = run(play(kill("leader"), port))
     assert effect.targets != ["n0"]
-    assert effect.detail["fallback"].startswith("n0 is down or paused: drew ")
+    assert effect.detail["fallback"].startswith("n0 is down or paused: chose ")
 
 
 def test_link_rule_and_links() -> None:

@@ -167,7 +167,7 @@ def test_a_request_before_init_and_an_init_that_makes_no_sense_are_refused(node:
 
 def test_a_spare_waits_for_a_cluster(node: Node) -> None:
     assert node.init(("n1", "n2"))["type"] == "init_ok"
-    assert node.request(type="read", key=1)["text"] == "n0 is a spare: it belongs to no cluster yet"
+    assert node.request(type="read", key=1)["text"] == "n0 is a spare and has not joined a cluster yet"
     append = {
         "type": "append_entries",
         "term": 1,

@@ -172,7 +172,8 @@ def test_every_planned_family_must_bite() -> None:
     result = h.judge(Bite(), nemesis=["partition", "kill"])
     assert result.verdict == "unknown"
     assert result.why == (
-        "no kill fault took effect (none was injected; increase time_limit or decrease interval to fit one in)"
+        "no kill fault took effect (none was injected; increase time_limit or decrease interval so that a fault "
+        "fits into the run)"
     )
 
 

@@ -54,7 +54,7 @@ def test_an_unsynced_copy_is_told_from_a_missing_one(tmp_path, has_it, defect):
     commit = run.event(2 * S, "n0", "commit", index=1, term=1, entry_term=1)
     found = Anomaly("CommittedIsDurable", trace_indexes=[commit], data={"index": 1, "term": 1})
     lines = run.write(tmp_path, invalid("raft-invariants", found))
-    assert ("(only n0). n1 had appended it but not yet synced it" in lines[3]) is has_it
+    assert ("(only n0). n1 had appended the entry but not yet synced it" in lines[3]) is has_it
     assert defect in lines[-1]
     assert ("process 20's 1st operation" in picture(tmp_path)["n1"]) is has_it
 

@@ -106,7 +106,7 @@ def test_what_some_members_still_have_is_missing_and_not_lost(tmp_path, had):
     ]
     found = Anomaly("lost", [*added, *lacking], data={"element": 7} | ({"had": had} if had else {}))
     first = run.write(tmp_path, invalid("set-full", found, lost=1, stable=1))
-    who = "n0 and n2 did not have it" if had else "no node had it"
+    who = "n0 and n2 did not have that write" if had else "no node had that write"
     assert first[1:] == [
         f"1 of 2 acknowledged elements is {'missing on some nodes' if had else 'lost'}.",
         "This happened while n0 (leader) was cut off from n1 and n2 (partition, 1.0\u20134.0 s)." + UNTESTED,
@@ -319,7 +319,7 @@ def test_what_was_only_read_is_not_called_acknowledged(tmp_path):
     found = Anomaly("lost", [*added, *read, *lacking], data={"element": 7})
     first = run.write(tmp_path, invalid("set-full", found, lost=1, stable=1))
     assert first[1] == "1 of 2 elements that were acknowledged or read is lost."
-    assert "The write was read on n1; at the end of the run, no node had it." in first
+    assert "The write was read on n1; at the end of the run, no node had that write." in first
 
 
 def test_a_fault_between_the_first_witness_and_the_wrong_answer_is_told_however_long_ago(tmp_path):

@@ -140,7 +140,7 @@ def test_a_fault_type_under_which_nothing_starts_is_dropped_after_one_try(
     code, out = hunted(call, monkeypatch, "--runs", "15", *flags)
     assert (code, len(tries), len(made)) == (0, 1, 15), out
     assert (
-        "stopped injecting clock faults because the system does not start with them enabled: node n0 does "
+        "stopped injecting clock faults because the system does not start with these faults enabled: node n0 does "
         "not listen"
     ) in out
 

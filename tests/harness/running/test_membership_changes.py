@@ -69,7 +69,7 @@ class Cluster:
 
 def test_a_removal_that_takes_effect_without_an_answer_makes_the_member_a_spare():
     cluster = Cluster(remove_member=[None] * 1000)
-    assert cluster.regroup("n1", "n2") == ["remove n0: no answer", "not done in time"]
+    assert cluster.regroup("n1", "n2") == ["remove n0: no response", "not done in time"]
     assert (cluster.roster.leaving, cluster.roster.asleep) == ({"n0"}, {"n3"})
     del cluster.states["n0"]
     assert cluster.regroup(*FOUNDERS) == ["add n0: ok"]

@@ -323,7 +323,9 @@ def test_who_begins_without_data_removes_and_overwrites_nothing_before_it_has_th
         {"type": "remove", "element": "x"},
         {"type": "write", "key": "k", "value": 1},
     ):
-        assert few.ask("n3", **body)["text"] == "n3 began without data, and waits for that of another member"
+        assert few.ask("n3", **body)["text"] == (
+            "n3 started without data and is waiting for its initial sync from another node"
+        )
     few.members["n3"] = One("n3", n=5, records=few.members["n3"].disk)
     assert few.ask("n3", type="read")["code"] == 11, "a restart changes nothing"
     few.cut = set()

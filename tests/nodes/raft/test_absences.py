@@ -64,4 +64,7 @@ def test_a_follower_answers_what_it_forwarded_to_a_leader_that_died(tmp_path):
         assert patient(follower.connect(), type="write", key="x", value=1)["type"] == "write_ok"
         led.end(signal.SIGKILL)
         answer = follower.connect().call(type="write", key="x", value=2, msg_id=1)
-        assert (answer["code"], answer["text"]) == (0, f"{led.name} leads no more; the outcome is unknown")
+        assert (answer["code"], answer["text"]) == (
+            0,
+            f"{led.name} is no longer the leader; the outcome is unknown",
+        )

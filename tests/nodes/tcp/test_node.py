@@ -196,12 +196,14 @@ def test_members_are_replaced_by_nodes_that_know_nobody(tmp_path: Path) -> None:
             stack.callback(new.process.wait)
             stack.callback(new.process.kill)
             refusal = new.connect().call(type="read", key="x", msg_id=1)
-            assert refusal["text"] == f"{name} is a spare: it belongs to no cluster yet"
+            assert refusal["text"] == f"{name} is a spare and has not joined a cluster yet"
             change = {"type": "replace_member", "member": old.name, "by": name}
             asked = nodes[-1].connect()
-            assert patient(asked, **change)["text"].startswith(f"expected the address of {name}")
+            assert patient(asked, **change)["text"].endswith(
+                f"does not know the address of {name}; expected an address in the request"
+            )
             reply = patient(asked, **change, address=f"127.0.0.1:{port}")
-            assert reply["type"] == "replace_member_ok" or "is no member" in reply["text"], (
+            assert reply["type"] == "replace_member_ok" or "is not a member" in reply["text"], (
                 "done, or done before"
             )
             nodes.append(new)

@@ -56,7 +56,7 @@ def test_4_2_1_a_new_member_gets_the_log_before_it_votes():
 def test_4_2_1_a_new_member_that_does_not_catch_up_is_taken_out_again():
     cluster = Changing()
     answer = cluster.ask("n1", "add_member", "member=n9", among=("n0", "n1", "n2"))
-    assert answer == 'error code=11 text="n9 did not catch up in time, and was taken out again"'
+    assert answer == 'error code=11 text="n9 did not catch up in time and was removed"'
     assert cluster.core("n0").members.learners == {}
     assert cluster.ask("n1", "add_member", "member=n5") == "add_member_ok"
 
@@ -133,10 +133,10 @@ def test_members_say_who_they_are():
 @pytest.mark.parametrize(
     ("request_", "code", "why"),
     [
-        ("add_member member=n1", 22, "n1 is a member already"),
-        ("remove_member member=n5", 22, "n5 is no member"),
-        ("replace_member member=n5 by=n6", 22, "n5 is no member"),
-        ("replace_member member=n0 by=n1", 22, "n1 is a member already"),
+        ("add_member member=n1", 22, "n1 is already a member"),
+        ("remove_member member=n5", 22, "n5 is not a member"),
+        ("replace_member member=n5 by=n6", 22, "n5 is not a member"),
+        ("replace_member member=n0 by=n1", 22, "n1 is already a member"),
         ("replace_member member=n0", 12, "replace_member: expected by to be a name"),
         ("add_member member=5", 12, "add_member: expected member to be a name"),
         ("add_member member=n5 address=n5", 12, "add_member: expected address to be HOST:PORT, got 'n5'"),
@@ -151,7 +151,7 @@ def test_one_change_at_a_time_and_never_the_last_member():
     cluster = Changing(1)
     assert cluster.ask("n0", "remove_member", "member=n0") == 'error code=22 text="n0 is the last member"'
     cluster.script("request n0 c2:1 add_member member=n5")
-    refusal = 'error code=11 text="another change of members is under way"'
+    refusal = 'error code=11 text="another membership change is in progress"'
     assert cluster.ask("n0", "add_member", "member=n6", among=("n0",)) == refusal
 
 

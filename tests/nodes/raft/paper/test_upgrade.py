@@ -103,7 +103,7 @@ def test_members_use_what_is_new_once_all_know_it():
                 assert cluster.core(leader).sessions.now == 0, "an earlier member forgets no client"
                 assert {cluster.core(n).edition for n in cluster.members} == {0}
                 assert cluster.core(leader).log.start == 0, "nobody could be sent a snapshot"
-                refusal = 'code=11 text="members of an earlier release are there still"'
+                refusal = 'code=11 text="some members may still run an earlier release"'
                 assert refusal in cluster.script(f"request {leader} c:9 remove_member member=n0")[0]
     assert {cluster.core(n).edition for n in cluster.members} == {1}
     assert cluster.core("n2").log.start > 0
