@@ -7,7 +7,7 @@ from typing import Annotated, Any
 
 import msgspec
 
-from nodes.description import Draws
+from nodes.description import Draws, minority
 from nodes.gossip import config as gossip
 from nodes.gossip.config import GossipConfig
 from nodes.raft import config as raft
@@ -139,6 +139,7 @@ def judging(n: int, config: Mapping[str, Any]) -> dict[str, Any]:
     settings = parse(config)
     return {
         "local_operations": ["read", "write", "add"],  # of the workloads that use notes
+        "may_fail": [0, *map(minority, range(1, n + 1))],  # of the voters
         "monotonic_replicas": True,
         "replace_after_s": settings.replace_after_ms / 1000,
         "healthy_after_s": settings.healthy_after_ms / 1000,

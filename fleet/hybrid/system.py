@@ -12,7 +12,7 @@ from fleet.hybrid.messages import HybridMessage, HybridRecord
 from fleet.hybrid.node import Hybrid
 from fleet.hybrid.requests import GOSSIPED, STATUS
 from fleet.requests import TYPES
-from nodes.description import System, planted
+from nodes.description import System, minority, planted
 from nodes.gossip.system import SYSTEM as GOSSIP
 from nodes.raft.system import SYSTEM as RAFT
 
@@ -68,6 +68,7 @@ SYSTEM = System(
     step_invariants=(PartsState, CoreChanges),
     usual=USUAL,
     nodes_min=4,
+    may_fail=lambda n: min(1, minority(n)),  # at the same time; the core may have only three voters
     tuned=config.tuned,
     small=config.small,
     drift_ppm=config.drift_ppm,
