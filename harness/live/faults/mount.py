@@ -20,6 +20,7 @@ from __future__ import annotations
 import errno
 import os
 import shutil
+import signal
 import subprocess
 import sys
 import threading
@@ -37,6 +38,8 @@ CACHE_S = 3600
 """How long the kernel may cache names and attributes. This may be long, as nobody changes them except through the
 kernel."""
 BUSY_S = 20.0
+PINNED_S = 2.0
+"""how long after an unmount the server waits for the kernel to end its session"""
 STATS = (
     "st_atime",
     "st_ctime",
@@ -200,13 +203,25 @@ class Mount:
         self._below = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         self._disk = Disk(f"/proc/self/fd/{self._below}", limbo, write_back_s)
         self._seed: int | None = None
+        self._ended, self._interrupted = threading.Event(), False
 
     def serve(self) -> None:
         threading.Thread(target=self._listen, daemon=True).start()
-        # A node started as root may switch users, so open the mount to all users, subject to file permissions.
-        users = {"allow_other": True, "default_permissions": True} if os.geteuid() == 0 else {}
         while True:
             self._seed = None
+            self._serve_session()
+            if self._seed is None:
+                break
+            lost = self._disk.lose(Streams(self._seed).stream("unsynced"))
+            say(f"lost {msgspec.json.encode(lost).decode()}")
+        shutil.rmtree(self._limbo, ignore_errors=True)
+
+    def _serve_session(self) -> None:
+        """Mount the directory, and serve it until it is unmounted."""
+        # A node started as root may switch users, so open the mount to all users, subject to file permissions.
+        users = {"allow_other": True, "default_permissions": True} if os.geteuid() == 0 else {}
+        self._ended, self._interrupted = threading.Event(), False
+        try:
             mfusepy.FUSE(
                 Operations(self._disk),
                 str(self._folder),
@@ -220,11 +235,11 @@ class Mount:
                 ac_attr_timeout=CACHE_S,
                 **users,
             )
-            if self._seed is None:
-                break
-            lost = self._disk.lose(Streams(self._seed).stream("unsynced"))
-            say(f"lost {msgspec.json.encode(lost).decode()}")
-        shutil.rmtree(self._limbo, ignore_errors=True)
+        except RuntimeError:
+            if not self._interrupted:
+                raise
+        finally:
+            self._ended.set()
 
     def _listen(self) -> None:
         for line in sys.stdin:
@@ -235,17 +250,23 @@ class Mount:
 
     def _unmount(self, *how: str) -> None:
         """Unmount the folder, retrying for up to ``BUSY_S`` while it is busy."""
-        deadline = time.monotonic() + BUSY_S
+        deadline, ended = time.monotonic() + BUSY_S, self._ended
         while True:
             done = subprocess.run(
                 ["fusermount3", "-u", *how, str(self._folder)], capture_output=True, text=True, check=False
             )
             if done.returncode == 0:
-                return
+                break
             if time.monotonic() > deadline:
                 sys.stderr.write(f"{self._folder}: {done.stderr.strip()}\n")
                 os._exit(errno.EBUSY)
             time.sleep(0.01)
+        # A mount namespace that was created meanwhile, as for a container, has a copy that keeps the session alive.
+        if not ended.wait(PINNED_S):
+            self._interrupted = True
+            signal.pthread_kill(
+                threading.main_thread().ident or 0, signal.SIGTERM
+            )  # libfuse ends the session
 
 
 if __name__ == "__main__":

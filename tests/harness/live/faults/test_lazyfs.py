@@ -100,6 +100,29 @@ def test_a_killed_process_leaves_what_it_synced_and_no_more(folder: Path) -> Non
     ]
 
 
+@pytest.mark.needs("fuse", "namespaces")
+def test_a_copy_of_the_mount_in_another_namespace_does_not_block_a_power_loss(folder: Path) -> None:
+    async def main() -> dict[str, int]:
+        disk = Lossy("n0", folder)
+        await disk.open()
+        (folder / "unsynced").write_text("data")
+        other = await asyncio.create_subprocess_exec(
+            "unshare", "--mount", "sh", "-c", "echo; exec sleep 60", stdout=subprocess.PIPE
+        )
+        try:
+            await other.stdout.readline()
+            lost = await disk.lose(1)
+            assert mounted(folder)
+            return lost
+        finally:
+            other.kill()
+            await other.wait()
+            await disk.close()
+
+    assert asyncio.run(main())["lost_bytes"] == 4
+    assert not mounted(folder)
+
+
 @pytest.mark.needs("fuse")
 def test_what_a_member_is_given_is_durable(folder: Path) -> None:
     async def main() -> dict[str, int]:
