@@ -250,7 +250,7 @@ def campaign(advice: Advice) -> dict[str, Any]:
         # A spare node is added where there is none, or no voter could be replaced.
         nodes = min(max(advice.members, advice.voters + 1), PROVED_NODES_MAX)
         config = {**HYBRID.usual["config"], "voters": advice.voters}
-        defaults |= {"system": "hybrid", "nodes": nodes, "options": {"config": config}}
+        defaults |= {"system": "hybrid", "nodes": nodes, "rate": 100, "options": {"config": config}}
         matrix = {"workload": [HYBRID.usual["workload"]], "nemesis": [["partition", "kill", "pause"]]}
     elif advice.strategy == "tendermint":
         defaults |= {"system": "bft", "liars": advice.may_lie}
@@ -261,16 +261,23 @@ def campaign(advice: Advice) -> dict[str, Any]:
         defaults |= {"system": "fleet"}
         nemesis = ["partition", "kill", "pause"] if advice.members > 1 else ["kill", "power-loss"]
         matrix = {"workload": ["tasks", "register"], "nemesis": [nemesis]}
+    seeds = {"count": SEEDS // len(matrix["workload"])}
+    as_processes = {"env": "process", "transport": "tcp", "time_limit": 20}
+    runs = [
+        {"name": "simulated", "matrix": matrix, "seeds": seeds},
+        {"name": "processes", "defaults": as_processes, "matrix": matrix},
+    ]
+    if advice.strategy == "hybrid":
+        # Random kills rarely outlast the waiting time, so in half of the runs the leader dies for good.
+        seeds["count"] //= 2
+        death = {"workload": HYBRID.usual["workload"], "faults": HYBRID.usual["faults"], "time_limit": 10}
+        runs += [
+            {"name": "replacement", "defaults": death, "seeds": seeds},
+            {"name": "replacement-processes", "defaults": as_processes | death},
+        ]
     return {
         "name": f"advised-{advice.strategy}-{advice.members}",
         "defaults": defaults,
-        "runs": [
-            {"name": "simulated", "matrix": matrix, "seeds": {"count": SEEDS // len(matrix["workload"])}},
-            {
-                "name": "processes",
-                "defaults": {"env": "process", "transport": "tcp", "time_limit": 20},
-                "matrix": matrix,
-            },
-        ],
+        "runs": runs,
         "gate": {"invalid": 0, "unknown": UNKNOWN_MAX},
     }

@@ -85,3 +85,13 @@ def test_every_answer_has_a_campaign_that_can_run(wish: Requirements) -> None:
     check_plan(planned, "advice")
     assert {run.spec.nodes for run in planned} == {answer.members}
     assert {run.spec.env for run in planned} == {"sim", "process"}
+
+
+@pytest.mark.parametrize(("machines", "nodes"), [(5, 6), (7, 7), (500, 9)])
+def test_a_hybrid_is_tested_with_a_spare_node_and_a_voter_that_dies_for_good(
+    machines: int, nodes: int
+) -> None:
+    answer = advise(Requirements(machines=machines, survive=2, cut_off=True, tasks=True))
+    specs = [run.spec for run in plan(msgspec.convert(campaign(answer), Campaign), Overrides(), "advice")]
+    assert {(spec.nodes, spec.options["config"]["voters"]) for spec in specs} == {(nodes, 5)}
+    assert {spec.env for spec in specs if any(fault.permanent for fault in spec.faults)} == {"sim", "process"}
