@@ -16,7 +16,7 @@ import msgspec
 from checkers.history import Op
 from checkers.operations import Operation, operations
 from checkers.result import Anomaly, Result
-from checkers.words import seconds, who
+from checkers.words import seconds
 
 ENTRIES = "entries"
 """the field of an anomaly's ``data`` that lists the identities of the entries that it is about"""
@@ -43,11 +43,10 @@ def parse(identity: str) -> tuple[int, int] | None:
 
 
 def named(identity: str) -> str:
-    """Describe a log entry id for a message, such as ``c4:12: process 4's 12th operation``."""
+    """Describe a log entry id for a message, such as ``request c4:12``."""
     if not identity:
         return "an empty entry"
-    found = parse(identity)
-    return f"{identity}: process {found[0]}'s {ordinal(found[1])} operation" if found else identity
+    return f"request {identity}" if parse(identity) else identity
 
 
 def resolve(anomalies: Sequence[Anomaly], history: Sequence[Op]) -> list[Anomaly]:
@@ -97,20 +96,21 @@ def _with_operations(anomaly: Anomaly, known: dict[str, Operation]) -> Anomaly:
 
 
 _ENDS = {
-    "ok": "and was told at {end} that it succeeded",
-    "fail": "and was told at {end} that it failed",
+    "ok": "and was told{by} at {end} that it succeeded",
+    "fail": "and was told{by} at {end} that it failed",
     "info": "and never learned the outcome",
 }
 
 
 def _sentence(identity: str, operation: Operation) -> str:
     """Describe in one sentence which client operation created a log entry, when, and with what outcome."""
-    done = operation.completion
-    end = _ENDS[operation.type].format(end=seconds(done.time) if done is not None else "")
-    began = seconds(operation.invoke.time)
-    return (
-        f"Entry {identity} is {deed(operation.invoke)}: {who(operation.invoke)} invoked it at {began} {end}"
+    invoke, done = operation.invoke, operation.completion
+    other = done.node if done is not None and invoke.node and done.node != invoke.node else None
+    end = _ENDS[operation.type].format(
+        by=f" by {other}" if other else "", end=seconds(done.time) if done is not None else ""
     )
+    sent = f"{'first ' if other else ''}sent it to {invoke.node}" if invoke.node else "invoked it"
+    return f"Request {identity} is {deed(invoke)}: process {invoke.process} {sent} at {seconds(invoke.time)} {end}"
 
 
 def _text(value: Any) -> str:
@@ -131,6 +131,8 @@ def deed(op: Op) -> str:
     say = _DEEDS.get(op.f)
     if say is not None:
         return say(op)
+    if op.value is None:
+        return f"the {op.f}{_key('of', op)}"
     return f"the {op.f} of {_text(op.value)}{_key('at', op)}"
 
 

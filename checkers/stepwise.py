@@ -80,7 +80,7 @@ class Stepwise:
         return resolved(fresh.result(), record.history)
 
     def _report(
-        self, kind: str, ops: Sequence[int], events: Sequence[int], explanation: str, **data: Any
+        self, kind: str, ops: Sequence[int], events: Sequence[int], explanation: str, /, **data: Any
     ) -> None:
         """Record a violation: all are counted, and the first few of each type are kept."""
         count = self._counts.get(kind, 0)

@@ -80,10 +80,15 @@ _RULES = (
 def _phrase(targets: list[str], detail: dict[str, Any]) -> Phrase:
     rule = mapping(detail.get("rule")) or detail
     parts, brief = [], []
+    # A rate that would print as 0.0 % is left out, unless the fault has no higher one.
+    rates = [n for field, *_, ns in _RULES if not ns and isinstance(n := rule.get(field), int)]
+    least_ppm = 500 if max(rates, default=0) >= 500 else 1
     for field, figures, word, ns in _RULES:
         n = rule.get(field)
-        if isinstance(n, int) and n > 0:
-            parts.append(figures.format(duration(n * ns) if ns else f"{n / 10_000:.1f} %"))
+        if isinstance(n, int) and n >= (1 if ns else least_ppm):
+            parts.append(
+                figures.format(duration(n * ns) if ns else f"{n / 10_000:.{1 if n >= 500 else 4}f} %")
+            )
             brief += [word] if word else []
     rate = rule.get("rate_bytes_s")
     if isinstance(rate, int) and rate > 0:
@@ -188,6 +193,6 @@ FAMILY = Family(
     applied,
     takes=(TIMELY_MESSAGES,),
     needs=SPOKEN_TO,
-    words=Words(_phrase, counted("altered", "altered"), "delayed, lost and corrupted messages", rank=80),
+    words=Words(_phrase, counted("altered", "affected"), "delayed, lost and corrupted messages", rank=80),
     shrinking=Shrinking(parts=_on_one_link, works=_works),
 )

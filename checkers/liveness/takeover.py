@@ -179,7 +179,7 @@ class Takeover(Stepwise):
                 f"{how_often(len(hit))} (first at {seconds(first.time)}), but no other node took over: "
                 "none reported being the leader, and none started serving clients that it had rejected before. "
                 "If a failover takes longer than these faults last, set recovery_s (--recovery-s) to the "
-                "failover time instead of setting interval"
+                "failover time, and leave interval unset"
             )
         if not self._held.leases or any(self._held.over(since, time) for since, time in taken):
             return ""

@@ -314,7 +314,8 @@ class Agreement(Stepwise):
             return
         first, told, node = _unpacked(place)
         if first != index:
-            retried = type(value) is str and parse(value) is not None
+            diverged = self._counts.keys() & {"disagreement", "redecided"}  # then the trace is not at fault
+            retried = not diverged and type(value) is str and parse(value) is not None
             hint = (
                 ' (if a retried request is not executed again, record "" as its value in the trace)'
                 if retried
@@ -328,6 +329,7 @@ class Agreement(Stepwise):
                 f"{[*self._bits][node - 1]} had already decided it at index {first}{hint}",
                 node=event.node,
                 index=index,
+                kind="decided-twice",
                 entries=_entries(value),
             )
 

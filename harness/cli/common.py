@@ -111,13 +111,16 @@ def checker_lines(results: Sequence[Result], printed: Sequence[str] = ()) -> Ite
     An explanation that is already in the ``printed`` lines is not repeated.
     """
     above = "\n".join(printed).lower()
+    explained: set[str] = set()
     for result in results:
         shown = result.anomalies[:EXPLANATIONS_MAX]
-        is_repeated = any(result.why == anomaly.explanation for anomaly in shown)
+        is_repeated = any(result.why in (anomaly.explanation, anomaly.summary) for anomaly in shown)
         why = f": {result.why}" if result.why and not is_repeated else ""
         yield (f"  {result.verdict:<8}{result.checker}{why}", STYLES[result.verdict].removeprefix("bold "))
         for anomaly in shown:
-            text = anomaly.explanation
+            text, background = anomaly.explanation, anomaly.explanation.removeprefix(anomaly.summary)
+            text = anomaly.summary if anomaly.summary and background in explained else text
+            explained.add(background)
             text = "see above" if text and text.rstrip(".").lower() in above else text
             yield f"    {anomaly.type}: {indent(text, '      ').lstrip()}", ""
             for frame in anomaly.data.get("traceback", ()) if result.checker == "startup" else ():

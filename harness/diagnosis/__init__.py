@@ -19,6 +19,7 @@
 | `wrong_responses` | diagnoses a failure from a wrong response to a client |
 | `lost_writes` | blames the node that lost a write, where a later read missed it |
 | `conflicting_leaders` | diagnoses conflicting responses by stale or simultaneous leaders |
+| `stalls` | diagnoses an outage by a missing or idle leader |
 | `suspected_node` | the fallback: blames the node that responded wrongly or stopped responding |
 | `leader_changes` | adds leadership changes to anomalies about lost or stale writes |
 | `untimed` | detects histories that have no times |

@@ -50,6 +50,8 @@ class Case(msgspec.Struct, kw_only=True):
     """the bug that was planted in the system, in words"""
     is_led: bool = False
     """whether members pass requests on to the leader, which decides on the answer"""
+    has_own_log: bool = False
+    """whether the nodes store their records in Splitbrain's write-ahead log"""
     is_uncalibrated: bool = False
     """whether a third-party system was checked without knowing how long it takes to recover"""
     is_run: bool = True
@@ -109,6 +111,7 @@ def of_run(run: Run) -> Case:
         is_shrunk=shrunk is not None,
         is_smallest=shrunk is not None and shrunk.complete and shrunk.repeats == 1,
         without=[] if shrunk is None else shrunk.without,
+        has_own_log=system is not None or "roles" in run.made_by,
         is_uncalibrated=system is None
         and run.spec.get("env", "sim") != "sim"
         and not run.spec.get("recovery_s"),

@@ -31,7 +31,8 @@ def _lines(case: Case) -> list[str]:
     case, found = of_smallest(case) or (case, findings(case, []))
     summary = headline(case, found)
     warnings = missed_target_warnings(found.faults) if case.roles.leader is not None else []
-    untested = [f"warning: {result.why}" for result in warned(case.results)]
+    # What a run left untested limits a pass. It says nothing about a failure.
+    untested = [f"warning: {result.why}" for result in warned(case.results) if case.verdict != "invalid"]
     lines = [] if summary is None else summary.lines()
     if case.verdict == "valid" and case.is_run:
         lines = [judged(case, found.faults), *([] if case.is_led else _failover(found))]

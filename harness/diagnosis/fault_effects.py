@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from checkers.faults import LIFE
 from harness.diagnosis import words
 from harness.diagnosis.event_words import trace_words
 from harness.diagnosis.faults import Fault
@@ -26,11 +27,7 @@ def effects(faults: Sequence[Fault], incident: Incident, suspicion: Suspicion, r
     before = [fault for fault in faults if fault.active(0, until)][-FAULTS_MAX:]
     clauses: list[str] = []
     for fault in before:
-        name = f"the {fault.family.replace('-', ' ')}"
-        if fault.family not in ("partition", "kill", "pause", "power-loss"):
-            name += " fault"
-        if sum(other.family == fault.family for other in faults) > 1:
-            name += f" at {words.seconds(fault.start or 0)} s"
+        name = _name(fault, faults)
         clause = (
             _retry(fault, name, suspicion, run)
             or _lost_writes(fault, name)
@@ -41,8 +38,20 @@ def effects(faults: Sequence[Fault], incident: Incident, suspicion: Suspicion, r
         if clause and not any(other.endswith(clause.rpartition(f"{name},")[2]) for other in clauses):
             clauses.append(clause)
     if not clauses and run.case.is_shrunk:
-        clauses = list(dict.fromkeys(fault.seen for fault in before))
+        # The description of a crash already says that its targets went down.
+        measured = [fault for fault in before if fault.bite == "bit" and LIFE not in fault.takes]
+        clauses = [f"{fault.seen} during {_name(fault, faults)}" for fault in measured]
     return sentence("; ".join(clauses)) if clauses else ""
+
+
+def _name(fault: Fault, faults: Sequence[Fault]) -> str:
+    """Name a fault so that it can be told from the other ``faults``."""
+    name = f"the {fault.family.replace('-', ' ')}"
+    if fault.family not in ("partition", "kill", "pause", "power-loss"):
+        name += " fault"
+    if sum(other.family == fault.family for other in faults) > 1:
+        name += f" at {words.seconds(fault.start or 0)} s"
+    return name
 
 
 def _retry(fault: Fault, name: str, suspicion: Suspicion, run: Evidence) -> str:

@@ -21,6 +21,7 @@ from harness.diagnosis.operations import of_nemesis
 from nemeses import registry
 from nemeses.family import Words
 from nemeses.words import Phrase, mapping
+from nodes.wal_files import marker
 
 _OUTCOMES = {
     "bit": "took effect",
@@ -93,7 +94,7 @@ def faults(case: Case) -> list[Fault]:
     recorded = checkers.faults.faults(of_nemesis(case.history))
     wording = {family: family_words(family) for family in {fault.family for fault in recorded}}
     found = [
-        _fault(fault, outcome, wording[fault.family], measured.get(fault.number, {}), case.nodes, units)
+        _fault(fault, outcome, wording[fault.family], measured.get(fault.number, {}), case, units)
         for fault, outcome in zip(recorded, checkers.runs.bite.outcomes(recorded), strict=True)
     ]
     known = {fault.number for fault in found}
@@ -112,7 +113,7 @@ def _fault(
     outcome: str,
     wording: Words,
     measured: dict[str, Any],
-    nodes: list[str],
+    case: Case,
     units: dict[str, str],
 ) -> Fault:
     evidence = fault.evidence
@@ -124,6 +125,12 @@ def _fault(
         if fault.start is None
         else "the recording ends before its effect was measured"
     )
+    if fault.stop or fault.kept:
+        seen = _observed(wording, evidence)
+    if fault.start and fault.kept and not fault.stop and evidence.keys() & {"refused", "altered"}:
+        seen += f" in the first {words.duration(fault.kept.time - fault.start.time)}"  # counting ended then
+    # Splitbrain's log updates a marker after each sync. To lose only that update is to lose no write.
+    harmless = (None, 0, len(marker(0))) if case.has_own_log else (None, 0)
     return Fault(
         number=fault.number,
         family=fault.family,
@@ -132,8 +139,8 @@ def _fault(
         stop=fault.stop.time if fault.stop else None,
         detail=fault.detail,
         bite=bite,
-        phrase=_phrase(wording, fault, nodes),
-        seen=_observed(wording, evidence) if fault.stop or fault.kept else seen,
+        phrase=_phrase(wording, fault, case.nodes),
+        seen=seen,
         after=_describe_availability(measured),
         indexes=[op.index for op in (fault.start, fault.stop, fault.kept, fault.unfired) if op is not None],
         takes=fault.takes,
@@ -141,7 +148,7 @@ def _fault(
         lost_writes=[
             node
             for node, effect in mapping(evidence.get("nodes")).items()
-            if fault.family == "power-loss" and mapping(effect).get("lost_bytes")
+            if fault.family == "power-loss" and mapping(effect).get("lost_bytes") not in harmless
         ],
     )
 

@@ -27,8 +27,8 @@ from harness.diagnosis.words import sentence
 
 KINDS_MAX = 3
 """The maximum number of anomaly types listed in the summary."""
-CAUSES_MAX = 3
-"""if a failure needs several faults together, at most this many of them are named"""
+CAUSES_MAX = 4
+"""if a failure needs more faults, those that the diagnosis cites and those nearest to the damage are named"""
 
 
 class Headline(msgspec.Struct):
@@ -230,7 +230,7 @@ def _cause(case: Case, found: Findings) -> str:
         return "This happened although no fault was injected."
     descriptions = [describe_fault(fault, found.roles) for fault in incident.suspects]
     if case.is_smallest:
-        return _proven_cause(descriptions, case.without)
+        return _proven_cause(found, case.without)
     if found.blamed != incident.suspects:
         return (
             "Faults left after shrinking: "
@@ -282,12 +282,18 @@ def _caveat(case: Case, found: Findings) -> str:
     return f"The failure may not depend on {which}; that was not tested.{advice}"
 
 
-def _proven_cause(descriptions: Sequence[str], without: Sequence[str]) -> str:
-    """Return the sentence that names the cause, given descriptions of the faults that shrinking proved necessary.
+def _proven_cause(found: Findings, without: Sequence[str]) -> str:
+    """Return the sentence that names the faults that shrinking proved necessary.
 
     ``without`` has the verdicts of the runs that lack one of them.
     """
-    one = len(descriptions) == 1
+    worst = found.incidents[0]
+    faults = worst.suspects
+    telling = sorted(
+        faults, key=lambda fault: (fault not in found.suspicion.faults, fault.gap(worst.damaged))
+    )
+    descriptions = [describe_fault(fault, found.roles) for fault in faults if fault in telling[:CAUSES_MAX]]
+    one = len(faults) == 1
     if without and set(without) == {"valid"}:
         rest = "the run does not fail"
     elif "invalid" in without:
@@ -297,6 +303,6 @@ def _proven_cause(descriptions: Sequence[str], without: Sequence[str]) -> str:
         rest += f", but the verdict {'is' if one else 'may be'} unknown" if without else ""
     if one:
         return f"This happened because {descriptions[0]}. Without this fault, {rest}."
-    shown = "; ".join(descriptions[:CAUSES_MAX])
-    more = f"; and {len(descriptions) - CAUSES_MAX} more" if len(descriptions) > CAUSES_MAX else ""
-    return f"{len(descriptions)} faults together caused this: {shown}{more}. Without any one of them, {rest}."
+    shown = "; ".join(descriptions)
+    more = f"; and {len(faults) - CAUSES_MAX} more" if len(faults) > CAUSES_MAX else ""
+    return f"{len(faults)} faults together caused this: {shown}{more}. Without any one of them, {rest}."

@@ -18,6 +18,7 @@ from harness.storage import run_reader
 REPORTED_NS = 15_000_000_000
 """A third-party system may serve from its new leader for this long before it reports the election."""
 UNREPLICATED = "A write is acknowledged before it is replicated to a majority of the nodes."
+UNSYNCED = "A node acknowledges a write, to a client or a peer, before syncing it to disk."
 UNCOMMITTED = "A write can be read before it is committed, and is later rolled back (dirty read)."
 
 
@@ -25,12 +26,7 @@ def from_power_loss(known: int, seen: int, what: str, run: Evidence) -> Suspicio
     """Blame the nodes that synced nothing between ``known``, when a write counted as done, and a power loss that
     dropped some of their writes, and that were back by ``seen``. ``what`` says what became of the write.
     """
-    losses = [
-        (fault, node)
-        for fault in run.faults
-        if fault.start is not None and fault.stop is not None and known <= fault.start < fault.stop <= seen
-        for node in fault.lost_writes
-    ]
+    losses = [(fault, node) for fault in _power_losses(known, seen, run) for node in fault.lost_writes]
     if not losses or run.case.trace is None:
         return None
     syncs: dict[str, list[int]] = {}
@@ -49,11 +45,42 @@ def from_power_loss(known: int, seen: int, what: str, run: Evidence) -> Suspicio
         how=f"{what} {words.listing(nodes)} did not sync between {words.seconds(known)} s and the power loss at "
         f"{words.seconds(fault.start or 0)} s, which dropped unsynced writes.",
         who=run.suspects(nodes, known),
-        defect="A node acknowledges a write, to a client or a peer, before syncing it to disk.",
+        defect=UNSYNCED,
         nodes=frozenset(nodes),
         faults=[fault],
         damaged=known,
     )
+
+
+def from_other_disks(
+    writers: Sequence[str], known: int, seen: int, what: str, run: Evidence
+) -> Suspicion | None:
+    """Blame the nodes that lost unsynced writes, if the ``writers`` that responded to the client lost power with them
+    but lost nothing. The other arguments are those of ``from_power_loss``.
+    """
+    losses = _power_losses(known, seen, run)
+    fault = next((fault for fault in losses if set(writers) <= set(fault.targets)), None)
+    if fault is None or any(node in writers for loss in losses for node in loss.lost_writes):
+        return None
+    nodes = sorted(fault.lost_writes)
+    return Suspicion(
+        how=f"{what} The power loss at {words.seconds(fault.start or 0)} s dropped unsynced writes on "
+        f"{words.listing(nodes)}, but none on {words.listing(writers)}.",
+        who=run.suspects(nodes, known),
+        defect=UNSYNCED,
+        nodes=frozenset(nodes),
+        faults=[fault],
+        damaged=known,
+    )
+
+
+def _power_losses(known: int, seen: int, run: Evidence) -> list[Fault]:
+    """Return the faults between these times that dropped unsynced writes."""
+    return [
+        f
+        for f in run.faults
+        if f.lost_writes and f.start is not None and f.stop is not None and known <= f.start < f.stop <= seen
+    ]
 
 
 def from_failover(write: Operation, reader: str, seen: int, what: str, run: Evidence) -> Suspicion | None:

@@ -26,12 +26,14 @@ VALUE_MAX = 240
 
 
 def focus_ns(case: Case, found: Findings) -> int:
-    """Return when the worst anomaly was seen or, for an outage, began. Without one, return the end of the run."""
+    """Return when the worst anomaly was seen or, for an outage, when the nodes got stuck. Without an anomaly,
+    return the end of the run.
+    """
     if not found.incidents:
         return case.end
     worst = found.incidents[0]
     if worst.type in SILENCES:
-        return worst.damaged
+        return worst.damaged if found.suspicion.stalled is None else found.suspicion.stalled
     # An anomaly in the trace also cites the clients' operations, which may end much later.
     return max((event.time for event in worst.events), default=worst.seen)
 

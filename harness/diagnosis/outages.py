@@ -32,7 +32,8 @@ def silent_since(history: History, anomaly: Anomaly, faults: Sequence[Fault]) ->
     """Return the time in ns at which an outage began, or None if the anomaly is not an outage.
 
     This is the time of the last successful operation, or the start of a fault that began between that operation and
-    the next completion. For a key on which nothing ever succeeded, it is the time of the first request.
+    the next completion. Of several faults, it is the first that a request met, or else the last.
+    For a key on which nothing ever succeeded, it is the time of the first request.
     """
     field = SILENCES.get(anomaly.type)
     if field is None:
@@ -55,7 +56,11 @@ def silent_since(history: History, anomaly: Anomaly, faults: Sequence[Fault]) ->
     last = int(good.max()) if len(good) else first
     bad = history.time[done & (history.time > last)]
     noticed = int(bad.min()) if len(bad) else since if type(since) is int else last
-    return min((f.start for f in faults if f.start is not None and last < f.start <= noticed), default=last)
+    invoked = history.time[(history.process != NEMESIS) & (history.type == INVOKE) & (history.time >= last)]
+    asked = int(invoked.min()) if len(invoked) else last
+    began = [(f.start, f) for f in faults if f.start is not None and last < f.start <= noticed]
+    met = [start for start, fault in began if fault.stop is None or fault.stop >= asked]
+    return min(met, default=max((start for start, _ in began), default=last))
 
 
 def served_again(history: History, anomaly: Anomaly) -> int | None:

@@ -9,10 +9,11 @@ import msgspec
 from harness.diagnosis import words
 from harness.diagnosis.conflicting_leaders import from_leadership
 from harness.diagnosis.incidents import Incident
-from harness.diagnosis.lost_writes import UNCOMMITTED, UNREPLICATED, from_power_loss
+from harness.diagnosis.lost_writes import UNCOMMITTED, UNREPLICATED, from_other_disks, from_power_loss
 from harness.diagnosis.operations import contacted_node, error_of
 from harness.diagnosis.outages import SILENCES
 from harness.diagnosis.roles import LOOKS
+from harness.diagnosis.stalls import from_roles
 from harness.diagnosis.suspicion import Evidence, Suspicion
 from harness.diagnosis.wrong_responses import REPEATED
 
@@ -35,6 +36,8 @@ def fallback_suspicion(incident: Incident, run: Evidence, *, is_first: bool = Fa
     if not incident.answered:
         if not incident.marks:
             return Suspicion()
+        if follower := _dissenting_follower(incident, run):
+            return follower
         last = max(incident.marks)[1]
         guilty = sorted({node for _, node in incident.marks}) if incident.type == "disagreement" else [last]
         how = f"{incident.quote}{_term_regression(incident, run)}".lstrip()
@@ -106,6 +109,8 @@ def _diagnose_loss(incident: Incident, run: Evidence, who: str, rival: str, *, i
     how = f"{what} {known} {who}{rival}{next_leader}; at the end of the run, {missing} {had} that write."
     if incident.was_read and next_leader:
         defect = UNCOMMITTED
+    elif others := from_other_disks(incident.answered, incident.damaged, incident.seen, how, run):
+        return others
     elif any(run.was_down(node, incident.damaged, incident.seen) for node in incident.answered):
         defect = "A write is acknowledged before it is synced to disk, or before enough nodes have synced it."
     elif unsynced := from_power_loss(incident.damaged, incident.seen, how, run):
@@ -138,7 +143,6 @@ def _diagnose_outage(incident: Incident, run: Evidence) -> Suspicion:
             defect="A node hangs without exiting.",
             nodes=frozenset({node}),
         )
-    leaderless = _leaderless(incident, run)
     requests = incident.operations
     outcomes = {None if o.complete is None else o.complete.type for o in requests[1:]}
     if incident.type == "dead-key" and outcomes == {"fail"} and requests[0].stop is None:
@@ -152,32 +156,9 @@ def _diagnose_outage(incident: Incident, run: Evidence) -> Suspicion:
     contacted = sorted({node for o in requests if (node := contacted_node(o))})
     errors = sorted({error for o in requests if (error := error_of(o))})
     error_text = f" ({words.listing(errors, 3)})" if errors else ""
-    how = (
-        f"{leaderless}Requests to {words.listing(contacted)} did not succeed{error_text}."
-        if contacted
-        else leaderless.rstrip()
-    )
-    return Suspicion(how=how, defect="The nodes fail to elect a leader." if leaderless else "")
-
-
-def _leaderless(incident: Incident, run: Evidence) -> str:
-    """Say since when there was no leader, and where the others stayed, if an outage and that lasted to the end."""
-    roles = run.roles
-    led = [span.stop for spans in roles.lanes.values() for span in spans if LOOKS[span.role] == "leader"]
-    lasts = incident.type == "no-progress-after-heal" or (
-        incident.type == "quorum-unavailable" and bool(led) and max(led) < incident.stop
-    )
-    if not lasts or not led or roles.leader(roles.end - 1) is not None:
-        return ""
-    stuck: dict[int, list[str]] = {}
-    for node, spans in roles.lanes.items():
-        if LOOKS[spans[-1].role] == "candidate" and spans[-1].start < incident.stop:
-            stuck.setdefault(spans[-1].term, []).append(node)
-    stayed = "".join(
-        f"; {words.listing(nodes)} remained {run.labels[1]}{f' in {run.term(term)}' if term else ''}"
-        for term, nodes in stuck.items()
-    )
-    return f"There was no {run.leader} after {words.seconds(max(led))} s{stayed}. "
+    failed = f"Requests to {words.listing(contacted)} did not succeed{error_text}." if contacted else ""
+    found = from_roles(incident, run) or Suspicion()
+    return msgspec.structs.replace(found, how=f"{found.how} {failed}".strip())
 
 
 def _diagnose_crashes(incident: Incident, run: Evidence) -> Suspicion | None:
@@ -201,6 +182,24 @@ def _diagnose_crashes(incident: Incident, run: Evidence) -> Suspicion | None:
         defect="A node cannot restart from its own data files." if at_start else "A node crashes.",
         earlier=crashes,
         nodes=frozenset(nodes),
+    )
+
+
+def _dissenting_follower(incident: Incident, run: Evidence) -> Suspicion | None:
+    """Blame a follower that contradicted what the leader of its own term had decided."""
+    if incident.type != "disagreement" or len(incident.marks) != 2:
+        return None
+    (then, leader), (now, node) = incident.marks
+    led = run.leading(leader, then)
+    if led is None or not led.term or run.leading(node, now) or run.term_at(node, now) != led.term:
+        return None
+    return Suspicion(
+        how=f"{node} was in {run.term(led.term)}, but contradicted {leader}, the {run.leader} of that "
+        f"{run.case.roles.epoch}.",
+        who=node,
+        defect="A node decides an entry that its leader did not choose, such as one from an earlier leader.",
+        nodes=frozenset({node}),
+        earlier=incident.events,
     )
 
 

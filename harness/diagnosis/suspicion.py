@@ -34,6 +34,8 @@ class Suspicion(msgspec.Struct, kw_only=True):
     """The trace events with which the violation conflicts. The diagram marks them too."""
     damaged: int | None = None
     """When the damage was done, if the diagnosis shows that it was before a client saw it."""
+    stalled: int | None = None
+    """For an outage, when the nodes reached the state in which they were stuck. The diagrams open there."""
     faults: Sequence[Fault] = ()
     """The faults that did it, if the diagnosis shows them."""
 

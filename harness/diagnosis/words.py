@@ -38,6 +38,7 @@ _MEANINGS: dict[str, str] = {
     "lostelement": "an acknowledged element is missing from the final reads",
     "stale": "acknowledged elements were missing from later reads before they appeared",
     "unexpected": "a read returned an element that was never added",
+    "decidedtwice": "the same value was decided at two log indexes",
     "duplicate": "an element appears more than once",
     "duplicates": "an element appears more than once",
     "duplicateappend": "one append was applied more than once",

@@ -17,7 +17,7 @@ from checkers.requests import deed
 from harness.diagnosis import words
 from harness.diagnosis.faults import Fault
 from harness.diagnosis.incidents import MISREADS, UNDATED, Incident
-from harness.diagnosis.lost_writes import from_failover, from_power_loss, from_uncommitted
+from harness.diagnosis.lost_writes import from_failover, from_other_disks, from_power_loss, from_uncommitted
 from harness.diagnosis.operations import Operation, answered_by, end_time, steps_on
 from harness.diagnosis.protocol_violations import STALE_LEADER
 from harness.diagnosis.roles import LOOKS
@@ -216,6 +216,8 @@ def _diagnose_stale_read(
             f"{node} still considered itself the {run.leader} and {answer}."
         )
         defect = STALE_LEADER
+    elif others := from_other_disks([writer], end_time(missed), seen, missing, run):
+        return msgspec.structs.replace(others, decisive=decisive)
     elif run.was_down(writer, end_time(missed), seen) and (writer == node or incident.kind == "lost write"):
         how = f"{writer} had acknowledged {what} and was then restarted; afterwards, {node} {answer}."
         defect, suspect = "A write is acknowledged before it is synced to disk.", writer

@@ -17,6 +17,7 @@ from harness.diagnosis.faults import Fault
 from harness.diagnosis.findings import Findings
 from harness.diagnosis.incidents import UNDATED, Incident
 from harness.diagnosis.operations import Operation, answered_by, end_time, history_indexes, steps_on
+from harness.diagnosis.outages import SILENCES
 from harness.diagnosis.roles import LOOKS, Roles, Span
 from harness.diagnosis.suspected_faults import relevance_key
 from harness.diagnosis.suspicion import Suspicion
@@ -102,7 +103,7 @@ class Scene(msgspec.Struct):
     ticks: list[tuple[int, str]]
     moment: int
     """The x coordinate of the dashed line at the wrong step, the anomaly, or a lost write's acknowledgement."""
-    is_acknowledgement: bool
+    moment_name: str
     said: list[str]
     """The kinds of messages drawn as arrows, for the legend."""
     left_out: int
@@ -180,6 +181,11 @@ def scene(
         return None
     moment = incident.damaged
     start, stop = _time_window(incident, faults, roles)
+    if suspicion.stalled is not None:  # show how the nodes got stuck, and the first request that then failed
+        moment = suspicion.stalled
+        failed = min((end for o in incident.operations if (end := end_time(o)) > moment), default=moment)
+        start = max(0, moment - BEFORE_NS)
+        stop = min(failed + AFTER_NS, moment + AFTERMATH_NS, roles.end)
     step = suspicion.step
     # If the protocol violation that caused the anomaly is outside the time window, move the window there.
     if step is not None and not start <= step.time <= stop:
@@ -230,9 +236,17 @@ def scene(
         arrows,
         ticks,
         x_of(moment),
-        bool(incident.lacking) and moment == incident.damaged,
+        _moment_name(incident, moment),
         kinds,
         left_out,
+    )
+
+
+def _moment_name(incident: Incident, moment: int) -> str:
+    if incident.type in SILENCES:
+        return "start of the stall"
+    return (
+        f"time of the {'acknowledgement' if incident.lacking and moment == incident.damaged else 'failure'}"
     )
 
 

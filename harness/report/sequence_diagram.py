@@ -10,10 +10,13 @@ import msgspec
 from harness.diagnosis import message_flow as flow
 from harness.diagnosis.case import Case
 from harness.diagnosis.findings import Findings
+from harness.diagnosis.outages import SILENCES
 from harness.storage.messages_file import ARROWS, DELIVERED, TRACE, Activity, read_messages
 
 OPEN_BEFORE, OPEN_AFTER = 45, 12
 """rows around the violation that are visible at first"""
+OUTAGE_BEFORE, OUTAGE_AFTER = 20, 37
+"""the same for an outage, which shows in what follows its start"""
 BEFORE_MAX, AFTER_MAX = 1_500, 300
 FOLDED_MAX = 6
 """rows that a stretch of periodic messages shows when it is opened"""
@@ -56,15 +59,18 @@ def diagram(case: Case, found: Findings) -> Diagram | None:
     at = bisect_right(items, focus, key=lambda item: (item[0] if isinstance(item, list) else item).time_ns)
     before = [_row(item, places) for item in items[max(0, at - BEFORE_MAX) : at]]
     after = [_row(item, places) for item in items[at : at + AFTER_MAX]]
+    is_outage = any(worst.type in SILENCES for worst in found.incidents[:1])
+    back, ahead = (OUTAGE_BEFORE, OUTAGE_AFTER) if is_outage else (OPEN_BEFORE, OPEN_AFTER)
+    stall = "" if found.suspicion.stalled is None else found.suspicion.how
     marks = [
-        Row(look="violation", time=flow.milliseconds(focus), title=worst.type, detail=worst.quote)
+        Row(look="violation", time=flow.milliseconds(focus), title=worst.type, detail=stall or worst.quote)
         for worst in found.incidents[:1]
     ]
     return Diagram(
         columns=columns,
-        earlier=before[:-OPEN_BEFORE],
-        around=[*before[-OPEN_BEFORE:], *marks, *after[:OPEN_AFTER]],
-        later=after[OPEN_AFTER:],
+        earlier=before[:-back],
+        around=[*before[-back:], *marks, *after[:ahead]],
+        later=after[ahead:],
         left_out=len(items) - len(before) - len(after),
     )
 

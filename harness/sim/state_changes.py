@@ -13,6 +13,8 @@ ITEMS_MAX = 100
 """a longer list or mapping is described by its length and its last item"""
 TEXT_MAX = 160
 CHANGES_MAX = 24
+HIDDEN = "splitbrain_hidden"
+"""the class attribute that names the attributes to leave out"""
 
 _ADDRESS = re.compile(r" at 0x[0-9a-f]+")
 _SCALARS = (str, bytes, int, float, Enum, type(None))
@@ -66,8 +68,10 @@ def _is_opaque(value: object) -> bool:
 
 def _attributes(value: object) -> Iterator[tuple[str, Any]]:
     slots = (name for kind in type(value).__mro__ for name in vars(kind).get("__slots__", ()))
+    hidden = getattr(type(value), HIDDEN, ())
+    hidden = hidden if isinstance(hidden, tuple | list | set | frozenset) else (hidden,)
     for name in (*getattr(value, "__dict__", ()), *slots):
-        if not name.startswith("__") and hasattr(value, name):
+        if not name.startswith("__") and name not in hidden and hasattr(value, name):
             yield name, getattr(value, name)
 
 

@@ -180,7 +180,7 @@ def test_with_the_history_the_entries_are_operations() -> None:
     (anomaly,) = judge(Agreement(), *logs, commit("n0", 1), commit("n1", 1), ops=ops).anomalies
     assert anomaly.op_indexes == [0, 1]
     assert anomaly.trace_indexes == [2, 3]
-    assert "Entry c1:1 is the write of 17 to key 3" in anomaly.explanation
+    assert "Request c1:1 is the write of 17 to key 3" in anomaly.explanation
 
 
 def test_memory_follows_how_far_replicas_are_apart() -> None:
@@ -228,3 +228,10 @@ def test_a_retried_request_is_traced_as_an_empty_entry(again: str, told: bool) -
     result = judge(Agreement(), decide("n0", 1, "c0:1"), decide("n0", 2, again))
     assert ("duplicate" in types(result)) == told
     assert any('record "" as' in anomaly.explanation for anomaly in result.anomalies) == told
+
+
+def test_after_a_disagreement_a_duplicate_is_not_blamed_on_the_trace() -> None:
+    result = judge(Agreement(), decide("n0", 1, "c0:1"), decide("n1", 1, "c1:1"), decide("n0", 2, "c1:1"))
+    duplicate = next(anomaly for anomaly in result.anomalies if anomaly.type == "duplicate")
+    assert duplicate.data["kind"] == "decided-twice"
+    assert "trace" not in duplicate.explanation

@@ -9,7 +9,7 @@ import pytest
 from checkers.history import Op, OpType
 from checkers.record import Record, TraceEvent
 from checkers.replicas.raft_invariants import RaftInvariants
-from checkers.requests import named, resolved
+from checkers.requests import named, ordinal, resolved
 from checkers.stepwise import KEPT_MAX
 
 NODES = ("n0", "n1", "n2")
@@ -343,8 +343,8 @@ LOST: dict[str, tuple[list[Event], str, list[int]]] = {
     "LeaderCompleteness": (
         [*TWO_OF_THREE, append("n2", 1, A), lead("n2", 2)],
         (
-            "n2 became leader of term 2 at 0.010000 s without entry 2 of term 1 (c1:2: process 1's 2nd "
-            "operation) which had been committed in an earlier term by n0 at 0.008000 s: its log ends at index "
+            "n2 became leader of term 2 at 0.010000 s without entry 2 of term 1 (request c1:2"
+            ") which had been committed in an earlier term by n0 at 0.008000 s: its log ends at index "
             "1"
         ),
         [8, 10],
@@ -352,7 +352,7 @@ LOST: dict[str, tuple[list[Event], str, list[int]]] = {
     "CommittedIsDurable": (
         [*COMMITTED, truncate("n1", 1), append("n1", 2, C)],
         (
-            "n1 removed entry 2 of term 1 (c1:2: process 1's 2nd operation) from its log at 0.011000 s and did "
+            "n1 removed entry 2 of term 1 (request c1:2) from its log at 0.011000 s and did "
             "not restore it, although it had been committed by n0 at 0.009000 s"
         ),
         [9, 11],
@@ -360,8 +360,8 @@ LOST: dict[str, tuple[list[Event], str, list[int]]] = {
     "StateMachineSafety": (
         [*TWO_OF_THREE, append("n2", 1, A, C), commit("n2", 2, 2, 2)],
         (
-            "n2 committed entry 2 of term 2 (c2:1: process 2's 1st operation) at 0.010000 s, but entry 2 of "
-            "term 1 (c1:2: process 1's 2nd operation) had already been committed at that index by n0 at "
+            "n2 committed entry 2 of term 2 (request c2:1) at 0.010000 s, but entry 2 of "
+            "term 1 (request c1:2) had already been committed at that index by n0 at "
             "0.008000 s"
         ),
         [8, 10],
@@ -372,10 +372,7 @@ LOST: dict[str, tuple[list[Event], str, list[int]]] = {
 @pytest.mark.parametrize(
     ("identity", "words"),
     [
-        ("c4:12", "c4:12: process 4's 12th operation"),
-        ("c40:21", "c40:21: process 40's 21st operation"),
-        ("c4:102", "c4:102: process 4's 102nd operation"),
-        ("c4:113", "c4:113: process 4's 113th operation"),
+        ("c4:12", "request c4:12"),
         ("", "an empty entry"),
         ("x:1", "x:1"),
         ("c4", "c4"),
@@ -385,6 +382,10 @@ LOST: dict[str, tuple[list[Event], str, list[int]]] = {
 )
 def test_identities(identity: str, words: str) -> None:
     assert named(identity) == words
+
+
+def test_ordinals() -> None:
+    assert [ordinal(n) for n in (12, 21, 102, 113)] == ["12th", "21st", "102nd", "113th"]
 
 
 @pytest.mark.parametrize("kind", LOST)
@@ -408,7 +409,7 @@ def test_with_the_history_the_lost_entry_is_an_operation() -> None:
     (anomaly,) = resolved(monitor.result(), history).anomalies
     assert (anomaly.op_indexes, anomaly.data["key"]) == ([90, 91], 3)
     assert anomaly.explanation.endswith(
-        "committed by n0 at 0.009000 s. Entry c1:2 is the write of 17 to key 3: process 1 at n0 invoked it at "
+        "committed by n0 at 0.009000 s. Request c1:2 is the write of 17 to key 3: process 1 sent it to n0 at "
         "0.007000 s and was told at 0.009000 s that it succeeded"
     )
     assert resolved(monitor.result(), history) == resolved(monitor.result(), history)
@@ -432,7 +433,7 @@ def test_with_the_history_the_lost_entry_is_an_operation() -> None:
 def test_every_operation_has_a_name(ops: list[Any], told: str) -> None:
     done = [*reads(1, 1), *(Op(90 + i, i, 1, *fields) for i, fields in enumerate(ops))]
     (anomaly,) = resolved(judge(*LOST["LeaderCompleteness"][0]).result(), done).anomalies
-    assert f"Entry c1:2 is {told}: process 1 invoked it" in anomaly.explanation
+    assert f"Request c1:2 is {told}: process 1 invoked it" in anomaly.explanation
     assert anomaly.explanation.endswith("that it failed" if len(ops) > 1 else "never learned the outcome")
 
 
@@ -441,7 +442,7 @@ def test_several_lost_entries_are_told_by_the_first_that_a_client_asked_for() ->
     events = [*BASE, append("n0", 1, empty, A, B), append("n1", 1, empty, A, B), commit("n0", 3, 1, 1)]
     (anomaly,) = judge(*events, lead("n2", 2)).result().anomalies
     told = (
-        "without entries 1 to 3, among them entry 2 of term 1 (c1:1: process 1's 1st operation), which had "
+        "without entries 1 to 3, among them entry 2 of term 1 (request c1:1), which had "
         "been committed in an earlier term by n0"
     )
     assert told in anomaly.explanation

@@ -75,7 +75,7 @@ def test_a_run_says_by_what_its_links_were_disturbed_and_counts_in_its_units(tmp
     text = " ".join(report(tmp_path).text)
     assert "partitions by packet filter" in text
     assert "packets blocked" in text
-    assert "messages altered" in text
+    assert "messages affected" in text
 
 
 @pytest.mark.parametrize(
