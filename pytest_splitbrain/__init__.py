@@ -39,6 +39,8 @@ class RunningTest:
         self.used = False
         self.directories: list[Path] = []
         """what is deleted if the test passes"""
+        self.hunts: list[list[str]] = []
+        """for each hunt that found no failure, the lines that count its verdicts"""
 
 
 current: RunningTest | None = None
@@ -168,6 +170,7 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
     if test is None or not (test.used or _seed_of(item) is not None):
         return
     report = outcome.get_result()
+    report.splitbrain_hunts, test.hunts = test.hunts, []  # xdist passes a report's attributes on
     if call.when == "setup":
         test.directories.clear()  # other tests may share a fixture's runs
     if call.when == "call" and report.passed:
@@ -187,3 +190,19 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
             report.longrepr.addsection("splitbrain", f"again: {again}")
         else:
             report.sections.append(("splitbrain", f"again: {again}"))
+
+
+def pytest_terminal_summary(terminalreporter: Any) -> None:
+    """Say how much each hunt checked, as a passing test prints nothing."""
+    hunts = [
+        (report.nodeid, lines)
+        for reports in terminalreporter.stats.values()
+        for report in reports
+        for lines in getattr(report, "splitbrain_hunts", ())
+    ]
+    if hunts:
+        terminalreporter.section("splitbrain hunts")
+    for test, (first, *rest) in sorted(hunts):
+        terminalreporter.line(f"{test}: {first}")
+        for line in rest:
+            terminalreporter.line(f"  {line.strip()}")

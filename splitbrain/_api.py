@@ -197,7 +197,7 @@ def hunt(
     with own_packages():
         from rich.console import Console  # noqa: PLC0415 (only hunts need these)
 
-        from harness.hunting.display import HuntProgress, lines  # noqa: PLC0415
+        from harness.hunting.display import HuntProgress, lines, verdict_lines  # noqa: PLC0415
         from harness.hunting.hunter import Bounds, Hunter  # noqa: PLC0415
         from harness.hunting.preparation import prepare  # noqa: PLC0415
 
@@ -237,6 +237,8 @@ def hunt(
             raise (UsageError if judgement.code == USAGE else HarnessError)(f"hunt: {why}")
         verdict: Verdict = "valid" if judgement.passed else "invalid" if judgement.code == 1 else "unknown"
         summary = lines(entries, hunter.tried())
+        if (test := _test()) is not None:
+            test.hunts.append(verdict_lines(entries, hunter.tried(), together=True))
         return Outcome(verdict, [], None, lambda: summary, lambda: campaign_report(hunter.folder))
 
 

@@ -111,6 +111,7 @@ class Tried(msgspec.Struct, kw_only=True):
     ``shapes`` counts the faults that had an observed effect, per variant of fault, such as ``kill:leader``.
     ``unreached`` describes what was never tested: one line for workloads and one per fault family.
     ``dropped`` has the reason for each fault family under which the system did not start.
+    ``skipped`` has the reason for each workload that was left out because it could not be checked.
     """
 
     workloads: dict[str, int]
@@ -120,6 +121,7 @@ class Tried(msgspec.Struct, kw_only=True):
     short: ShortRuns | None = None
     code: CodeCoverage | None = None
     dropped: dict[str, str] = {}
+    skipped: dict[str, str] = {}
 
 
 def ranges(lines: list[int]) -> str:

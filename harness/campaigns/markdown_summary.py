@@ -104,28 +104,37 @@ def summary(
     trend: Sequence[Figures],
     judgement: Judgement,
     known: Sequence[Recurrence] = (),
+    overview: Sequence[str] = (),
 ) -> str:
-    """Return the Markdown summary of a campaign."""
+    """Return the Markdown summary of a campaign. A hunt's ``overview`` also counts the runs that have no entry."""
     total = figures(entries)
     lines = [f"# {name}: {'passed' if judgement.passed else 'NOT passed'}", ""]
-    lines += [
-        (
-            f"{total.verdicts}; "
-            f"{total.operations:,} operations, {100 * total.ok_fraction:.1f} % of them succeeded."
-        ),
+    totals = [
+        f"{total.verdicts}; {total.operations:,} operations, {100 * total.ok_fraction:.1f} % of them succeeded.",
         *([f"{said}."] if (said := odds(entries)) else []),
+    ]
+    if overview:
+        totals = [f"{'  ' if line.startswith(' ') else ''}- {_cell(line)}" for line in overview]
+    lines += [
+        *totals,
         *(
-            [f"Without faults, updates reached every node within {total.max_convergence_s:.3f} s."]
+            [
+                *([""] if overview else []),
+                f"Without faults, updates reached every node within {total.max_convergence_s:.3f} s.",
+            ]
             if total.max_convergence_s is not None
             else []
         ),
         "",
+        *(["## Gate", ""] if overview else []),
         *(f"- {line}" for line in judgement.lines),
-        *(f"- {_cell(line)}" for line in warnings(entries)),
+        *(f"- {_cell(line)}" for line in ([] if overview else warnings(entries))),
         "",
     ]
     if known:
         lines += ["## Failures", "", *(f"- {_cell(one.line)}" for one in known), ""]
+    if overview:
+        lines += ["## Long runs", "", "The tables below omit short runs, except for the first failures.", ""]
     lines += _table(KINDS, kind_rows(entries))
     bad = [e for e in entries if e.failed or (e.expect == "valid" and e.verdict != "valid")]
     if bad:

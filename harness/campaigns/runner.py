@@ -389,6 +389,10 @@ class Conductor:
         del job, failure, shared
         return ""
 
+    def overview(self) -> list[str]:
+        """Return lines that replace the totals in ``summary.md``, if the journal does not have all runs."""
+        return []
+
     def tried(self) -> Tried | None:
         """Return coverage statistics, or None. Overridden by the ``hunt`` command, which generates runs at
         random.
@@ -518,7 +522,8 @@ class Conductor:
                 file.write(msgspec.json.encode(total) + b"\n")
             name = self.campaign.name
             write_atomic(self.folder / "junit.xml", junit(name, runs, judgement))
-            write_atomic(self.folder / "summary.md", summary(name, runs, baseline, trend, judgement, known))
+            text = summary(name, runs, baseline, trend, judgement, known, self.overview())
+            write_atomic(self.folder / "summary.md", text)
         return judgement
 
 

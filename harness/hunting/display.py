@@ -32,8 +32,11 @@ UNREACHED_MAX = 12
 """how many files with unreached code the console lists"""
 
 
-def lines(entries: Sequence[Entry], reached: Tried) -> list[str]:
-    """Return summary lines: verdict counts, each kind of failure and of unknown, and what was and was not covered."""
+def lines(entries: Sequence[Entry], reached: Tried, *, together: bool = False) -> list[str]:
+    """Return summary lines: verdict counts, each kind of failure and of unknown, and what was and was not covered.
+
+    With ``together``, the first line counts both long and short runs.
+    """
     short = reached.short or ShortRuns()
     long = [entry for entry in entries if entry.group != SHORT]
     total = figures(long)
@@ -47,9 +50,7 @@ def lines(entries: Sequence[Entry], reached: Tried) -> list[str]:
     )
     failed, checked = total.invalid + short.invalid, total.valid + short.valid
     summary = [
-        total.verdicts,
-        *([short.verdicts] if short.runs else []),
-        *_kinds(long, short),
+        *verdict_lines(entries, reached, together=together),
         *([often] if (often := said(failed, failed + checked)) else []),
         f"coverage: {', '.join(counts)}",
         *warnings(long),
@@ -58,6 +59,23 @@ def lines(entries: Sequence[Entry], reached: Tried) -> list[str]:
     if reached.unreached:
         summary += ["not tested by any run:", *(f"  {line}" for line in reached.unreached)]
     return summary + (_code(reached.code) if reached.code is not None else [])
+
+
+def verdict_lines(entries: Sequence[Entry], reached: Tried, *, together: bool) -> list[str]:
+    """Return the first of ``lines``: the verdict counts, their reasons, and the workloads that were skipped."""
+    short = reached.short or ShortRuns()
+    long = [entry for entry in entries if entry.group != SHORT]
+    total = figures(long)
+    counts = [total.verdicts, *([short.verdicts] if short.runs else [])]
+    if together and short.runs:
+        both = (
+            f"{count(total.runs + short.runs, 'run')} ({total.runs:,} long, {short.runs:,} short): "
+            f"{total.valid + short.valid:,} valid, {total.invalid + short.invalid:,} invalid, "
+            f"{total.unknown + short.unknown:,} unknown"
+        )
+        counts = [both]
+    skipped = (f"skipped the workload {name}: {why}" for name, why in reached.skipped.items())
+    return [*counts, *_kinds(long, short), *skipped]
 
 
 def _kinds(long: Sequence[Entry], short: ShortRuns) -> list[str]:

@@ -25,7 +25,7 @@ from harness.campaigns.runner import Conductor
 from harness.campaigns.side_by_side import RECENT, SideBySide, most_clusters
 from harness.errors import HarnessError
 from harness.hunting import code_coverage, execute_short_runs
-from harness.hunting.display import HuntProgress
+from harness.hunting.display import HuntProgress, lines
 from harness.hunting.first_runs import OPENING
 from harness.hunting.frontier import Frontier
 from harness.hunting.generate_long_run import drawn
@@ -95,6 +95,7 @@ class Hunter(Conductor):
         prepared = prepared or Prepared(space)
         self._space = space
         self._trials, self._untried = prepared.trials, list(prepared.trials.pending)
+        self._skipped = prepared.skipped
         self._opening = 0 if space.base.simulated else len(OPENING)
         self._first_space = space
         self._overheads_s: deque[float] = deque(maxlen=RECENT)
@@ -333,8 +334,11 @@ class Hunter(Conductor):
         """Count how often each workload and fault has been tested so far."""
         space = msgspec.structs.replace(self._space, workloads=[*self._space.workloads, *self._untried])
         found = tried(space, self._runs(), self.short)
-        found.code, found.dropped = self._code, dict(self._dropped)
+        found.code, found.dropped, found.skipped = self._code, dict(self._dropped), self._skipped
         return found
+
+    def overview(self) -> list[str]:
+        return lines(self._runs(), self.tried(), together=True)
 
     def asks(self, failure: RunSpec) -> bool:
         """Return whether the search space includes the workload, faults and checker options of the failed run

@@ -9,22 +9,29 @@ from contextlib import suppress
 
 import msgspec
 
+from checkers.result import merge
 from harness.campaigns.failover_trial import FailoverTrial
+from harness.campaigns.limits import SpentError, within
 from harness.campaigns.recovery_calibration import planned_s, trial_plan
 from harness.campaigns.resource_use import Meter, Use
 from harness.errors import UsageError, one_line
+from harness.hunting.execute_short_runs import LIMITS
 from harness.hunting.first_runs import telling
-from harness.hunting.space import SearchSpace, calibrated, measured, search_space
+from harness.hunting.space import LIVE_NODES, SearchSpace, calibrated, measured, search_space
 from harness.hunting.trials import Trials, contained, try_on_one_cluster
 from harness.live.cluster import LiveCluster
 from harness.live.cut_off import CutOffError, cut_off_when
 from harness.live.leftovers import scratch_prefix
-from harness.planning.plan import Plan
+from harness.planning.plan import Plan, make_plan
 from harness.planning.spec import RunSpec
 from harness.planning.system_registry import described
+from harness.running.run import Recording
 from nemeses import registry as nemeses
+from nodes.systems import SYSTEMS
 from splitbrain_loader import OwnFileError
+from workloads import registry as workloads
 
+COMPARISON = "convergence"
 MEASURING = "measuring the recovery time (--recovery-s skips this)"
 
 
@@ -32,12 +39,13 @@ class Prepared(msgspec.Struct, frozen=True):
     """The result of a hunt's preparation.
 
     The ``pending`` workloads of ``trials`` are not in ``space`` yet; the hunt tries them during its runs. ``use`` is
-    what its real clusters used.
+    what its real clusters used. ``skipped`` has the reason for each workload that could not be checked.
     """
 
     space: SearchSpace
     trials: Trials = msgspec.field(default_factory=lambda: Trials(pending=[]))
     use: Use | None = None
+    skipped: dict[str, str] = {}
 
 
 def prepare(
@@ -53,7 +61,10 @@ def prepare(
     on_step("finding the workloads and faults that the system supports")
     space, protocol = search_space(base), described(base)
     if base.simulated:
-        return Prepared(measured(space) if protocol is not None and protocol.recovery_s is None else space)
+        space = measured(space) if protocol is not None and protocol.recovery_s is None else space
+        skipped = _inconclusive(space) if base.system not in SYSTEMS else {}
+        kept = [name for name in space.workloads if name not in skipped]
+        return Prepared(msgspec.structs.replace(space, workloads=kept), skipped=skipped)
     trials = Trials(pending=[])
     with (
         suppress(CutOffError),
@@ -68,6 +79,39 @@ def prepare(
         raise UsageError("hunt: --minutes: time ran out during preparation; allow more minutes")
     has_run = protocol is None or base.recovery_s is None
     return Prepared(space, trials, meter.use if has_run else None)
+
+
+def _inconclusive(space: SearchSpace) -> dict[str, str]:
+    """Return the workloads that compare the nodes' reads although only one node serves reads, each with the reason.
+
+    A workload is kept if it sends a request that no other does, as its other checkers may still find a failure.
+    """
+    comparing = [name for name in space.workloads if COMPARISON in workloads.get(name).checkers]
+    sent = {f for name in space.workloads if name not in comparing for f in workloads.get(name).requests}
+    return {
+        name: f"only one node serves reads, so the {COMPARISON} checker has nothing to compare"
+        for name in comparing
+        if sent.issuperset(workloads.get(name).requests) and _one_node_serves(space.base, name)
+    }
+
+
+def _one_node_serves(base: RunSpec, workload: str) -> bool:
+    """Return whether just one of several nodes serves the final reads of a brief, fault-free run."""
+    spec = msgspec.structs.replace(
+        base,
+        workload=workload,
+        nemesis=[],
+        nodes=min(base.nodes, max(LIVE_NODES, getattr(described(base), "nodes_min", 1))),
+        time_limit=1.0,
+        rate=20.0,
+    )
+    with suppress(Exception, SpentError), within(LIMITS):  # the hunt's own runs report any error
+        recording = Recording(make_plan(spec), None)
+        recording.make(None)
+        results = recording.results()
+        alone = any(r.checker == COMPARISON and r.coverage.get("nodes") == 1 for r in results)
+        return alone and spec.nodes > 1 and merge(results) != "invalid"
+    return False
 
 
 def trial_lines(trials: Trials) -> list[str]:

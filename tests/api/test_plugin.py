@@ -66,6 +66,20 @@ def test_pdb_stops_in_the_test_and_its_command_repeats_it_under_coverage(project
     assert in_a_handler in data.lines(str(project / "protocol.py"))
 
 
+def test_a_green_hunt_counts_its_verdicts_in_the_terminal_and_in_its_summary(tmp_path):
+    (tmp_path / "test_gate.py").write_text(
+        "import splitbrain\n"
+        "def test_hunt(): assert splitbrain.hunt(runs=6, nodes=3, rate=5, store='kept').verdict != 'invalid'"
+    )
+    out = pytest_in(tmp_path)
+    counts = re.search(r"test_hunt: (6 runs \(1 long, 5 short\): (\d) valid, 0 invalid, (\d) unknown)", out)
+    assert counts, out
+    assert int(counts[2]) + int(counts[3]) == 6
+    summary = (tmp_path / "kept/hunt-raft/latest/summary.md").read_text()
+    for text in (counts[1], f"0 of {counts[2]} failed", f"unknown runs: {counts[3]} ", "statements"):
+        assert text in summary
+
+
 def test_a_project_that_does_not_use_the_plugin_imports_none_of_our_packages(tmp_path):
     (tmp_path / "test_other.py").write_text(
         "import sys, pytest_splitbrain\ndef test(): assert not sys.modules.keys() & pytest_splitbrain.PACKAGES"
