@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 from checkers.record import TraceEvent
-from checkers.requests import SETUP_CLIENT, ordinal, parse
+from checkers.requests import SETUP_CLIENT, named, ordinal, parse
 from harness.diagnosis import words
 
 
@@ -88,8 +88,12 @@ _EVENT_FORMATTERS: dict[str, Callable[[dict[str, Any]], str]] = {
     "apply": lambda d: f"applied its log up to entry {d['index']}",
     "started": _started,
     "decide": lambda d: (
-        f"decided block {d['id'][:8]} in round {d['round']} of height {d['height']}: "
-        f"{words.listing([_request(one) for one in d['value']] or ['no request'], 6)}"
+        (
+            f"decided block {d['id'][:8]} in round {d['round']} of height {d['height']}: "
+            f"{words.listing([_request(one) for one in d['value']] or ['no request'], 6)}"
+        )
+        if "height" in d
+        else f"decided {named(str(d['value']))} at index {d['index']}"
     ),
     "update": lambda d: (
         f"accepted {'add' if d['f'] == 'count' else d['f']} {words.compact(d['value'])} as {_update(d['id'])}"

@@ -199,7 +199,9 @@ def _dissenting_follower(incident: Incident, run: Evidence) -> Suspicion | None:
         who=node,
         defect="A node decides an entry that its leader did not choose, such as one from an earlier leader.",
         nodes=frozenset({node}),
-        earlier=incident.events,
+        step=incident.events[1],
+        earlier=incident.events[:1],
+        damaged=now,
     )
 
 

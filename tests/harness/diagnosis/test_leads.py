@@ -105,6 +105,7 @@ def test_a_follower_that_contradicts_its_own_leader_is_the_suspect(tmp_path, ter
     assert f"Suspect: {suspect}" in run.write(
         tmp_path, invalid("agreement", Anomaly("disagreement", [], cited))
     )
+    assert "decided v1 at index 1" in picture(tmp_path)["n1"]
 
 
 def test_the_effect_omits_crashes_and_counts_that_ended_early(tmp_path):
