@@ -117,7 +117,10 @@ class Agent:
 
     def create(self, tasks: Sequence[Json] = (), postpone: str | None = None, **task: Any) -> Json:
         if "name" not in task and (task or not tasks):
-            raise Refused(MALFORMED, "task_create needs 'name', or 'tasks' alone; nothing was done")
+            raise Refused(
+                MALFORMED,
+                "task_create needs either 'name', or 'tasks' without other task fields; nothing was done",
+            )
         new = [task, *tasks] if task else tasks
         if postpone is not None:
             with self._giving_up(postpone) as claim:
@@ -138,7 +141,9 @@ class Agent:
             purged = self.fleet.purge(name, **fields)
             return {"success": True, **purged, "names": purged["names"][:LIST_LIMIT]}
         if name is None or (action == "edit" and not fields):
-            raise Refused(MALFORMED, "task_update needs 'name', and something to change; nothing was done")
+            raise Refused(
+                MALFORMED, "task_update needs 'name' and at least one field to change; nothing was done"
+            )
         if action == "cancel":
             lists = self.fleet.cancel(name, **fields)
             return {"success": True, **{kind: names[:LIST_LIMIT] for kind, names in lists.items()}}
@@ -149,7 +154,7 @@ class Agent:
 
     def list_tasks(self, name: str | None = None, **query: Any) -> Json:
         if name is not None and query:
-            raise Refused(MALFORMED, f"task_list: expected 'name' alone, or {min(query)!r} without it")
+            raise Refused(MALFORMED, f"task_list: 'name' cannot be combined with {min(query)!r}")
         if name is not None:
             fields = self.fleet.task(name).items()
             return {f: value for f, value in fields if f in SHOWN or (value and not f.endswith("_ms"))}

@@ -91,7 +91,9 @@ class Board(Machine):
     @figures.setter
     def figures(self, figures: tuple[int | None, ...]) -> None:
         if figures[0] not in (1, FORMAT):
-            raise ValueError(f"the board's data have format {figures[0]}; this release reads {FORMAT} and 1")
+            raise ValueError(
+                f"the board's data has format {figures[0]}; this release reads formats 1 and {FORMAT}"
+            )
         if figures[0] != self._format:
             self._migrate()
         self.changes.revision, self.claims.late_results, self.digest = (figure or 0 for figure in figures[1:])

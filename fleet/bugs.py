@@ -95,17 +95,17 @@ DIVERGED = ("state-divergence", "state-divergence")
 BUGS: dict[str, Bug] = {
     bug.name: bug
     for bug in (
-        Bug("ignores-tokens", 1, "a result is taken from anybody, whatever the token",
+        Bug("ignores-tokens", 1, "a result is accepted from any worker, regardless of its token",
             IgnoresTokens, (("tasks", "stale-token-accepted"),), "late workers", client_symptom=True),
-        Bug("reads-from-followers", 2, "a follower says what is done, and may not know the latest",
+        Bug("reads-from-followers", 2, "a follower serves reads from its own state, which may be stale",
             ReadsFromFollowers, (("tasks", "reopened"),), "partition", client_symptom=True),
-        Bug("own-clock", 3, "each member ends leases by its own clock, not by the time in the log",
+        Bug("own-clock", 3, "each node expires leases by its own clock instead of the time in the log",
             OwnClock, (DIVERGED,), "clock", client_symptom=False),
-        Bug("answers-claims-alone", 4, "a leader answers a claim once it has written that itself",
+        Bug("answers-claims-alone", 4, "a leader acknowledges a claim before the claim is committed",
             AnswersClaimsAlone, (("tasks", "two-holders"),), "partition", client_symptom=True),
-        Bug("renews-after-expiry", 5, "a lease that has ended can be renewed",
+        Bug("renews-after-expiry", 5, "an expired lease can be renewed",
             RenewsAfterExpiry, (("tasks", "stale-token-accepted"),), "late workers", client_symptom=True),
-        Bug("forgets-claims", 6, "a claim that is sent again gets a second task",
+        Bug("forgets-claims", 6, "a retried claim is given a second task",
             ForgetsClaims, (("tasks", "held-by-nobody"),), "link", client_symptom=True),
     )
 }  # fmt: skip

@@ -219,7 +219,9 @@ class Claims:
             if task.deaths < task.max_deaths:
                 self._graph.set(name, task, "ready", why=why)
             else:
-                result = f"workers that died with it: {task.deaths}, the last was {claim.holder}"
+                result = (
+                    f"workers that died while holding this task: {task.deaths}; the last was {claim.holder}"
+                )
                 self._graph.set(name, replace(task, result=result), "failed", why=why)
         else:
             self._graph.set(name, replace(task, tries=task.tries - 1), "ready", why=why)

@@ -147,7 +147,7 @@ class AsyncFleet:
             await self.task(name)
         except Refused:
             return await self._acquire("claim", name, holder, wait_s, lease_s)
-        await self._require_upgrade("a lock with the name of a task")
+        await self._require_upgrade("a lock with the same name as a task")
         return await self._acquire("lock", name, holder, wait_s, lease_s)
 
     async def _acquire(
@@ -245,7 +245,7 @@ class AsyncFleet:
         """
         if dry_run:
             if (task := await self.task(name))["state"] == "done":
-                raise Refused(PRECONDITION_FAILED, f"task {name!r} is done: it cannot be cancelled any more")
+                raise Refused(PRECONDITION_FAILED, f"task {name!r} is done: it can no longer be cancelled")
             chosen = [task, *(await self.dependents(name) if dependents else ())]
             cancelled = [each["name"] for each in chosen if each["state"] != "cancelled"]
             may_block = not dependents
@@ -465,7 +465,7 @@ class AsyncFleet:
         end = time.monotonic() + UPGRADE_S
         while who := await self._outdated():
             if time.monotonic() > end:
-                how = "upgrade it, then run `splitbrain fleet up --restart` on its machine"
+                how = "upgrade that node, then run `splitbrain fleet up --restart` on its machine"
                 raise Refused(NOT_SUPPORTED, f"{what}: {who} runs an earlier release or is down; {how}")
             await self._sessions.sleep(UPGRADE_S / 20)
 

@@ -54,7 +54,9 @@ async def translate(ask: Ask, read: Ask, body: dict[str, Any]) -> dict[str, Any]
         case {"type": kind} if kind in TYPES:
             return await ask(body)
         case _:
-            return kernel.error(kernel.NOT_SUPPORTED, f"the board has no {body['type']} of this kind")
+            return kernel.error(
+                kernel.NOT_SUPPORTED, f"the board does not support this form of {body['type']} request"
+            )
     return {"type": f"{body['type']}_ok"}
 
 

@@ -39,9 +39,9 @@ def _wrong_claim(board: Board) -> str:
             if claim.until <= board.now or 0 < claim.deadline < claim.until:
                 return f"the claim on {name!r} has outlived its lease"
             if claim.token > board.changes.revision:
-                return f"the token of {name!r} is ahead of the revision"
+                return f"the token of {name!r} is greater than the board's revision"
         if leases.ends != sorted([(claim.until, name) for name, claim in leases.items()]):
-            return "the index of leases does not agree with the claims, so one may never expire"
+            return "the index of leases does not agree with the claims, so a claim may never expire"
     return ""
 
 
@@ -60,7 +60,7 @@ def _wrong_task(board: Board) -> str:
                 return f"task {name!r} is not among the dependents of {other!r}"
             blocked |= tasks[other].state != "done"
         if task.state not in ("failed", "cancelled") and blocked != (task.state == "waiting"):
-            return f"task {name!r} is {task.state}, which does not agree with the tasks before it"
+            return f"task {name!r} is {task.state}, which does not agree with the states of its dependencies"
     return ""
 
 
@@ -76,5 +76,5 @@ def _wrong_index(board: Board) -> str:
     if graph.delayed != sorted([(task.not_before, n) for n, task in graph.tasks.items() if task.not_before]):
         return "the index of backoffs does not agree with the tasks"
     if changes.revision not in changes or changes.revision + 1 in changes:
-        return f"the last change is not that of revision {changes.revision}"
+        return f"the last recorded change does not have revision {changes.revision}"
     return ""

@@ -150,7 +150,7 @@ class Server:
             return {"tools": listed, **(CACHEABLE if envelope else {})}
         if method == "ping":
             return {}
-        raise RpcError(NO_METHOD, f"no method {method!r}: this server has tools only")
+        raise RpcError(NO_METHOD, f"no method {method!r}: this server provides only tools")
 
     def _start_tool(self, request_id: Any, params: Json, envelope: Json, respond: Respond) -> None:
         name, arguments = params.get("name"), params.get("arguments") or {}

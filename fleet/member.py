@@ -171,4 +171,4 @@ class Member(Raft):
         waiting, self.waiting = self.waiting, {}
         for (client, msg_id), request in waiting.items():
             for origin in request.origins:
-                self._decline(client, msg_id, f"{self.id} leads no more", origin)
+                self._decline(client, msg_id, f"{self.id} is no longer the leader", origin)

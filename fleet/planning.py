@@ -56,7 +56,7 @@ def edit(graph: Graph, request: requests.Edit) -> Body:
     name, task = request.name, graph.get(request.name)
     stopped = task.state in ("failed", "cancelled")
     if task.state == "done":
-        raise _wrong_state(name, task, "it cannot be changed any more")
+        raise _wrong_state(name, task, "it can no longer be changed")
     if request.retry and not stopped:
         raise _wrong_state(name, task, "only a failed or cancelled task can be retried")
     present, added, removed = set(task.after), set(request.after), set(request.not_after)
@@ -67,7 +67,11 @@ def edit(graph: Graph, request: requests.Edit) -> Body:
             raise RejectedError(kernel.MALFORMED_REQUEST, f"dependency {other!r} is both added and removed")
     _check_new_dependencies(graph, name, request.after, {})
     if task.state == "claimed" and any(graph.tasks[other].state != "done" for other in request.after):
-        raise _wrong_state(name, task, "its holder can postpone it; or cancel, edit and retry it")
+        raise _wrong_state(
+            name,
+            task,
+            "to add an unfinished dependency, postpone the task as its holder, or cancel, edit and retry it",
+        )
     after = tuple(n for n in dict.fromkeys(task.after + request.after) if n not in removed)
     fields = {
         f: getattr(request, f) for f in ("what", "result", *SETTINGS) if getattr(request, f) is not None
@@ -87,7 +91,7 @@ def postpone(graph: Graph, request: requests.Postpone) -> Body:
     if not specs and not request.after:
         raise RejectedError(kernel.MALFORMED_REQUEST, "postpone: expected at least one prerequisite")
     if {*request.after, *specs} <= set(task.after):  # the task would run again at once, and postpone again
-        text = f"{next(chain(request.after, specs))!r} is done, and {name!r} depends on it already"
+        text = f"{next(chain(request.after, specs))!r} is done, and {name!r} already depends on it"
         raise RejectedError(kernel.PRECONDITION_FAILED, text)
     for spec in new.values():
         _check_known(graph, spec.after, new)
@@ -104,7 +108,7 @@ def cancel(graph: Graph, request: requests.Cancel) -> tuple[list[str], int]:
     Those cannot run meanwhile, as they wait for a cancelled task. The caller removes the task's claim.
     """
     if (task := graph.get(request.name)).state == "done":
-        raise _wrong_state(request.name, task, "it cannot be cancelled any more")
+        raise _wrong_state(request.name, task, "it can no longer be cancelled")
     names, seen = [request.name], {request.name}
     for name in names if request.dependents else ():  # each page walks the whole graph, so sort nothing here
         for other in graph.needed_by.get(name, ()):

@@ -39,7 +39,7 @@ def free_port(host: str) -> int:
     for port in secrets.SystemRandom().sample(PORTS, PORT_ATTEMPTS):
         if is_free(host, port) and _reserve(host, port):
             return port
-    raise Refused(MALFORMED, f"cannot listen at {host}: expected an address of this machine")
+    raise Refused(MALFORMED, f"cannot listen on {host}: expected an address of this machine")
 
 
 def _reserve(host: str, port: int) -> bool:

@@ -50,7 +50,7 @@ class Tool(NamedTuple):
 
 TOOLS = {
     "memory_store": Tool(
-        Agent.store, DESTROYS, "Write a shared note; null removes it. if_revision 0: only if new.",
+        Agent.store, DESTROYS, "Write a shared note; null removes it. if_revision 0: create only.",
         {"key": TEXT, "value": {}, "namespace": TEXT, "if_revision": INTEGER}, ("key", "value"),
     ),
     "memory_retrieve": Tool(Agent.retrieve, READS, "Read a note.", {"key": TEXT, "namespace": TEXT}, ("key",)),
@@ -59,13 +59,14 @@ TOOLS = {
     ),
     "task_create": Tool(
         Agent.create, ADDS,
-        "Add a task (or tasks, atomically), ready once all in after are done. "
-        "postpone: a task you hold, released until the new one is done.",
+        "Add a task (or tasks, atomically). after: its dependencies. "
+        "postpone: a task you hold, released until the new task is done.",
         {"name": TEXT, "what": TEXT, "after": NAMES, **SETTINGS,
          "tasks": {"type": "array", "items": {"type": "object"}}, "postpone": TEXT},
     ),
     "task_claim": Tool(
-        Agent.claim, ADDS, f"Claim the next ready task. wait_s: {WAIT_S}, at most {WAIT_MAX_S}.", {"wait_s": NUMBER}
+        Agent.claim, ADDS, f"Claim the next ready task. wait_s: default {WAIT_S}, max {WAIT_MAX_S}.",
+        {"wait_s": NUMBER},
     ),
     "task_complete": Tool(
         Agent.complete, ADDS, "Finish your task.", {"name": TEXT, "result": {}, "token": INTEGER}, ("name",)
@@ -76,8 +77,8 @@ TOOLS = {
     ),
     "task_update": Tool(
         Agent.update, DESTROYS,
-        "Edit a task (after adds dependencies, not_after removes), retry, cancel or purge it. "
-        "purge without name: all finished.",
+        "Edit a task (after adds dependencies, not_after removes them), retry, cancel or purge it. "
+        "With no name, purge removes all finished tasks.",
         {"name": TEXT, "action": {"type": "string", "enum": list(ACTIONS)}, "what": TEXT,
          "after": NAMES, "not_after": NAMES, **SETTINGS, "reason": TEXT, "dependents": FLAG, "dry_run": FLAG},
     ),
@@ -130,7 +131,7 @@ def _in_our_words(name: str, given: Json) -> Json:
     """Translate or reject those arguments of similar tools that it would be harmful to ignore."""
     arguments = dict(given)
     if name == "task_complete" and given.get("success") is False:
-        raise _wrong("task_complete marks a task as done; expected task_fail for one that failed")
+        raise _wrong("task_complete marks a task as done; expected task_fail for a failed task")
     if name == "task_list" and isinstance(states := given.get("state"), list):
         arguments["state"] = ",".join(map(str, states))
     if name == "task_create" and isinstance(tasks := given.get("tasks"), list):

@@ -173,7 +173,8 @@ class Wire:
             answer += data
         if len(answer) != CHALLENGE_BYTES:
             raise Refused(
-                NOT_ALLOWED, f"{where} does not authenticate clients, or rejected this one: {answer[:200]!r}"
+                NOT_ALLOWED,
+                f"{where} does not authenticate clients, or rejected this client: {answer[:200]!r}",
             )
         nonce, tag = answer[-34:-18], answer[-TAG_BYTES:]
 
@@ -183,7 +184,7 @@ class Wire:
             ).digest()
 
         if not compare_digest(tag, derived("acceptor")):
-            raise Refused(NOT_ALLOWED, f"wrong key: the node at {where} has a different one")
+            raise Refused(NOT_ALLOWED, f"wrong key: the node at {where} has a different key")
         await self._transport.write(_frame(b"\x92" + _pack_str("proof") + _pack_bytes(derived("dialler"))))
         self._send_mac = blake2b(key=derived("session", 32), digest_size=TAG_BYTES)
         self._receive_mac = blake2b(key=derived("answers", 32), digest_size=TAG_BYTES)

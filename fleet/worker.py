@@ -92,7 +92,7 @@ class Worker:
                     if e.code != NO_SUCH_TASK:
                         self._release(task)
                         raise
-                    self._log(f"{task.name}: stopped, it was cancelled and purged")
+                    self._log(f"{task.name}: stopped, because the task was cancelled and purged")
                 except BaseException:
                     self._release(task)
                     raise
@@ -130,8 +130,8 @@ class Worker:
             except (OSError, ValueError) as e:
                 if isinstance(e, OSError) and e.errno != errno.E2BIG:
                     raise
-                self._fleet.fail(task, f"it cannot be passed to a command: {e}", again=False)
-                self._log(f"{task.name}: failed, it cannot be passed to a command: {e}")
+                self._fleet.fail(task, f"the task cannot be passed to the command: {e}", again=False)
+                self._log(f"{task.name}: failed, because the task cannot be passed to the command: {e}")
                 return
             try:
                 status = self._wait_and_renew(process, task, errors, deadline)

@@ -48,7 +48,7 @@ BUGS: dict[str, Bug] = {
         Bug("replaces-suspects", 1, "a voter is replaced as soon as gossip suspects it",
             ReplacesSuspects, (("voter-replacement", "healthy-voter-replaced"),), "partition",
             client_symptom=False),
-        Bug("promotes-anybody", 2, "a node is added to the core without a check of its health",
+        Bug("promotes-anybody", 2, "a node is added to the core without a health check",
             PromotesAnybody, (("voter-replacement", "dead-node-promoted"),), "kill",
             client_symptom=False),
         Bug("grants-while-cut-off", 3, "a node that is cut off from the core grants a claim itself",

@@ -78,7 +78,10 @@ class Edge(Notes):
         if body["type"] == PRESENT:
             return self._present(body)
         if body["type"] == "put" and body.get("if_revision") is not None:
-            why = "if_revision: a hybrid fleet gossips its notes, so no node knows the last revision; use a lock"
+            why = (
+                "if_revision: a hybrid fleet gossips its notes, so no node knows the latest revision; use a "
+                "lock"
+            )
             return kernel.error(kernel.NOT_SUPPORTED, why)
         return super()._answer(body)
 
@@ -94,7 +97,7 @@ class Edge(Notes):
         tag = AGENT + request.agent
         tags = {**self.membership.tags, tag: request.info} if request.ttl_ms else self.membership.tags
         if sum(len(f"{name}{text}".encode()) for name, text in tags.items()) > AGENTS_BYTES_MAX:
-            why = f"{PRESENT}: the agents of {self.id} would take more than {AGENTS_BYTES_MAX} bytes"
+            why = f"{PRESENT}: the list of agents on {self.id} would exceed {AGENTS_BYTES_MAX} bytes"
             return kernel.error(kernel.TEMPORARILY_UNAVAILABLE, why)
         self._agents[tag] = self._now.monotonic_ns + request.ttl_ms * MS
         self._announce(tags)

@@ -102,10 +102,16 @@ class CoreChanges:
         due_ns = now_ns - core.config.replace_after_ms * MS
         state, since_ns = seen.states.get(voter, ("gone", seen.started_ns))
         if state != "gone" or since_ns > due_ns:
-            why = f"{core.id} removes {voter}, which gossip has not held dead for the waiting time"
+            why = (
+                f"{core.id} removes {voter}, although gossip has not considered that voter dead for the whole "
+                "waiting time"
+            )
             raise ViolationError("VoterLost", why)
         if max(seen.elected_ns, seen.answered_ns.get(voter, LONG_AGO)) > due_ns:
-            why = f"{core.id} removes {voter} without having tried in vain to reach it for the waiting time"
+            why = (
+                f"{core.id} removes {voter} although that voter has not been unreachable for the whole waiting "
+                "time"
+            )
             raise ViolationError("VoterLost", why)
 
     def _added(self, core: Hybrid, seen: _Seen, node: str, now_ns: int) -> None:
@@ -113,9 +119,9 @@ class CoreChanges:
         state, since_ns = seen.states.get(node, ("alive", seen.started_ns))
         if state != "alive" or max(since_ns, seen.elected_ns) > now_ns - config.healthy_after_ms * MS:
             raise ViolationError(
-                "SuccessorHealthy", f"{core.id} adds {node}, which has not been healthy for long"
+                "SuccessorHealthy", f"{core.id} adds {node}, which has not been healthy for long enough"
             )
         if now_ns - seen.polled_ns.get(node, LONG_AGO) > config.fresh_ms(core.gossip.core.members.size) * MS:
             raise ViolationError(
-                "SuccessorHealthy", f"{core.id} adds {node}, which it has not heard from lately"
+                "SuccessorHealthy", f"{core.id} adds {node}, which it has not heard from recently"
             )

@@ -132,7 +132,7 @@ class Relay:
         view = self.view
         if m.term > view.term:
             self._time = 0
-            self._fail_sent(f"{view.leader} leads no more")
+            self._fail_sent(f"{view.leader} is no longer the leader")
             self.view = replace(view, term=m.term, leader=m.leader)
         if m.index > view.index:
             self.view = replace(self.view, index=m.index, voters=m.voters, removal=m.removal or view.removal)
@@ -160,7 +160,11 @@ class Relay:
     def _report_voters(self, before: tuple[str, ...]) -> None:
         voters = self.view.voters
         added, removed = sorted({*voters} - {*before}), sorted({*before} - {*voters})
-        why = self.view.removal if removed else "the core takes healthy nodes until it has its size"
+        why = (
+            self.view.removal
+            if removed
+            else ("healthy nodes are promoted until the core has the configured number of voters")
+        )
         changed = before and voters != before
         data = {"voters": list(voters), "added": added, "removed": removed, "why": why if changed else ""}
         self.out.append(Trace("voters", data))
@@ -187,7 +191,7 @@ class Relay:
         for (client, msg_id), request in list(self.requests.items()):
             age_ms = (self.now_ns - request.first_ns) // MS
             if age_ms > self.voter.patience_ms(request.body):
-                self._fail(client, msg_id, f"{self.view.leader} does not respond")
+                self._fail(client, msg_id, f"{self.view.leader} is not responding")
             elif age_ms <= self.voter.config.forward_ms and self.now_ns - request.sent_ns >= self._timeout_ns:
                 self._send(client, msg_id, request)
 

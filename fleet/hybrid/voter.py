@@ -168,8 +168,8 @@ class Voter(Member):
     def _remove(self, members: Configuration, voter: str, successor: str) -> None:
         dead_ms, silent_ms = self.edge.lasted(voter, self.now_ns)[1], self._silent_ms(voter)
         why = (
-            f"{voter} was removed: gossip has held it dead for {seconds(dead_ms)}, "
-            f"and the leader {self.id} has not reached it for {seconds(silent_ms)}"
+            f"{voter} was removed: gossip has considered it dead for {seconds(dead_ms)}, and the leader {self.id} "
+            f"has not reached it for {seconds(silent_ms)}"
         )
         data = {"voter": voter, "by": successor, "dead_ms": dead_ms, "silent_ms": silent_ms, "why": why}
         self._trace("replacing", data)

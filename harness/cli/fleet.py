@@ -71,9 +71,14 @@ def down(
 
 
 def note(
-    key: Annotated[str | None, typer.Argument(help="Omit it to list all keys.", metavar="[KEY]")] = None,
+    key: Annotated[
+        str | None, typer.Argument(help="The note's key. Omit it to list all keys.", metavar="[KEY]")
+    ] = None,
     value: Annotated[
-        str | None, typer.Argument(help="Omit it to read the note; - is standard input.", metavar="[VALUE]")
+        str | None,
+        typer.Argument(
+            help="The value to write, or - for standard input. Omit it to read the note.", metavar="[VALUE]"
+        ),
     ] = None,
     remove: Annotated[bool, typer.Option("--remove", help="Remove the note.")] = False,
     if_revision: Annotated[
@@ -127,7 +132,10 @@ def work(
         ),
     ] = 30.0,
     tries: Annotated[
-        int, typer.Option(help="Attempts for a task that has no --max-tries.", min=1, metavar="N")
+        int,
+        typer.Option(
+            help="Maximum number of attempts for a task that has no --max-tries.", min=1, metavar="N"
+        ),
     ] = 3,
     until_done: Annotated[bool, typer.Option("--until-done", help="Exit when no task is left.")] = False,
 ) -> int:
@@ -190,10 +198,11 @@ def replace(
     node: Annotated[str, typer.Argument(help="The node to remove; it may be down.", metavar="NODE")],
     by: Annotated[
         str,
-        typer.Option(help="Its replacement: an existing node, or a name for a new one.", metavar="NODE"),
+        typer.Option(help="The replacement: an existing node, or a name for a new node.", metavar="NODE"),
     ] = "",
     host: Annotated[
-        str, typer.Option(help="The new node's address. Default: that of the local nodes.", metavar="HOST")
+        str,
+        typer.Option(help="The new node's address. Default: the address of the local nodes.", metavar="HOST"),
     ] = "",
 ) -> int:
     with usage_errors("replace"), (local := Local(Path(find_project_dir()))).locked():

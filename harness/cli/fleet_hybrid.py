@@ -23,7 +23,11 @@ JOIN_S = 15.0
 def settings(voters: int | None, replace_after_s: float | None) -> dict[str, int]:
     """Return the node's parameters for the options that were given. Raises UsageError."""
     if voters is not None and voters not in VOTERS:
-        why = f"{voters} voters tolerate no more failures than {voters - 1}; " if voters % 2 == 0 else ""
+        why = (
+            f"a core of {voters} voters tolerates only as many failures as a core of {voters - 1}; "
+            if voters % 2 == 0
+            else ""
+        )
         raise UsageError(f"fleet up: --voters {voters}: {why}expected 3 or 5")
     if replace_after_s is not None and not 1 <= replace_after_s <= 86_400:
         raise UsageError(f"fleet up: --replace-after {replace_after_s:g}: expected 1 to 86400 seconds")
@@ -47,7 +51,7 @@ def listening_address(host: str, port: int) -> str:
             f"fleet up: --host {host}: expected the address at which other machines reach this one"
         )
     if port and not is_free(host, port):
-        raise UsageError(f"fleet up: cannot listen at {host} on ports {port} to {port + 2}")
+        raise UsageError(f"fleet up: cannot listen on {host}, ports {port} to {port + 2}")
     return host_port(host, port or free_port(host))
 
 

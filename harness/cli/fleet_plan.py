@@ -63,7 +63,9 @@ def add_plan(fleet: Fleet, plan: list[Task], *, update: bool, dry_run: bool) -> 
     for name, changes in edits.items():
         state = board[name]["state"]
         if state == "done" and changes:
-            say(f"{name}: done, so it stays as it is; differs in {', '.join(changes)}")
+            say(
+                f"{name}: already done, so it is not changed, although the file differs in {', '.join(changes)}"
+            )
         elif changes or state == "failed":
             if not dry_run:
                 fleet.edit(name, retry=state == "failed", **changes)

@@ -268,7 +268,7 @@ def _board_lines(overview: Overview) -> list[str]:
     if overview.ready:
         output += ["", f"ready: {join_names(overview.ready, overview.tasks['ready'])}"]
     if overview.failed:
-        again = "to retry one: splitbrain fleet retry NAME"
+        again = "to retry a task: splitbrain fleet retry NAME"
         output += ["", f"failed: {join_names(overview.failed, overview.tasks['failed'])}; {again}"]
     if overview.stuck:
         least = "at least " if overview.tasks["waiting"] > FETCHED_MAX else ""

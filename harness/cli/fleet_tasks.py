@@ -189,7 +189,7 @@ def edit(
     with board("edit") as fleet:
         state = fleet.edit(name, what, after=names(after), not_after=names(not_after), **settings)
         if state == "claimed":
-            say(f"{name}: edited; it is running, so this applies from its next attempt")
+            say(f"{name}: edited; it is running, so the change applies from its next attempt")
         elif state in STOPPED:
             say(f"{name}: edited, still {state}; `fleet retry` runs it again")
         else:
@@ -202,9 +202,14 @@ def cancel(
     tasks: Names,
     reason: Annotated[str, typer.Option(help="Stored as the task's result.", metavar="TEXT")] = "",
     dependents: Annotated[
-        bool, typer.Option("--dependents", help="Also cancel their direct and indirect dependents.")
+        bool,
+        typer.Option(
+            "--dependents", help="Also cancel all tasks that depend on these tasks, directly or indirectly."
+        ),
     ] = False,
-    free: Annotated[bool, typer.Option("--free", help="Let their dependents run without them.")] = False,
+    free: Annotated[
+        bool, typer.Option("--free", help="Let dependent tasks run without the cancelled tasks.")
+    ] = False,
     dry_run: DryRun = False,
 ) -> int:
     if dependents and free:
@@ -220,8 +225,14 @@ def cancel(
         elif dependents and not dry_run and cancelled:
             say(f"to undo it: splitbrain fleet retry {shlex.join(chosen)} --dependents")
         elif blocked := list({n: n for outcome in outcomes for n in outcome["blocked"] if n not in chosen}):
-            say(f"this blocks {len(blocked)}: {join_names(blocked, len(blocked))}")
-            say("add --free to let them run, or --dependents to cancel them all; --dry-run shows either")
+            say(
+                f"this blocks {len(blocked)} {'task' if len(blocked) == 1 else 'tasks'}: "
+                f"{join_names(blocked, len(blocked))}"
+            )
+            say(
+                "add --free to let the blocked tasks run, or --dependents to cancel them; --dry-run previews "
+                "either option"
+            )
     return OK
 
 
@@ -253,7 +264,11 @@ def _in_states(
 def retry(
     tasks: Names,
     dependents: Annotated[
-        bool, typer.Option("--dependents", help="Also retry the dependents that were cancelled with them.")
+        bool,
+        typer.Option(
+            "--dependents",
+            help="Also retry the dependent tasks that were cancelled together with these tasks.",
+        ),
     ] = False,
     after: After = None,
     not_after: NotAfter = None,
@@ -284,7 +299,8 @@ def retry(
 
 def purge(
     tasks: Annotated[
-        list[str] | None, typer.Argument(help="Default: all that are done or cancelled.", metavar="[NAME...]")
+        list[str] | None,
+        typer.Argument(help="Default: all tasks that are done or cancelled.", metavar="[NAME...]"),
     ] = None,
     failed: Annotated[bool, typer.Option("--failed", help="Also remove failed tasks.")] = False,
     dry_run: DryRun = False,
@@ -331,7 +347,9 @@ def postpone(
     if not tasks and not words:
         raise UsageError("fleet postpone: expected a NAME or --file")
     if not tasks and len(words) == 1 and (after or settings):
-        raise UsageError("fleet postpone: settings are for a new task; expected its description too")
+        raise UsageError(
+            "fleet postpone: settings apply only to a new task; expected a description after the name"
+        )
     with board("postpone") as fleet:
         for name, what in zip(words[:-1:2], words[1::2], strict=True):
             if "," in name:
@@ -360,7 +378,7 @@ def _held(command: str, task: str, token: int | None) -> Claim:
     name = task or os.environ.get("FLEET_TASK", "")
     number = os.environ.get("FLEET_TOKEN", "") if token is None else str(token)
     if not name or not number.isdecimal():
-        raise UsageError(f"fleet {command}: expected to run under `fleet work`, or --task and --token")
+        raise UsageError(f"fleet {command}: run this command under `fleet work`, or pass --task and --token")
     return Claim(name, int(number), until=0)
 
 

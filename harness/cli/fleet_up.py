@@ -50,7 +50,9 @@ def up(
         str,
         typer.Option(help="The client address of any live node of the fleet to join.", metavar="HOST:PORT"),
     ] = "",
-    key_file: Annotated[Path | None, typer.Option(help="A copy of that fleet's key.", metavar="FILE")] = None,
+    key_file: Annotated[
+        Path | None, typer.Option(help="A copy of the key of the fleet to join.", metavar="FILE")
+    ] = None,
     size: Annotated[
         int | None,
         typer.Option("--members", help="Raft: the number of nodes on this machine.", min=1, metavar="N"),
@@ -97,7 +99,7 @@ def up(
                 _up_again(local, host, port, size, settings, restart=restart, moved=moved)
             elif local.processes or (join and seed is None):
                 raise UsageError(
-                    f"fleet up: {local.root} already belongs to a fleet; run it without --join to restart that"
+                    f"fleet up: {local.root} already belongs to a fleet; omit --join to restart that fleet"
                 )
             else:
                 with _creating(local):
@@ -169,8 +171,8 @@ def _take_possession(local: Local, *, moved: bool) -> None:
         )
     else:
         raise UsageError(
-            f"fleet up: {local.root} is a copy of {original}, and cannot run beside it; if it replaces that one, "
-            "add --moved; for a new board, rename it first"
+            f"fleet up: {local.root} is a copy of {original}, and the two cannot run at the same time; if the copy "
+            "replaces the original, add --moved; for a new board, rename the copy first"
         )
 
 
@@ -189,8 +191,8 @@ def _check_options(strategy: str, size: int | None, join: str, hosts: str) -> No
     """Raise UsageError if the options are unsupported or contradict each other."""
     if strategy == "tendermint":
         raise UsageError(
-            "fleet up: --strategy tendermint: its blocks carry no time, so leases would never expire; "
-            "for registers only, run: splitbrain cluster up --system bft --nodes 4 --env process"
+            "fleet up: --strategy tendermint: its blocks have no timestamps, so leases would never expire; for "
+            "registers only, run: splitbrain cluster up --system bft --nodes 4 --env process"
         )
     if strategy and strategy not in STRATEGIES.values():
         raise UsageError(f"fleet up: --strategy: expected raft, hybrid or gossip, got {strategy!r}")
@@ -203,8 +205,8 @@ def _check_options(strategy: str, size: int | None, join: str, hosts: str) -> No
         raise UsageError("fleet up: --members and --join are mutually exclusive")
     if size is not None and size % 2 == 0:
         raise UsageError(
-            f"fleet up: --members {size}: {size} nodes tolerate no more failures than {size - 1}; "
-            "expected an odd number"
+            f"fleet up: --members {size}: a cluster of {size} nodes tolerates only as many failures as a cluster of "
+            f"{size - 1}; expected an odd number"
         )
 
 
@@ -229,14 +231,14 @@ def _check_existing(local: Local, host: str, port: int, size: int | None) -> Non
         raise UsageError(f"fleet up: {local.root} no longer has a node; --join adds one")
     if size and (local.root / "fleet.json").exists() and size < len(local.saved_members):
         raise UsageError(
-            f"fleet up: --members {size}: the fleet has {len(local.saved_members)}, and does not shrink"
+            f"fleet up: --members {size}: the fleet already has {len(local.saved_members)} nodes and cannot shrink"
         )
     name, process = next(iter(processes.items()))
     addresses = [address(each.address) for each in processes.values()]
     if host and all(host != used for used, _ in addresses):
         raise UsageError(
-            f"fleet up: --host {host}: {name} is already at {process.address}; "
-            f"while it is up, `splitbrain fleet replace {name} --host {host}` moves it"
+            f"fleet up: --host {host}: {name} is already at {process.address}; to move the node, run `splitbrain "
+            f"fleet replace {name} --host {host}` while it is up"
         )
     if port and all(port != used for _, used in addresses):
         raise UsageError(f"fleet up: --port {port}: {name} is already at {process.address}")
@@ -275,7 +277,8 @@ def _create_gossip(local: Local, hosts: list[str], port: int, secret: str) -> No
     own = next((name for name, where in first.items() if is_free(*address(where))), None)
     if own is None:
         raise UsageError(
-            f"fleet up: --hosts {','.join(hosts)}: cannot listen at any of them at port {port} here"
+            f"fleet up: --hosts {','.join(hosts)}: this machine cannot listen on port {port} at any of these "
+            "addresses"
         )
     local.create(secret)
     local.save_members(first, "notes")
@@ -347,7 +350,7 @@ def _check_not_nested(local: Local) -> None:
     with suppress(Refused):
         if (other := Path(find_project_dir())) != local.root.parent:
             raise UsageError(
-                f"fleet up: {other} has a fleet for this directory; for a separate one, mkdir .fleet first"
+                f"fleet up: {other} has a fleet for this directory; for a separate fleet, run mkdir .fleet first"
             )
 
 

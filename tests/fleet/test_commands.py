@@ -142,7 +142,7 @@ def test_a_command_that_fails_is_tried_again(fleet):
         out, err = one.communicate(timeout=WAIT_S)
     assert (one.returncode, out) == (1, "1 waiting, 1 failed\n")
     assert err.count("exit status 3") == 2
-    assert "failed: hopeless; to retry one: splitbrain fleet retry NAME" in fleet("status")
+    assert "failed: hopeless; to retry a task: splitbrain fleet retry NAME" in fleet("status")
     assert fleet("add", "hopeless", "with new words") == "hopeless: retried, now ready\n"
     with worker("--until-done", "--", "sh", "-c", "echo $FLEET_WHAT, $FLEET_TRY") as other:
         assert other.communicate(timeout=WAIT_S)[0] == "2 done\n"
@@ -267,12 +267,18 @@ def test_machines_that_are_cut_off_go_on_with_notes(call, tmp_path, monkeypatch)
 @pytest.mark.parametrize(
     ("words", "expected"),
     [
-        ("up --members 2", ("2 nodes tolerate no more failures than 1",)),
-        ("up --strategy hybrid --voters 4", ("4 voters tolerate no more failures than 3; expected 3 or 5",)),
+        ("up --members 2", ("a cluster of 2 nodes tolerates only as many failures as a cluster of 1",)),
+        (
+            "up --strategy hybrid --voters 4",
+            ("a core of 4 voters tolerates only as many failures as a core of 3; expected 3 or 5",),
+        ),
         ("up --strategy tendermint", ("leases would never expire",)),
         ("up --strategy chain", ("expected raft, hybrid or gossip",)),
         ("up --strategy gossip", ("--hosts",)),
-        ("up --strategy gossip --hosts 203.0.113.1,203.0.113.2", ("cannot listen at any",)),
+        (
+            "up --strategy gossip --hosts 203.0.113.1,203.0.113.2",
+            ("cannot listen on port", "at any of these addresses"),
+        ),
         ("up --join 127.0.0.1:1", ("--key-file",)),
         ("up --join 127.0.0.1:1 --key-file missing", ("missing: no such file",)),
         ("status", ("splitbrain fleet up",)),
@@ -302,7 +308,7 @@ def test_a_task_that_fits_into_no_environment_fails_alone():
     with worker("--until-done", "--", "true") as one:
         out, err = one.communicate(timeout=WAIT_S)
     assert (one.returncode, out) == (1, "1 done, 1 failed\n")
-    assert "huge: failed, it cannot be passed to a command" in err
+    assert "huge: failed, because the task cannot be passed to the command" in err
 
 
 @pytest.mark.parametrize("command", ["up", "status", "down"])

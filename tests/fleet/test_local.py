@@ -70,7 +70,7 @@ def test_names_are_not_given_twice():
 
 
 def test_a_stranger_address():
-    with pytest.raises(Refused, match="cannot listen at 203"):
+    with pytest.raises(Refused, match="cannot listen on 203"):
         free_port("203.0.113.9")
 
 

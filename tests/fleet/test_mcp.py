@@ -198,7 +198,7 @@ def test_a_wrong_call_is_one_clear_line_and_changes_nothing(agents, fleet, tool,
         (b"[" * 100_000, -32700, "not JSON"),
         (b"5", -32600, "expected an object"),
         (b"[]", -32600, "expected an object"),
-        (b'{"id": 1, "method": "resources/list"}', -32601, "this server has tools only"),
+        (b'{"id": 1, "method": "resources/list"}', -32601, "this server provides only tools"),
         (
             b'{"id": 1, "method": "tools/call", "params": {"name": "swarm_init"}}',
             -32602,

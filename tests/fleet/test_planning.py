@@ -143,7 +143,9 @@ def test_a_task_fails_when_it_has_killed_enough_workers(ask):
     ask("create", tasks=[{"name": "poison", "max_deaths": 2}, {"name": "next"}])
     ask("release", name="poison", token=ask.claim()["token"])
     assert [ask.at(now).claim(f"w{now}")["name"] for now in (0, 1000, 2000)] == ["poison", "poison", "next"]
-    assert ask("task", name="poison")["task"]["result"] == "workers that died with it: 2, the last was w1000"
+    assert ask("task", name="poison")["task"]["result"] == (
+        "workers that died while holding this task: 2; the last was w1000"
+    )
 
 
 def test_a_purge_keeps_the_results_that_are_still_needed(ask):

@@ -80,7 +80,7 @@ def test_a_file_is_added_whole_or_not_at_all(fleet, call):
         "timeout: 1.5 s",
         "max deaths: 2",
     ]
-    assert "this blocks 1: b" in fleet("cancel", "a")
+    assert "this blocks 1 task: b" in fleet("cancel", "a")
     assert fleet("purge") == "0 purged\n1 kept, because unfinished tasks depend on them\n  a: needed by b\n"
     assert fleet("retry", "a") == "a: ready\n"
 
@@ -153,7 +153,7 @@ def states(board):
 def test_a_cancellation_has_a_preview_a_reason_and_an_undo(fleet, board):
     before = states(board)
     assert fleet("cancel", "api", "--dependents", "--dry-run") == "would cancel 4: api, ui, docs, ship\n"
-    assert "this blocks 3: ui, docs, ship" in fleet("cancel", "api", "--dry-run")
+    assert "this blocks 3 tasks: ui, docs, ship" in fleet("cancel", "api", "--dry-run")
     assert states(board) == before
     fleet("cancel", "ship", "--reason", "on its own")
     assert "splitbrain fleet retry api --dependents" in fleet("cancel", "api", "--dependents")
@@ -238,7 +238,7 @@ def test_a_task_is_postponed_for_several_but_not_for_a_typo_or_in_a_loop(fleet, 
     refused(call("fleet", "postpone", "lgo", *api), "needs a description; did you mean 'logo'?")
     refused(call("fleet", "postpone", "a,b", "both", *api), "one NAME before each description")
     refused(call("fleet", "postpone", "db", "logo", *api), "'logo' is a task")
-    refused(call("fleet", "postpone", "db", *api), "'db' is done, and 'api' depends on it already")
+    refused(call("fleet", "postpone", "db", *api), "'db' is done, and 'api' already depends on it")
     assert states(board) == before
     Path("more.yaml").write_text("- {name: cdn, what: rent one, after: dns}")
     fleet("postpone", "dns", "set it up", "tls", "get a key", "logo,db", "--file", "more.yaml", *api)
@@ -277,7 +277,7 @@ def test_a_changed_file_is_previewed_and_applied(fleet, board, call):
     )
     preview = fleet("add", "--file", "plan.yaml", "--update", "--dry-run")
     assert "ship: timeout_s 0 -> 5; after new; not after docs\n" in preview
-    assert "db: done, so it stays as it is" in preview
+    assert "db: already done, so it is not changed" in preview
     assert "new" not in states(board)
     assert fleet("add", "--file", "plan.yaml", "--update") == preview.replace("would be: ", "")
     assert board.task("ship")["after"] == ["new"]
