@@ -2,6 +2,8 @@
 
 If every fault heals in the end, a protocol that needs all its nodes to make progress looks correct. So a minority
 stays down, never starts or stays half connected, and the remaining quorum must serve.
+
+In a cluster of three or more nodes, at least two have no permanent fault.
 """
 
 from __future__ import annotations

@@ -12,6 +12,8 @@ requests of one kind with no success in between. It is an outage if
 A node that rejects requests while others serve may be a backup, so that counts only in a system without leaders. For
 the same reason, rejections by all nodes count only if each node of the quorum was asked. They also need a majority,
 because a node without data may wait for one. A timeout counts only if the client waited long enough.
+
+Randomized elections can fail by chance, so the allowance is tripled if several new terms begin before it expires.
 """
 
 from __future__ import annotations

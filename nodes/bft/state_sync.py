@@ -6,6 +6,9 @@ free peers are asked for them too. So the fastest peers set the pace, and a slow
 
 A late response still counts, and a peer's timeout grows each time it expires, so the download ends however slow the
 links are.
+
+A node keeps the last two snapshots and the decisions since the older one. If a power loss leaves a downloaded
+snapshot partly written, the node restarts from its previous state and still honors its logged votes.
 """
 
 from __future__ import annotations

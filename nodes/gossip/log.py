@@ -17,6 +17,8 @@ A gap in the numbers and a ``gone`` flag both say that an update was replaced, w
 update that carries the gap or the flag names the successor in ``needs``. A log that has all that its updates need is
 *complete*. Only a complete log may report updates as replaced, or delete a value on such a report or flag. No value
 therefore disappears before its successor has arrived.
+
+A remove is kept if no node still holds the add that it cancelled, since a former member could return with that add.
 """
 
 from __future__ import annotations

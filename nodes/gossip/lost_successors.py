@@ -3,6 +3,8 @@
 A round is over when every neighbour has shown that it lacks them too. The count of rounds starts again when a member
 is missing, a neighbour has more from one of their writers, or the log comes to lack other successors. A node that is
 alone counts no rounds: it disagrees with nobody, and a removed member may yet return.
+
+Until this is decided, a node that has neither the old value nor its successor repairs no removals.
 """
 
 from __future__ import annotations

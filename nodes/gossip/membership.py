@@ -1,6 +1,9 @@
 """SWIM membership: accepts, gossips and refutes claims that a member is alive, suspect or dead (section 4.2).
 
 Each rule is a small method, so that bugs.py can override one at a time.
+
+If only one node declares a member dead, the others merely suspect that member, because the reporting node may itself
+be partitioned.
 """
 
 from __future__ import annotations

@@ -3,6 +3,8 @@
 In SWIM it is a multiple of the probe interval, logarithmic in the cluster size (section 4.2). Lifeguard starts with a
 longer timeout and shortens it with each independent confirmation, since a lone accuser may itself be the slow node
 (arXiv 1707.00788, section 3.2).
+
+After several crashes, detecting one can take two slowed probe rounds and two suspicion timeouts.
 """
 
 from __future__ import annotations

@@ -11,6 +11,9 @@ new: no live peer is known to have data, and either
 
 Young members pass on the names of other young ones, so the count does not depend on the overlay. A name travels
 with its age and expires, because that node may have got data since.
+
+A node that has just received data can therefore still count as young for 8 * (``probe_timeout_ms`` + 2 *
+``gossip_interval_ms``), or 7.2 s by default.
 """
 
 from __future__ import annotations

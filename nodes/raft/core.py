@@ -7,6 +7,9 @@ campaigning, and entries before acknowledging them (3.8). A leader replicates en
 write, but counts itself towards the majority only after that write (10.2.1).
 
 Each guard is a small method, so that nodes/raft/bugs.py can weaken one at a time to test the harness.
+
+In a new cluster, the leader enables the current protocol version after ``election_ms_max``, provided that a majority
+started with empty disks and no node reports an older version.
 """
 
 from __future__ import annotations

@@ -5,6 +5,12 @@ same format is written to disk and sent to lagging followers, one chunk at a tim
 for each chunk to become durable provides backpressure. A follower gets a fresh snapshot, not the one on disk.
 
 A chunk on disk holds whole items. One that is too large for a message is cut into several for the transfer.
+
+While it sends a snapshot, a leader retains the entries that follow it. It starts over with a new snapshot if the
+follower stalls for ten times ``election_ms_max`` and those entries exceed ``log_bytes_max`` plus the snapshot's size.
+
+A node whose snapshots are all damaged may have a log so long that no other node can be elected. It then leads just
+long enough to replicate that log and transfer leadership.
 """
 
 from __future__ import annotations

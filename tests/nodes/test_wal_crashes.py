@@ -1,4 +1,7 @@
-"""After a crash at any file operation, the log holds a prefix of its writes, with all that were synced."""
+"""After a crash at any file operation, the log holds a prefix of its writes, with all that were synced.
+
+The tests crash up to three times in a row, and assume only that a write within one sector is atomic.
+"""
 
 from __future__ import annotations
 
