@@ -3,6 +3,8 @@
 Readers (checkers/formats), models (checkers/answers.py) and the code that guesses a model describe what they pass
 over as ``Unused``, with the options under which it would be used. They decide nothing. ``settle`` checks the history
 again with these options, and is the only place where unused evidence changes an answer.
+
+Checks that can only add a note are limited to 100,000 history entries and two seconds.
 """
 
 from __future__ import annotations

@@ -3,6 +3,8 @@
 Changes are made one at a time, and every attempt is recorded, even if it is rejected or unanswered. The fault had an
 effect if any member reports a changed membership. Healing restores the cluster's original size, though not
 necessarily its original members.
+
+A membership fault starts only after the previous one has healed, and is skipped if its time has passed by then.
 """
 
 from __future__ import annotations

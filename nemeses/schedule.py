@@ -4,6 +4,9 @@ Faults of one family never overlap. They start roughly one interval apart and la
 either fixed or a random multiple of the system's recovery time. Faults of different families may overlap
 (nemeses/together.py). All faults end before the run's time limit. On a real cluster, faults that may hit the leader
 normally outlast the failover.
+
+Some runs have a few long faults instead, which expose systems that never recover on their own. A fault is usually
+delayed until enough nodes are back to serve requests. A cluster that tolerates no failures gets one fault at a time.
 """
 
 from __future__ import annotations

@@ -2,6 +2,10 @@
 
 The leader is cut off, then the next one is killed, then all nodes are restarted at once. Only acknowledged writes
 count as service: a follower may serve reads, or reject a compare-and-set, all through a failover.
+
+If the system does not report its leader, the trial targets the node that acknowledged the last write. If no other
+node takes over from it, the recovery time is that of the restart. If a reported leader is never replaced, the
+recovery time is assumed to be at least 8 seconds.
 """
 
 from __future__ import annotations

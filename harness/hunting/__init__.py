@@ -15,4 +15,7 @@
 | `code_coverage` | measures which lines and branches of the protocol the runs execute |
 | `hunter` | executes runs until a limit is reached |
 | `display` | the progress of a hunt on a terminal |
+
+Short runs include membership changes, lagging nodes and unreliable links. If the protocol can increase its timeouts,
+some runs have network delays that exceed the initial timeouts.
 """

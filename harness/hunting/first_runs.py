@@ -1,4 +1,8 @@
-"""Orders the first runs of a hunt on a real cluster, where runs are few: the most telling ones come first."""
+"""Orders the first runs of a hunt on a real cluster, where runs are few: the most telling ones come first.
+
+The hunt isolates the leader, kills the leader and crashes all nodes. The other faults on the leader or on all nodes
+come next.
+"""
 
 from __future__ import annotations
 

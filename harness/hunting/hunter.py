@@ -1,6 +1,10 @@
 """Runs a hunt: a campaign that generates random runs until its time limit.
 
 Long runs are the campaign's runs. In simulation, most of the time goes into batches of short runs between them.
+
+On a busy machine, the hunt halves the number of real clusters. With Dask, it multiplies its estimate for one machine
+by the number of machines. It discards unfinished runs once it is 2% over its time limit, and reserves time for
+shrinking only if two runs would fit in that time.
 """
 
 from __future__ import annotations

@@ -7,6 +7,8 @@ Each client begins at its home node. Once followers are seen to reject one kind 
 | the first of each node | its home node, always | every node is tested, and read at the end |
 | every other one of the rest | the newest leader, at once | a new leader gets writes while the old one is cut off |
 | the remaining ones | the leader, once their node rejects them or is down | a deposed leader is still asked |
+
+Clients begin to differ when followers have rejected five requests of one type and served none.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
 """Minimizes a failing run by executing smaller candidates in parallel.
 
 The result and a regression test are written to the ``shrunk/`` subfolder of the original run.
+
+If more than two faults remain, the search also tries short runs with other seeds.
 """
 
 from __future__ import annotations
