@@ -65,6 +65,43 @@
     - [n0, role, {role: leader, term: 1}]
     - [n3, contact, {cut_off: false, leader: n0}]
   twin: {0: [0, invoke, read, x, null, {time_ms: 3100}]}
+- anomaly: voter-not-replaced       # after its restart the leader must find n2 dead again, as it does in the twin
+  options: *options
+  ops:
+    - [0, invoke, read, x, null, {time_ms: 5000}]
+  trace:
+    - [n0, member, {member: n2, state: dead}]
+    - [n0, started, {}]
+    - [n1, started, {}]
+    - [n3, started, {}]
+    - [n0, members, {index: 0, voters: [n0, n1, n2]}]
+    - [n0, role, {role: leader, term: 1}]
+    - [n3, contact, {cut_off: false, leader: n0}]
+    - [n0, member, {member: n2, state: dead}, {time_ms: 2500}]
+  twin_trace: {7: [n0, member, {member: n2, state: dead}, {time_ms: 1500}]}
+- anomaly: voter-not-replaced       # two voters are left, and only in the twin is no learner catching up
+  options: *options
+  ops:
+    - [0, invoke, read, x, null, {time_ms: 5000}]
+  trace:
+    - [n0, started, {}]
+    - [n1, started, {}]
+    - [n3, started, {}]
+    - [n0, members, {index: 5, voters: [n0, n1], learners: [n3]}]
+    - [n0, role, {role: leader, term: 1}]
+    - [n3, contact, {cut_off: false, leader: n0}]
+  twin_trace: {3: [n0, members, {index: 5, voters: [n0, n1]}]}
+- anomaly: healthy-voter-replaced   # a slow link may hold messages after it has healed; the twin's was elsewhere
+  options: *options
+  ops:
+    - [nemesis, info, link, null, {fault: 0, phase: start, targets: [n2]}, {time_ms: 500}]
+    - [nemesis, info, link, null, {fault: 0, phase: stop}, {time_ms: 1900}]
+  trace:
+    - [n0, members, {index: 0, voters: [n0, n1, n2]}]
+    - [n2, started, {}]
+    - [n0, role, {role: leader, term: 1}]
+    - [n0, members, {index: 5, voters: [n0, n1]}, {time_ms: 4000}]
+  twin: {0: [nemesis, info, link, null, {fault: 0, phase: start, targets: [n1]}, {time_ms: 500}]}
 - verdict: unknown
   why: no node reported its voters
   options: *options

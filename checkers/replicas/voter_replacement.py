@@ -23,6 +23,7 @@ import msgspec
 
 from checkers.faults import Fault
 from checkers.history import Op
+from checkers.liveness.positions import RECEIVING
 from checkers.liveness.quorums import ENDS, HARMLESS, allowance_ns, overlaps
 from checkers.record import TraceEvent
 from checkers.result import NOT_CHECKED, Anomaly, Result
@@ -31,6 +32,8 @@ from checkers.words import listing, seconds
 
 CRASHES = frozenset({"kill", "power-loss"})
 """fault types whose whole effect shows in the trace, as the end of a process"""
+ABRUPT = frozenset({"partition", "pause"})
+"""fault types whose effect ends with them. Others may leave delayed messages or a backlog behind"""
 UP, CONTACT = "up", "contact"
 
 
@@ -49,6 +52,7 @@ class _Tenure(msgspec.Struct):
     event: int
     leader: str
     voters: frozenset[str]
+    is_adding: bool
     since: int
     until: int | None = None
 
@@ -82,6 +86,8 @@ class VoterReplacement(Stepwise):
         self._additions: list[_Change] = []
         self._tenures: list[_Tenure] = []
         self._open: dict[str, _Tenure] = {}
+        self._receiving: list[int] = []
+        """when nodes accepted pieces of snapshots"""
         self._events = self._end = 0
 
     def observe(self, op: Op) -> None:
@@ -93,6 +99,8 @@ class VoterReplacement(Stepwise):
         if kind == "started" or kind in ENDS:
             self._note((UP, node), event.time, kind == "started")
             self._note((CONTACT, node), event.time, "")
+            for fact in [fact for fact in self._facts if fact[0] == node]:
+                self._note(fact, event.time, "alive")  # a process begins with this view of the others
             self._lead(event, leads=False)
         elif kind == "role":
             self._lead(event, leads=data.get("role") == "leader")
@@ -100,6 +108,8 @@ class VoterReplacement(Stepwise):
             self._note((CONTACT, node), event.time, data.get("leader"))
         elif kind == "member" and (data.get("state") != "alive" or (node, data.get("member")) in self._facts):
             self._note((node, str(data.get("member"))), event.time, data.get("state"))
+        elif kind == RECEIVING:
+            self._receiving.append(event.time)
         elif kind == "members":
             self._reconfigured(event)
 
@@ -118,8 +128,8 @@ class VoterReplacement(Stepwise):
         if ended := self._open.pop(event.node, None):
             ended.until = event.time
         if leads:
-            voters = self._members.get(event.node, (frozenset(),))[0]
-            self._tenures.append(_Tenure(event.index, event.node, voters, event.time))
+            voters, learners = self._members.get(event.node, (frozenset[str](), frozenset[str]()))
+            self._tenures.append(_Tenure(event.index, event.node, voters, bool(learners), event.time))
             self._open[event.node] = self._tenures[-1]
 
     def _note(self, fact: tuple[str, ...], time: int, value: object) -> None:
@@ -163,7 +173,7 @@ class VoterReplacement(Stepwise):
     def _healthy_replaced(self, faults: Sequence[Fault]) -> Iterator[Anomaly]:
         for c in self._removals:
             first = c.time - self._wait - self._slack
-            if self._held((UP, c.node), True, first, c.time) and not _disturbed(faults, c, first):
+            if self._held((UP, c.node), True, first, c.time) and not self._disturbed(faults, c, first):
                 text = (
                     f"{c.leader} removed the voter {c.node} at {seconds(c.time)}, although that voter had been "
                     f"up, connected and fault-free for the whole waiting time of {seconds(self._wait)}"
@@ -176,7 +186,7 @@ class VoterReplacement(Stepwise):
             overdue = not up and c.time - since > self._contact + self._slack
             # Other faults can delay the node's last message, or slow the leader's clock.
             others = [fault for fault in faults if fault.family != "partition"]
-            if overdue and not _disturbed(others, c, since - self._contact):
+            if overdue and not self._disturbed(others, c, since - self._contact):
                 text = (
                     f"{c.leader} added {c.node} at {seconds(c.time)}, although {c.node} had been down since "
                     f"{seconds(since)}"
@@ -191,6 +201,8 @@ class VoterReplacement(Stepwise):
             first = last - allowed
             if first < t.since or any(overlaps(fault, first, last) for fault in faults):
                 continue
+            if t.is_adding or any(first <= time <= last for time in self._receiving):
+                continue  # a change waits for a node to catch up, which the checker "catch-up" watches
             up = [node for node in nodes if self._held((UP, node), True, first, last)]
             spares = [
                 node
@@ -215,10 +227,13 @@ class VoterReplacement(Stepwise):
                 )
                 yield Anomaly(self.anomalies[2], [], [t.event], text, {"leader": t.leader, "dead": dead})
 
-
-def _disturbed(faults: Sequence[Fault], change: _Change, first: int) -> bool:
-    """Return whether a fault may have affected the two nodes of a change, or their link, since ``first``."""
-    return any(_affects(fault, change) for fault in faults if overlaps(fault, first, change.time + 1))
+    def _disturbed(self, faults: Sequence[Fault], change: _Change, first: int) -> bool:
+        """Return whether a fault may have affected the two nodes of a change, or their link, since ``first``."""
+        return any(
+            overlaps(fault, first if fault.family in ABRUPT else first - self._allowance, change.time + 1)
+            for fault in faults
+            if _affects(fault, change)
+        )
 
 
 def _affects(fault: Fault, change: _Change) -> bool:
