@@ -62,7 +62,11 @@ def one_run(
     ] = "raft",
     workload: Annotated[
         str | None,
-        typer.Option(help="Operations that clients send; see: splitbrain list workloads.", metavar="NAME"),
+        typer.Option(
+            help="Operations that clients send (default: register, or the system's own); see: splitbrain list "
+            "workloads.",
+            metavar="NAME",
+        ),
     ] = None,
     nemesis: Annotated[
         str,
