@@ -89,6 +89,16 @@ def join(local: Local, seed: Topology, secret: str, where: str) -> None:
         ) from e
 
 
+def check_log(local: Local) -> None:
+    """Raise UsageError if the node has lost its log. It would forget its votes, or create a second cluster."""
+    for name in local.processes:
+        if not (local.root / name / "wal").exists():
+            raise UsageError(
+                f"fleet up: {name} has lost its log, {local.root / name / 'wal'}; "
+                f"move {local.root} away, and add this machine again with --join"
+            )
+
+
 def move(local: Local, host: str, port: int) -> None:
     """Restart the local node at another address, if the options name one. Gossip tells the other nodes."""
     ((name, process),) = local.processes.items()

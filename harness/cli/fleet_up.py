@@ -132,6 +132,7 @@ def _up_again(
         fleet_hybrid.check_settings(settings, process.config)
     _take_possession(local, moved=moved)
     if local.strategy == "hybrid":
+        fleet_hybrid.check_log(local)
         fleet_hybrid.move(local, host, port)
     else:
         _check_existing(local, host, port, size)

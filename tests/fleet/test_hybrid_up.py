@@ -106,6 +106,17 @@ def test_bad_configuration_changes_nothing(at, tmp_path, monkeypatch, words, exp
     assert not any((tmp_path / "a").iterdir())
 
 
+@pytest.mark.parametrize("more", [(), ("--host", "127.0.0.2")])
+def test_a_node_that_has_lost_its_log_does_not_start_again(at, tmp_path, more):
+    """The first machine would create a second cluster, which grants the same locks."""
+    at("a", *HYBRID)
+    at("a", "down")
+    log = tmp_path / "a" / ".fleet" / described(tmp_path / "a")["name"] / "wal"
+    log.unlink()
+    refused(at("a", "up", *more), "has lost its log", "--join")
+    assert not log.exists()
+
+
 @pytest.mark.nightly
 @pytest.mark.parametrize("strategy", ["raft", "gossip"])
 def test_a_fleet_of_another_strategy_is_not_joined(at, tmp_path, strategy):
