@@ -54,7 +54,7 @@ OPTIONS: dict[str, OptionType] = {
     **dict.fromkeys(("max_convergence_s", "max_recovery_s", "patience_s", "settle_s", "startup_s"), NUMBER),
     **dict.fromkeys(("allowance_s", "failover_s", "may_lie", "standstill_s"), NUMBER),
     **dict.fromkeys(("eventual", "half_connected", "monotonic_replicas", "simulated"), TRUTH),
-    **dict.fromkeys(("contact_s", "healthy_after_s", "replace_after_s"), NUMBER),
+    **dict.fromkeys(("contact_s", "healthy_after_s", "replace_after_s", "voters"), NUMBER),
     "may_fail": COUNTS,
     **dict.fromkeys(("local_operations", "read_operations"), TEXTS),
     **dict.fromkeys(("false_positives_max", "leader_changes_max", "panics_max"), NUMBER),
@@ -131,6 +131,7 @@ READ: dict[str, tuple[str, ...]] = {
         *QUORUM,
         "answers",
         "asks_all",
+        "local_operations",
         "max_recovery_s",
         "patience_s",
         "read_operations",
@@ -151,7 +152,14 @@ READ: dict[str, tuple[str, ...]] = {
     "tasks": ("patience_s", "settle_s"),
     "tombstones": ("byzantine", "nodes", "settle_s"),
     "total-queue": ("at_least_once", "crashed_take", "drained"),
-    "voter-replacement": ("allowance_s", "contact_s", "healthy_after_s", "replace_after_s", "simulated"),
+    "voter-replacement": (
+        "allowance_s",
+        "contact_s",
+        "healthy_after_s",
+        "replace_after_s",
+        "simulated",
+        "voters",
+    ),
     "well-formed": ("whole",),
 }
 """checker -> the options that it reads, besides ``BUDGETS``; checkers not listed here read none"""

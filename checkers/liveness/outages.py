@@ -59,8 +59,8 @@ class _Streak(msgspec.Struct):
 class Outages:
     """Collects streaks of failed requests, and decides which of them are outages.
 
-    Options: ``allowance_s``, ``read_operations`` (["read"]), ``asks_all``, ``answers``, ``retries``, and those
-    of ``Health``.
+    Options: ``allowance_s``, ``read_operations`` (["read"]), ``local_operations`` (those that need no quorum, and
+    are followed separately), ``asks_all``, ``answers``, ``retries``, and those of ``Health``.
     """
 
     def __init__(self, options: Mapping[str, Any]) -> None:
@@ -72,6 +72,7 @@ class Outages:
         self._reads = frozenset(
             names(options, "read_operations") if "read_operations" in options else ("read",)
         )
+        self._local = frozenset(names(options, "local_operations"))
         self._asks_one = not options.get("asks_all")
         self._fails_over = not options.get("answers", True) and options.get("retries", True)
         self._leaderless = options.get("leader") == ""
@@ -88,6 +89,8 @@ class Outages:
             return
         self._asked.add(node)
         kind = READS if invoke.f in self._reads else WRITES
+        if invoke.f in self._local:  # its success does not show that a quorum works
+            kind = f"local {kind}"
         if served:
             for place in (None, node, op.node):
                 self._served[kind, place] = op.time

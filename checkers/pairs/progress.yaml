@@ -108,6 +108,20 @@
     - [2, invoke, write, x, 3, {node: n0}]
     - [2, ok, write, x, 3, {time_ms: 2900, node: n0}]
   twin: {9: [2, info, write, x, 3, {time_ms: 2900, node: n0, error: no answer in time}]}
+- anomaly: quorum-unavailable # writes need no quorum, so they do not show that claims are served
+  options: {nodes: [n0, n1, n2], may_fail: 1, allowance_s: 1, answers: false, local_operations: [write]}
+  ops:
+    - [nemesis, info, phase, null, {name: main}]
+    - [nemesis, info, kill, null, {fault: 0, phase: start, targets: [n2], permanent: true}]
+    - [0, invoke, claim, x, 1, {time_ms: 1100, node: n0}]
+    - [0, info, claim, x, 1, {time_ms: 1700, node: n0, error: no answer in time}]
+    - [1, invoke, write, x, 1, {node: n1}]
+    - [1, ok, write, x, 1, {node: n1}]
+    - [1, invoke, claim, x, 2, {node: n1}]
+    - [1, info, claim, x, 2, {time_ms: 2300, node: n1, error: no answer in time}]
+    - [2, invoke, claim, x, 3, {node: n0}]
+    - [2, ok, claim, x, 3, {time_ms: 2900, node: n0}]
+  twin: {9: [2, info, claim, x, 3, {time_ms: 2900, node: n0, error: no answer in time}]}
 - anomaly: node-unavailable   # n2 stays down; n0 serves writes, and n1 does not
   options: {nodes: [n0, n1, n2], may_fail: 1, allowance_s: 1}
   ops:

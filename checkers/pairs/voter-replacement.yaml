@@ -102,6 +102,43 @@
     - [n0, role, {role: leader, term: 1}]
     - [n0, members, {index: 5, voters: [n0, n1]}, {time_ms: 4000}]
   twin: {0: [nemesis, info, link, null, {fault: 0, phase: start, targets: [n1]}, {time_ms: 500}]}
+- anomaly: healthy-voter-replaced   # the run is shorter than the waiting time; in the twin n2 was never down
+  options: {replace_after_s: 300, simulated: true}
+  ops: []
+  trace:
+    - [n0, members, {index: 0, voters: [n0, n1, n2]}]
+    - [n2, started, {}]
+    - [n0, role, {role: leader, term: 1}]
+    - [n2, killed, {}, {time_ms: 1000}]
+    - [n0, members, {index: 5, voters: [n0, n1]}, {time_ms: 4000}]
+  twin_trace: {3: null}
+- anomaly: voter-not-replaced       # n2 was dead, and was then removed from gossip; in the twin for too long
+  options: *options
+  ops:
+    - [0, invoke, read, x, null, {time_ms: 3900}]
+  trace:
+    - [n0, started, {}]
+    - [n1, started, {}]
+    - [n3, started, {}]
+    - [n0, members, {index: 0, voters: [n0, n1, n2]}]
+    - [n0, role, {role: leader, term: 1}]
+    - [n3, contact, {cut_off: false, leader: n0}]
+    - [n0, member, {member: n2, state: dead}, {time_ms: 1000}]
+    - [n0, member, {member: n2, state: left}, {time_ms: 2000}]
+  twin: {0: [0, invoke, read, x, null, {time_ms: 4100}]}
+- anomaly: voter-not-replaced       # one voter of three; only the twin has the two spares that it takes to grow
+  options: {replace_after_s: 2, contact_s: 1, allowance_s: 1, simulated: true, voters: 3}
+  ops:
+    - [0, invoke, read, x, null, {time_ms: 5000}]
+  trace:
+    - [n0, started, {}]
+    - [n1, started, {}]
+    - [n2, started, {}]
+    - [n0, members, {index: 0, voters: [n0]}]
+    - [n0, role, {role: leader, term: 1}]
+    - [n1, contact, {cut_off: false, leader: n0}]
+    - [n2, contact, {cut_off: true, leader: ""}]
+  twin_trace: {6: [n2, contact, {cut_off: false, leader: n0}]}
 - verdict: unknown
   why: no node reported its voters
   options: *options

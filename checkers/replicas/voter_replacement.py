@@ -6,7 +6,7 @@ The checker compares the changes that leaders make (``members`` events) with the
 |---|---|
 | healthy-voter-replaced | a voter was removed that was up and connected to the leader for the whole waiting time |
 | dead-node-promoted | a node was added that had been down for longer than the leader may take to notice |
-| voter-not-replaced | a leader with a healthy quorum and spare kept a dead voter, or an even number of voters |
+| voter-not-replaced | a leader with a healthy quorum and spare kept a dead voter, or too few voters |
 
 A voter counts as connected if no fault has affected it, the leader or the link between them. A voter counts as dead
 from the ``member`` event in which the leader says so, and a spare as healthy from its ``contact`` event that names
@@ -28,7 +28,7 @@ from checkers.liveness.quorums import ENDS, HARMLESS, allowance_ns, overlaps
 from checkers.record import TraceEvent
 from checkers.result import NOT_CHECKED, Anomaly, Result
 from checkers.stepwise import KEPT_MAX, SECOND, Disturbances, Stepwise, number
-from checkers.words import listing, seconds
+from checkers.words import listing, plural, seconds
 
 CRASHES = frozenset({"kill", "power-loss"})
 """fault types whose whole effect shows in the trace, as the end of a process"""
@@ -63,6 +63,7 @@ class VoterReplacement(Stepwise):
     Options: ``replace_after_s``: the waiting time; required. ``healthy_after_s`` (0): how long a spare must be
     healthy. ``contact_s`` (0): how long a leader may take a dead spare for healthy. ``allowance_s`` (5): how long a
     change may take. ``simulated`` (false): if not, nodes get the allowance to reconnect after a fault or a start.
+    ``voters`` (0): the size to which the cluster must grow. An even number of voters is always too few.
     """
 
     name = "voter-replacement"
@@ -71,10 +72,9 @@ class VoterReplacement(Stepwise):
 
     def __init__(self, options: Mapping[str, Any] | None = None) -> None:
         super().__init__(options)
-        self._wait, self._healthy, self._contact = (
-            int(number(self.options, name, 0) * SECOND)
-            for name in ("replace_after_s", "healthy_after_s", "contact_s")
-        )
+        self._wait = int(number(self.options, "replace_after_s", 0) * SECOND)
+        self._healthy = int(number(self.options, "healthy_after_s", 0) * SECOND)
+        self._contact = int(number(self.options, "contact_s", 0) * SECOND)
         self._allowance = allowance_ns(self.options)
         self._slack = 0 if self.options.get("simulated") else self._allowance
         self._nemesis = Disturbances()
@@ -107,7 +107,8 @@ class VoterReplacement(Stepwise):
         elif kind == CONTACT:
             self._note((CONTACT, node), event.time, data.get("leader"))
         elif kind == "member" and (data.get("state") != "alive" or (node, data.get("member")) in self._facts):
-            self._note((node, str(data.get("member"))), event.time, data.get("state"))
+            state = "dead" if data.get("state") == "left" else data.get("state")
+            self._note((node, str(data.get("member"))), event.time, state)
         elif kind == RECEIVING:
             self._receiving.append(event.time)
         elif kind == "members":
@@ -173,6 +174,8 @@ class VoterReplacement(Stepwise):
     def _healthy_replaced(self, faults: Sequence[Fault]) -> Iterator[Anomaly]:
         for c in self._removals:
             first = c.time - self._wait - self._slack
+            if c.time < self._wait:  # nobody can have waited that long, so the voter's whole life counts
+                first = self._facts.get((UP, c.node), [(0, False)])[0][0]
             if self._held((UP, c.node), True, first, c.time) and not self._disturbed(faults, c, first):
                 text = (
                     f"{c.leader} removed the voter {c.node} at {seconds(c.time)}, although that voter had been "
@@ -195,6 +198,7 @@ class VoterReplacement(Stepwise):
 
     def _not_replaced(self, faults: Sequence[Fault]) -> Iterator[Anomaly]:
         allowed = max(self._wait, self._healthy + 2 * self._contact) + self._allowance + self._slack
+        size = number(self.options, "voters", 0)
         nodes = sorted(fact[1] for fact in self._facts if fact[0] == UP)
         for t in self._tenures:
             last = self._end if t.until is None else min(t.until, self._end)
@@ -218,8 +222,9 @@ class VoterReplacement(Stepwise):
                 and self._held((t.leader, node), "dead", first, last)
             ]
             even = not len(t.voters) % 2
-            if spares and (dead or even) and 2 * len(t.voters.intersection(up)) > len(t.voters):
-                kept = f"the dead voter {dead[0]}" if dead else f"{len(t.voters)} voters"
+            small = len(t.voters) < size and len(spares) > 1 and t.voters <= {*up}
+            if spares and (dead or even or small) and 2 * len(t.voters.intersection(up)) > len(t.voters):
+                kept = f"the dead voter {dead[0]}" if dead else plural(len(t.voters), "voter")
                 text = (
                     f"{t.leader} kept {kept} from {seconds(first)} to {seconds(last)}, although a quorum and "
                     f"the spare nodes ({listing(spares)}) were up, connected and fault-free; the limit is "

@@ -144,8 +144,17 @@ class Voter(Member):
 
     def _tick(self) -> None:
         super()._tick()
-        if self.role is LEADER and not self._not_now(*self.configurations.latest):
+        if self.role is not LEADER or self._not_now(*self.configurations.latest):
+            return
+        if not self.edge.membership.left:
             self._steer(self.members)
+        elif self._waits_in_vain() and self._hand_over():
+            self._send_take_over()
+
+    def _waits_in_vain(self) -> bool:
+        """Return whether a voter is silent for long. A leader that has left gossip cannot tell if it is dead."""
+        patience_ms = max(self.settings.replace_after_ms, 2 * self.config.election_ms_max)
+        return any(self._silent_ms(peer) >= patience_ms for peer in self.peers)
 
     def _steer(self, members: Configuration) -> None:
         """Begin the next change, if one is needed and safe. The core rests only at odd sizes."""

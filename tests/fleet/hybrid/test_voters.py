@@ -143,3 +143,11 @@ def test_a_voter_that_restarts_while_cut_off_reports_the_voters_in_its_log():
     net.apart = {"b"}
     net.start("b")
     assert net.run(1000).voters("b") == ["a", "b", "c"]
+
+
+def test_a_dead_voter_is_replaced_although_the_leader_has_left_gossip():
+    net = Net().found(*"abcd")
+    dead = follower(net)
+    assert net.ask(net.leader("d"), type="leave")["type"] == "leave_ok"
+    net.run(500).kill(dead)
+    assert net.run(7000).voters("d") == sorted({*"abcd"} - {dead})
