@@ -6,13 +6,13 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
-from fleet.hybrid.messages import Seek
+from fleet.hybrid.messages import Seek, View
 from fleet.hybrid.node import Hybrid
 from fleet.invariants import BoardState
 from nodes.description import StepInvariant
 from nodes.gossip.invariants import Steps
 from nodes.gossip.members import GONE
-from nodes.kernel import Effect, Now, Receive, Start, Trace
+from nodes.kernel import Effect, Now, Receive, Reply, Start, Trace
 from nodes.raft.config import LONG_AGO, MS
 from nodes.raft.core import LEADER
 from nodes.raft.invariants import RaftState, ViolationError
@@ -125,3 +125,25 @@ class CoreChanges:
             raise ViolationError(
                 "SuccessorHealthy", f"{core.id} adds {node}, which it has not heard from recently"
             )
+
+
+class Contact:
+    """Checks that a node which hears from the leader does not reject requests as if it were cut off.
+
+    Clients would hide that by trying other nodes.
+    """
+
+    def __init__(self) -> None:
+        self._heard_ns: dict[str, int] = {}
+
+    def __call__(self, name: str, core: Hybrid, given: Any, effects: Sequence[Effect], now: Now) -> None:
+        if type(given) is Start:
+            self._heard_ns[name] = LONG_AGO
+        recently = now.monotonic_ns - self._heard_ns[name] < core.config.raft.election_ms_max * MS
+        if recently and any(type(effect) is Reply and effect.body.get("cut_off") for effect in effects):
+            why = f"{name} rejects a request as cut off, although it has just heard from the leader"
+            raise ViolationError("ContactUsed", why)
+        for event in given if type(given) is list else (given,):
+            view = event.message if type(event) is Receive else None
+            if type(view) is View and view.time and view.term == core.relay.view.term:
+                self._heard_ns[name] = now.monotonic_ns

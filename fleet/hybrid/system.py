@@ -7,7 +7,7 @@ from typing import Any
 from fleet.dialect import REQUESTS, translate
 from fleet.hybrid import config
 from fleet.hybrid.bugs import BUGS
-from fleet.hybrid.invariants import CoreChanges, PartsState
+from fleet.hybrid.invariants import Contact, CoreChanges, PartsState
 from fleet.hybrid.messages import HybridMessage, HybridRecord
 from fleet.hybrid.node import Hybrid
 from fleet.hybrid.requests import GOSSIPED, STATUS
@@ -65,7 +65,7 @@ SYSTEM = System(
     judging=config.judging,
     unpromised=("linearizability", "membership", "pn-counter"),
     bugs=BUGS,
-    step_invariants=(PartsState, CoreChanges),
+    step_invariants=(PartsState, CoreChanges, Contact),
     usual=USUAL,
     nodes_min=4,
     may_fail=lambda n: min(1, minority(n)),  # at the same time; the core may have only three voters

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from fleet.hybrid.relay import Relay, Relayed
 from harness.cli import main
 from harness.hunting.space import search_space
 from harness.planning.spec import RunSpec
@@ -23,6 +24,13 @@ def test_the_default_run_checks_notes_tasks_and_locks_and_replaces_a_voter(tmp_p
     assert {"convergence", "crdt", "tasks", "lock", "invariants"} <= results.keys()
     assert results["voter-replacement"]["coverage"]["removed"] >= 1
     assert main(["check", str(found.parent)]) == 0
+
+
+def test_a_node_that_never_forwards_is_caught_although_clients_fail_over(tmp_path, monkeypatch):
+    monkeypatch.setattr(Relay, "request", lambda relay, *key: relay._reject(*key[:2], Relayed(key[2])))
+    spec = RunSpec(system="hybrid", workload="tasks", time_limit=1.0, rate=50, nodes=4)
+    outcome = execute(spec, tmp_path / "run", report=False)
+    assert any("ContactUsed" in one.explanation for result in outcome.results for one in result.anomalies)
 
 
 def test_a_run_repeats_byte_for_byte(tmp_path):
