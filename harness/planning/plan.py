@@ -152,7 +152,7 @@ def _check_system(subject: Subject) -> None:
     if system is not None and spec.system not in SYSTEMS and not spec.simulated:
         if is_local(spec.system):
             raise UsageError(
-                f"system: {spec.system} cannot be imported in env: {spec.env}; define it at the top level "
+                f"system: cannot import {spec.system} in the {spec.env} environment; define it at the top level "
                 "of a module"
             )
         if spec.env != "process":
