@@ -183,7 +183,7 @@ def _observed(evidence: dict[str, Any]) -> str:
         if "damaged" in state:
             what = f"{name} was restarted with {count(state['damaged'], 'byte')} changed or missing"
         elif state.get("refused"):
-            what = f"{name} had {count(state['rejected'], 'write')} rejected"
+            what = f"{name} had {count(state['refused'], 'write')} rejected"
         else:
             mean, before = (duration(state.get(f, 0) * 1000) for f in ("sync_us", "sync_us_before"))
             what = (

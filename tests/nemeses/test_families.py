@@ -9,6 +9,7 @@ from checkers.history import Op
 from checkers.runs import earlier
 from checkers.runs.bite import outcome
 from harness.planning.random_streams import Streams
+from nemeses import disk
 from nemeses.family import Effect, Shape, Slot
 from nemeses.fault import Fault, Trigger
 from nemeses.registry import FAMILIES, get
@@ -374,3 +375,8 @@ def test_trigger_matches_kind_and_fields() -> None:
     assert trigger.matches("role", {"role": "leader", "term": 3})
     assert not trigger.matches("role", {"role": "follower", "term": 3})
     assert not trigger.matches("vote", {"role": "leader"})
+
+
+def test_a_disk_fault_describes_the_writes_that_it_rejected():
+    evidence = {"nodes": {"n0": {"refused": 2, "up": False, "exit_status": 1}}}
+    assert disk.FAMILY.words.observed(evidence) == "n0 had 2 writes rejected and exited"
