@@ -60,6 +60,17 @@ async def translate(ask: Ask, read: Ask, body: dict[str, Any]) -> dict[str, Any]
     return {"type": f"{body['type']}_ok"}
 
 
+async def translate_gossiped(ask: Ask, read: Ask, body: dict[str, Any]) -> dict[str, Any]:
+    """Like ``translate``, for notes that are gossiped. A write reports its revision as its timestamp.
+
+    Without it a checker must assume that the write which is later in real time wins, which fails under clock faults.
+    """
+    if body["type"] != "write":
+        return await translate(ask, read, body)
+    note = await ask({"type": "put", "key": f"{REGISTER}{body['key']}", "value": body["value"]})
+    return {"type": "write_ok", "timestamp": note["revision"]}
+
+
 async def _elements(read: Ask) -> list[Any]:
     found: list[str] = []
     while True:

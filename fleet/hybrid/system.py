@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from fleet.dialect import REQUESTS, translate
+from fleet.dialect import REQUESTS, translate_gossiped
 from fleet.hybrid import config
 from fleet.hybrid.bugs import BUGS
 from fleet.hybrid.invariants import Contact, CoreChanges, PartsState
@@ -46,7 +46,7 @@ SYSTEM = System(
     messages=HybridMessage,
     records=HybridRecord,
     requests=frozenset(TYPES) | (REQUESTS - {"cas"}) | GOSSIPED | {STATUS},
-    translate=translate,
+    translate=translate_gossiped,
     sessions=True,
     sessionless=GOSSIPED,
     monitors=(

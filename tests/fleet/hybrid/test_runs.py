@@ -33,6 +33,15 @@ def test_a_node_that_never_forwards_is_caught_although_clients_fail_over(tmp_pat
     assert any("ContactUsed" in one.explanation for result in outcome.results for one in result.anomalies)
 
 
+def test_the_order_of_notes_is_checked_by_their_timestamps(tmp_path):
+    spec = RunSpec(system="hybrid", workload="lww-register", time_limit=0.5, rate=50, nodes=4, quiet=1.0)
+    assert execute(spec, tmp_path / "run", report=False).verdict == "valid"
+    ops = map(json.loads, (tmp_path / "run" / "history.jsonl").read_text().splitlines())
+    writes = [op for op in ops if (op["type"], op["f"]) == ("ok", "write")]
+    assert writes
+    assert all(op["value"]["timestamp"] > 0 for op in writes)
+
+
 def test_a_run_repeats_byte_for_byte(tmp_path):
     spec = RunSpec(
         system="hybrid", workload="notes-tasks-locks", nemesis=["kill"], time_limit=1.0, rate=50, nodes=4
