@@ -33,6 +33,7 @@ def run(folder: Path, workload: str, **options: Any) -> Outcome:
         nemesis=["pause"],
         time_limit=3,
         quiet=0.1,
+        op_timeout=4.0,  # longer than any pause, because a dequeue of unknown outcome makes the verdict unknown
         options={**asked, **options},
     )
     return execute(spec, folder, report=False)

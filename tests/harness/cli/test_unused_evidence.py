@@ -206,6 +206,8 @@ def test_a_wrong_result_is_never_bare_valid_and_a_renamed_field_never_invalid(
             one = random.choice(records)
             name = random.choice([name for name, item in one.items() if item is not None])
             other = random.choice(("extra", f"my_{name}", "result", "x"))
+            if other == "result" and name not in ("value", "output"):
+                continue  # under that name any field is an output, and so a wrong result
             for record in random.choice(
                 ([one], records, [r for r in records if r.get("type") == one.get("type")])
             ):
