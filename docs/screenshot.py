@@ -13,7 +13,7 @@ import tempfile
 from pathlib import Path
 
 RUN = "--bug no-sessions --nemesis partition --workload txn-list-append --nodes 3 --seed 1"
-WIDTH, HEIGHT = 1100, 840
+WIDTH, HEIGHT = 1100, 810
 BROWSERS = ("chromium", "chromium-browser", "google-chrome")
 FLAGS = (
     "--headless=new",
