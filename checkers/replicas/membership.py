@@ -113,7 +113,8 @@ class Membership(Stepwise):
     Options: ``nodes``: all members. ``settle_s`` (10): how soon all members must learn of a change.
     ``false_positives_max``: how often healthy members may be declared dead (default: unlimited). ``standstill_s``
     (0): a member that is paused for less than this must not declare healthy peers dead. ``relays``: members
-    through which others are connected. ``byzantine``: members whose events are ignored.
+    through which others are connected. ``byzantine``: members whose events are ignored. ``founders`` (all):
+    how many of ``nodes`` create the cluster. The others join by discovery, so their peers may never hear of them.
     """
 
     name = "membership"
@@ -133,6 +134,8 @@ class Membership(Stepwise):
         self._allowed = self.options.get("false_positives_max")
         self._liars = frozenset(names(self.options, "byzantine"))
         self._relays = frozenset(names(self.options, "relays"))
+        founders = int(number(self.options, "founders", 0))
+        self._joiners = frozenset(names(self.options, "nodes")[founders:] if founders else ())
         self._outsiders: set[str] = set()
         """nodes that started outside the cluster; who has heard nothing of them holds them absent"""
         self._removed: list[tuple[str, int]] = []
@@ -418,7 +421,8 @@ class Membership(Stepwise):
             if member in self._liars:
                 continue
             views = {o: self._views.get(o, {}).get(member) for o in observers if o != member}
-            initial = LEFT if member in self._outsiders else ALIVE
+            absent = member in self._outsiders or (member in self._joiners and not process.up)
+            initial = LEFT if absent else ALIVE
             wrong = {o: v for o, v in views.items() if ((v.state if v else initial) in GONE) == process.up}
             if wrong:
                 found.append(

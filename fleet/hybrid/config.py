@@ -141,6 +141,7 @@ def judging(n: int, config: Mapping[str, Any]) -> dict[str, Any]:
         "local_operations": ["read", "write", "add"],  # of the workloads that use notes
         "may_fail": [0, *map(minority, range(1, n + 1))],  # of the voters
         "monotonic_replicas": True,
+        "founders": settings.founders,
         "voters": settings.voters,
         "replace_after_s": settings.replace_after_ms / 1000,
         "healthy_after_s": settings.healthy_after_ms / 1000,

@@ -207,3 +207,12 @@ def test_connected_members_do_not_give_up_one_another_on_the_word_of_one_that_wa
     claims += [told(by, "n2", "dead", 1, 9100, "n0")]
     claims += [told(node, "n2", "alive", 2, 9500) for node in ("n0", "n1")]
     assert found(*claims, history=history, **options) == expected
+
+
+@pytest.mark.parametrize(
+    ("founders", "heard", "anomalies"),
+    [(2, False, []), (3, False, ["dead-seen-alive"]), (2, True, ["dead-seen-alive"])],
+)
+def test_nobody_need_know_of_a_node_that_died_before_it_joined(founders, heard, anomalies) -> None:
+    events = [*([told("n0", "n2", "alive", 1, 50)] if heard else []), ("n2", "killed", {}, 100)]
+    assert found(*events, nodes=["n0", "n1", "n2"], founders=founders) == anomalies
