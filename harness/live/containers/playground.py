@@ -179,8 +179,15 @@ def looks(play: Play, name: str, every_s: float, for_s: float | None) -> Iterato
 def health_of(page: bytes) -> Health:
     """Parse a /healthz response. Raises msgspec.MsgspecError if it is malformed."""
     said = msgspec.json.decode(page, type=dict[str, Any])
-    figures = {name: value for name, value in said.items() if name not in OF_EVERY_NODE}
+    figures = {name: _cell(value) for name, value in said.items() if name not in OF_EVERY_NODE}
     return msgspec.convert({**said, "told": figures}, Health)
+
+
+def _cell(value: object) -> int | str:
+    """Return a field of /healthz as a number or as text. It may hold any JSON, such as a list of nodes."""
+    if isinstance(value, list):
+        return ",".join(map(str, value)) or "none"
+    return value if type(value) is int else str(value)
 
 
 def fetch_health(node: PlayNode) -> Health | None:

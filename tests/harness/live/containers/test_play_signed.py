@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = pytest.mark.nightly
+from harness.live.containers.playground import health_of
 
 
 def splitbrain(*arguments: str) -> str:
@@ -18,6 +18,12 @@ def splitbrain(*arguments: str) -> str:
     return subprocess.run(command, capture_output=True, text=True, check=True).stdout
 
 
+def test_a_health_page_may_have_fields_of_any_type() -> None:
+    page = b'{"role": "validator", "leads": false, "height": 1, "unsigned_peers": [], "peers": ["n1", "n2"]}'
+    assert health_of(page).told == {"height": 1, "unsigned_peers": "none", "peers": "n1,n2"}
+
+
+@pytest.mark.nightly
 def test_members_get_keys_of_their_own_and_clients_theirs(tmp_path: Path) -> None:
     place = ["--env", "process", "--store", str(tmp_path)]
     said = splitbrain("up", "--system", "bft", "--nodes", "4", *place)
