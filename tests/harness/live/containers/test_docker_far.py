@@ -249,7 +249,7 @@ def test_a_cluster_to_play_with(
     try:
         rows = [line.split() for line in capsys.readouterr().out.splitlines()[1:4]]
         assert [row[2] for row in rows].count("leader") == 1
-        assert all(row[6].startswith(f"{machine.address}:") for row in rows)
+        assert all(row[-2].startswith(f"{machine.address}:") for row in rows)
         assert command_line(["cluster", "status"]) == 0
         assert capsys.readouterr().out.count("running") == 3
     finally:
