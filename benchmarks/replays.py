@@ -38,7 +38,17 @@ AFTER_MS = 1_500
 
 
 def spec_of(bug: str) -> RunSpec:
-    return RunSpec(bug=bug, nemesis=BUGS[bug], nodes=5, interval=1.5, time_limit=8, rate=100)
+    """Return a run in which a deposed leader lingers, and its clients do not spend that time waiting for writes."""
+    return RunSpec(
+        bug=bug,
+        nemesis=BUGS[bug],
+        nodes=5,
+        interval=2,
+        time_limit=8,
+        rate=100,
+        op_timeout=0.1,
+        options={"config": {"election_ms_max": 1000}},
+    )
 
 
 def seen_by_clients(outcome: Outcome) -> bool:
