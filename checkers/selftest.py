@@ -3,7 +3,7 @@
 The cases are listed in ``pairs/<checker>.yaml`` in the checker's package. Each case has a valid record and an invalid
 *twin*, which is the same record with an op or event replaced::
 
-    - anomaly: stale             # the only type of anomaly that the twin shows
+    - anomaly: stale             # the only type of anomaly that the modified history shows
       options: {linearizable: true}   # also ``nodes``; both optional
       ops:                       # process, type, f, key, value; optionally a map of time_ms, node, error, index
         - [0, invoke, add, null, 1]
@@ -115,7 +115,7 @@ def records(case: Case) -> tuple[Record, Record]:
 def _with(rows: Sequence[list[Any]], changes: Mapping[int, list[Any] | None]) -> list[list[Any] | None]:
     for at in changes:
         if not 0 <= at < len(rows):
-            raise PairsError(f"the twin changes row {at}, but there are only {len(rows)} rows")
+            raise PairsError(f"the modified history changes row {at}, but there are only {len(rows)} rows")
     return [changes.get(at, row) for at, row in enumerate(rows)]
 
 
@@ -182,19 +182,18 @@ def problem_of(name: str, case: Case) -> str:
     for how, result in judged(name, accepted):
         if result.verdict != "valid":
             shown = ", ".join(sorted({a.type for a in result.anomalies})) or result.why
-            return f"{how}: the record that should be valid is {result.verdict} ({shown})"
+            return f"{how}: the history that should be valid is {result.verdict} ({shown})"
     for how, result in judged(name, rejected):
         types = sorted({a.type for a in result.anomalies})
         if result.verdict != case.verdict:
-            return f"{how}: the twin is {result.verdict} instead of {case.verdict} ({', '.join(types) or result.why})"
+            found = ", ".join(types) or result.why
+            return f"{how}: the modified history is {result.verdict} instead of {case.verdict} ({found})"
         if case.anomaly and types != [case.anomaly]:
-            return f"{how}: the twin shows {', '.join(types) or 'nothing'} instead of only {case.anomaly}"
+            return f"{how}: the modified history shows {', '.join(types) or 'nothing'} instead of only {case.anomaly}"
         if case.reason and case.reason != result.reason:
-            return (
-                f"{how}: the twin's verdict is unknown with the reason {result.reason!r}, not {case.reason!r}"
-            )
+            return f"{how}: the modified history is unknown with the reason {result.reason!r}, not {case.reason!r}"
         if case.why and case.why not in result.why:
-            return f"{how}: the twin's verdict is unknown with the explanation {result.why!r}; expected {case.why!r}"
+            return f"{how}: the modified history is unknown because {result.why!r}; expected {case.why!r}"
         witnesses = [a for a in result.anomalies if a.op_indexes or a.trace_indexes]
         if case.anomaly and not (witnesses and all(a.explanation for a in result.anomalies)):
             return f"{how}: an anomaly has no witness ops or events, or no explanation"

@@ -76,7 +76,7 @@ def _read_addresses(folder: str) -> list[Address]:
             raise Refused(MALFORMED, f"{path}: format {described['format']}, this version reads {FORMAT}")
         return [_parse_address(member["client"]) for member in described["members"].values()]
     except (ValueError, KeyError, TypeError, AttributeError) as e:
-        text = f"{path}: expected the members of a fleet, as `splitbrain fleet up` writes them: {e!r}"
+        text = f"{path}: expected the list of nodes that `splitbrain fleet up` writes: {e!r}"
         raise Refused(MALFORMED, text) from e
 
 

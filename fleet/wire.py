@@ -225,7 +225,7 @@ def _frame(body: bytes) -> bytes:
 
 def _pack_str(text: str) -> bytes:
     data = text.encode()
-    assert len(data) < 32, "longer texts have another form in msgpack"
+    assert len(data) < 32, "msgpack encodes longer strings differently"
     return bytes([0xA0 | len(data)]) + data
 
 

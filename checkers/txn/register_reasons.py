@@ -77,7 +77,7 @@ class RegisterReasons:
                 )
                 evidence = self._evidence(one, two, b, second)
                 return f"{did} and {second} wrote {new}, which is a later version ({evidence})", key
-        raise AssertionError("an edge between versions has a reason")
+        raise AssertionError("every edge between versions must have a reason")
 
     def _step(self, step: Step, a: int, first: str, second: str) -> tuple[str, Any]:
         """Explain an edge inferred by this rule: if R read a key from W, any other writer of that key must precede W

@@ -140,7 +140,7 @@ def _check_leader_changes(
     """Check that the number of leader changes in each run is within the bounds set in ``gate``."""
     least, most = gate.min_leader_changes, gate.max_leader_changes
     if least is not None:
-        name = "fewest changes of the leader in a run"
+        name = "fewest leader changes in a run"
         demand(
             min(changes) >= least,
             name,
@@ -148,7 +148,7 @@ def _check_leader_changes(
             UNKNOWN,
         )
     if most is not None:
-        name = "most changes of the leader in a run"
+        name = "most leader changes in a run"
         demand(
             max(changes) <= most,
             name,

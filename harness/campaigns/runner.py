@@ -366,7 +366,7 @@ class Conductor:
 
     def _unconfirmed(self, job: Job, entry: Entry) -> None:
         self._doubtful.pop(entry.number, None)
-        entry.why = f"{entry.sign} occurred under CPU starvation and was not confirmed by an isolated run"
+        entry.why = f"{entry.sign} occurred under CPU starvation and was not confirmed by running it alone"
         entry.verdict, entry.undecided, entry.sign = "unknown", "starved", ""
         entry.anomalies, entry.caught, entry.caught_by = [], False, []
         self._finished(job, entry)

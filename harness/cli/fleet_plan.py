@@ -63,9 +63,7 @@ def add_plan(fleet: Fleet, plan: list[Task], *, update: bool, dry_run: bool) -> 
     for name, changes in edits.items():
         state = board[name]["state"]
         if state == "done" and changes:
-            say(
-                f"{name}: already done, so it is not changed, although the file differs in {', '.join(changes)}"
-            )
+            say(f"{name}: left unchanged because it is done; the file has a different {', '.join(changes)}")
         elif changes or state == "failed":
             if not dry_run:
                 fleet.edit(name, retry=state == "failed", **changes)

@@ -59,7 +59,7 @@ MaxTries = Annotated[
 ]
 MaxDeaths = Annotated[
     int | None,
-    typer.Option(help="Fail the task after this many workers died holding it.", min=0, metavar="N"),
+    typer.Option(help="Fail the task once this many workers have died while holding it.", min=0, metavar="N"),
 ]
 Held = Annotated[str, typer.Option("--task", help="Default: $FLEET_TASK.", metavar="NAME")]
 Token = Annotated[int | None, typer.Option(help="Default: $FLEET_TOKEN.", min=0, metavar="N")]

@@ -72,7 +72,10 @@ def up(
         bool, typer.Option("--restart", help="Restart the local nodes one by one, as after an upgrade.")
     ] = False,
     moved: Annotated[
-        bool, typer.Option("--moved", help="This copy replaces the original, which will not run again.")
+        bool,
+        typer.Option(
+            "--moved", help="Use this copy in place of the original fleet, which must not run again."
+        ),
     ] = False,
 ) -> int:
     """Create a fleet in the current directory, or restart its stopped members, and wait until it is available."""

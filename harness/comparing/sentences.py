@@ -91,7 +91,7 @@ def outcome(answer: Answer, tolerance: float) -> str:
     if answer.outcome == "same":
         return f"no difference beyond {100 * tolerance:g} %"
     if answer.more is None:
-        return "too close to the tolerance for more runs to decide"
+        return "the difference is so close to the tolerance that more runs would not settle it"
     return f"about {_rounded(answer.more)} more runs per campaign are needed to decide"
 
 

@@ -27,7 +27,7 @@ def from_leadership(incident: Incident, run: Evidence) -> Suspicion | None:
                     f"back at {words.seconds(away.stop)} s, between the conflicting responses, and acted as "
                     f"{run.leader}.",
                     who=node,
-                    defect="A node that comes back acts as leader with stale data instead of catching up first.",
+                    defect="A node that rejoins acts as leader with stale data instead of catching up first.",
                     nodes=frozenset({node}),
                 )
     leaders = _leaders(run, moment, moment)

@@ -6,8 +6,8 @@ from checkers.result import Result
 from checkers.txn.isolation import FORBIDDEN
 
 _PROMISES = {
-    "accountability": "Honest nodes follow the voting rules. Every node that breaks them is proved guilty, and no "
-    "other node is.",
+    "accountability": "Honest nodes follow the voting rules. Every node that breaks them is identified with "
+    "proof, and no honest node is accused.",
     "adya-g2": "If two inserts each require the other to be absent, at most one succeeds.",
     "agreement": "Correct nodes agree on one log: the same values in the same order, each of them requested by a "
     "client.",

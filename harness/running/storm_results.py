@@ -38,5 +38,8 @@ def _undecided(result: Result) -> Result:
     if result.verdict != "invalid":
         return result
     return Result(
-        "unknown", result.checker, why="the run was aborted by a message storm", coverage=result.coverage
+        "unknown",
+        result.checker,
+        why="the run was aborted because of a message storm",
+        coverage=result.coverage,
     )

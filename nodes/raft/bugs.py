@@ -139,8 +139,8 @@ BUGS: dict[str, Bug] = {
             CommitsEarlierTerms, (TOO_EARLY,), "kill, partition", client_symptom=False),
         Bug("early-change", 3, "a leader changes the membership before it has committed an entry in its own term",
             ChangesMembersTooEarly, (EARLY_CHANGE,), "membership, partition", client_symptom=False),
-        Bug("members-on-commit", 4, "a membership change takes effect when it is committed instead of when it is "
-"appended",
+        Bug("members-on-commit", 4,
+            "a membership change takes effect when it is committed instead of when it is appended",
             MembersOnCommit, (OUTDATED_MEMBERS,), "membership, partition", client_symptom=False),
         Bug("always-truncates", 5, "AppendEntries always truncates the log at its first entry",
             AlwaysTruncates, (NOT_DURABLE,), "link", client_symptom=False),
@@ -148,8 +148,8 @@ BUGS: dict[str, Bug] = {
             IndexBeforeTerm, (INCOMPLETE_LEADER,), "partition", client_symptom=False),
         Bug("short-read-quorum", 7, "a read is confirmed by one node fewer than a majority",
             ShortReadQuorum, (NO_ORDER,), "partition", client_symptom=True),
-        Bug("reads-before-own-commit", 8, "a new leader serves reads before it has committed an entry in its own "
-"term",
+        Bug("reads-before-own-commit", 8,
+            "a new leader serves reads before it has committed an entry in its own term",
             ReadsBeforeOwnCommit, (NO_ORDER,), "kill, partition", client_symptom=True),
         Bug("earlier-round", 9, "a read is confirmed by responses to an earlier round of heartbeats",
             EarlierRound, (NO_ORDER,), "partition, pause", client_symptom=True),
@@ -161,12 +161,13 @@ BUGS: dict[str, Bug] = {
             DeafLeader, (("takeover", "standstill"),), "partition", client_symptom=False),
         Bug("snapshot-without-members", 13, "snapshots do not record the membership",
             SnapshotWithoutMembers, (OUTDATED_MEMBERS,), "membership, kill", client_symptom=False),
-        Bug("snapshot-ahead", 14, "a snapshot is labelled with the index of an entry that its state does not "
-"include yet",
+        Bug("snapshot-ahead", 14,
+            "a snapshot is labelled with the index of an entry that its state does not include yet",
             SnapshotAheadOfItsState, (DIVERGED,), "kill, partition", client_symptom=False),
         Bug("commits-unmatched", 15, "a follower commits entries that the leader's message did not cover",
             CommitsUnmatched, (DIVERGED,), "partition, link", client_symptom=False),
-        Bug("remembers-writes", 16, "a leader counts a disk write from an earlier term as a write of its current log",
+        Bug("remembers-writes", 16,
+            "a leader counts a disk write from an earlier term as if it covered its current log",
             RemembersWrites, (NOT_DURABLE,), "partition, disk", client_symptom=False),
         Bug("counts-learners", 17, "a learner's copy of an entry counts towards the commit quorum",
             CountsLearners, (NOT_DURABLE,), "membership, partition", client_symptom=False),
@@ -176,8 +177,8 @@ BUGS: dict[str, Bug] = {
             AcknowledgesBeforeSync, (NO_ORDER, NOT_DURABLE), "power-loss", client_symptom=True),
         Bug("no-checksums", 21, "the log is read without verifying its checksums",
             Raft, (DIVERGED,), "disk", client_symptom=False, log=NoChecksums),
-        Bug("rot-as-torn-tail", 22, "a corrupt record that had been synced is treated as a torn write at the end "
-"of the log",
+        Bug("rot-as-torn-tail", 22,
+            "a corrupt record that had been synced is treated as a torn write at the end of the log",
             Raft, (NOT_DURABLE,), "disk", client_symptom=False, log=RotTakenForATornTail),
     )
 }  # fmt: skip

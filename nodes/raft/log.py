@@ -139,7 +139,7 @@ def recover(records: Iterable[RaftRecord], machine: Callable[[], Machine], sessi
                     found.state = Incoming(record, machine(), session_ms)
                     found.members = record.index, record.members
                 else:
-                    assert found.state.take(record), "a piece of the snapshot is missing"
+                    assert found.state.take(record), "a chunk of the snapshot is missing"
             case Beginning():
                 if not found.log.has(record.index, record.term):
                     found.log = Log(record.index, record.term)

@@ -105,7 +105,7 @@ class Incoming:
             *figures, now = _decode_figures(first.state)
             machine.figures, self.sessions.now = tuple(figures), now or 0
         else:
-            assert isinstance(machine, KeyValue), "only the first releases of Raft wrote text"
+            assert isinstance(machine, KeyValue), "only early releases stored snapshots as text"
             state, sessions = _decode_text(first.state)
             machine.load(state)
             for client, (msg_id, reply) in sessions.items():

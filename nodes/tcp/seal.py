@@ -174,7 +174,7 @@ class Acceptor:
                 f"the peer belongs to cluster {hello.cluster!r}, but this is cluster {self._cluster!r}"
             )
         if hello.dst != self._node:
-            raise RefusedError(f"the peer dialled {hello.dst!r}, but this node is {self._node!r}")
+            raise RefusedError(f"the peer tried to connect to {hello.dst!r}, but this node is {self._node!r}")
         if hello.src == self._node or not (self._members is None or hello.src in self._members):
             raise RefusedError(f"{hello.src!r} is not a peer in this cluster")
         if len(hello.nonce) != NONCE_BYTES:

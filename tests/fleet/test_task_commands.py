@@ -277,7 +277,7 @@ def test_a_changed_file_is_previewed_and_applied(fleet, board, call):
     )
     preview = fleet("add", "--file", "plan.yaml", "--update", "--dry-run")
     assert "ship: timeout_s 0 -> 5; after new; not after docs\n" in preview
-    assert "db: already done, so it is not changed" in preview
+    assert "db: left unchanged because it is done" in preview
     assert "new" not in states(board)
     assert fleet("add", "--file", "plan.yaml", "--update") == preview.replace("would be: ", "")
     assert board.task("ship")["after"] == ["new"]

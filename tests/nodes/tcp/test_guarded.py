@@ -100,6 +100,6 @@ def test_neither_a_peers_handshake_nor_one_that_stops_is_served(node):
     dialler = Dialler(derive(b"secret"), "splitbrain", "n1", "n0", b"n" * 16)
     client = Client(node.ports["client"])
     client.socket.sendall(frame(dialler.hello()))
-    assert "the peer dialled 'n0'" in client.receive()["text"]
+    assert "the peer tried to connect to 'n0'" in client.receive()["text"]
     with socket.create_connection(("127.0.0.1", node.ports["client"]), timeout=PATIENCE_S) as silent:
         assert b"authentication timed out" in silent.recv(1000)

@@ -202,7 +202,7 @@ def test_a_wrong_key_is_refused_by_both_ends() -> None:
     ("asked", "why"),
     [
         (dialler(cluster="d"), "the peer belongs to cluster 'd', but this is cluster 'c'"),
-        (dialler(dst="n2"), "the peer dialled 'n2', but this node is 'n1'"),
+        (dialler(dst="n2"), "the peer tried to connect to 'n2', but this node is 'n1'"),
         (dialler(src="n9"), "'n9' is not a peer in this cluster"),
         (dialler(src="n1"), "'n1' is not a peer in this cluster"),
     ],
