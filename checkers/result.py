@@ -1,4 +1,23 @@
-"""The types that checkers return: verdicts, anomalies and results."""
+"""The types that checkers return: verdicts, anomalies and results.
+
+The diagnosis reads these fields of ``Anomaly.data``. Results from earlier releases lack those marked with *.
+
+| anomaly | fields |
+|---|---|
+| any | `key`, `kind` (a subtype), `op` (the index of the wrong response) |
+| | `node` or `nodes` (the suspects), `entries` (log entry ids) |
+| nonlinearizable | `impossible` (the indexes of the operations that cannot be ordered) |
+| transaction anomalies | `txns` (history indexes), `cycle` (one `{ops, edge, key}` per dependency) |
+| lost | `element`, `had` (the nodes that still have it) |
+| SingleVote | `term`, `candidates` |
+| ElectionRestriction | `term`, `candidate`, `last_entry`* and `candidate_last_entry`* (each `{term, index}`) |
+| LeaderCompleteness, CommittedIsDurable | `term`, `index` |
+| CurrentTermCommit | `term`, `index`, `entry_term`* |
+| stale-leader | `term`, `later` (the successor's term) |
+| state-divergence | `index`, `states`* (checksums), `agreed`* (the last matching index) |
+| resurrected-element | `element`, and `unaware`* (nodes that missed the remove) or `returned`* (`{from, to}`) |
+| live-seen-dead | `member`, `by` (the nodes that consider it dead) |
+"""
 
 from __future__ import annotations
 
@@ -25,7 +44,7 @@ class Anomaly(msgspec.Struct, omit_defaults=True):
 
     ``op_indexes`` are ``Op.index`` values of the history, ``trace_indexes`` are ``TraceEvent.index`` values.
     ``explanation`` is a text for a person who has not seen the run. It names the key, the operations and their times,
-    and says why no order explains them. It is only displayed: programs read the facts in ``data`` (docs/formats.md).
+    and says why no order explains them. It is only displayed: programs read the facts in ``data`` (see above).
     """
 
     type: str

@@ -2,6 +2,12 @@
 
 Each agent's MCP client starts its own server, which finds the fleet as described in fleet/folder.py. The server
 renews the agent's leases and releases them on exit. It imports only the standard library, to stay small.
+
+``task_fail``, ``task_update`` and ``task_list`` reject unknown arguments. The other tools ignore unknown arguments
+and report them under ``ignored``, so prompts written for similar servers still work. However, ``task_create`` and
+``lock`` reject misspellings of valid arguments, such as ``timeout``. ``depends_on``, ``dependsOn`` and
+``dependencies`` are aliases for ``after``. The priorities ``low``, ``normal``, ``high`` and ``critical`` stand for
+-1, 0, 1 and 2; ``task_create`` ignores other priority names.
 """
 
 from __future__ import annotations

@@ -18,6 +18,10 @@ A read is reported under the first anomaly in the table that applies. A read's v
 list of [account, balance], a transaction's list of ["r", account, balance], or the balances alone, in the order of
 the option ``accounts`` (without that option accounts are numbered from 0). Fractional totals may differ by one part
 in 10^12.
+
+``final_balances`` in the coverage says how thoroughly the final reads were checked. ``exact`` means that the search
+for a matching subset of the transfers with unknown outcomes finished. ``ranges`` means that only the bounds of each
+account were checked. ``unchecked`` means that no valid read followed the last transfer.
 """
 
 from __future__ import annotations

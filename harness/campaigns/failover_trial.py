@@ -6,6 +6,8 @@ count as service: a follower may serve reads, or reject a compare-and-set, all t
 If the system does not report its leader, the trial targets the node that acknowledged the last write. If no other
 node takes over from it, the recovery time is that of the restart. If a reported leader is never replaced, the
 recovery time is assumed to be at least 8 seconds.
+
+The trial waits up to 90 seconds for a failover, or 10 seconds if the system does not report its leader.
 """
 
 from __future__ import annotations

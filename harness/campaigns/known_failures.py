@@ -2,6 +2,13 @@
 
 Each failure has a folder ``store/known/<system>/<anomaly signature>/`` containing ``run.yaml``, ``schedule.yaml``,
 ``test_shrunk.py`` and ``known.json``.
+
+A failure is retried only if some run of the campaign uses the same ``config`` and ``image`` as the original run. This
+comparison ignores settings that a hunt randomizes, unless the campaign sets them explicitly.
+
+A recurring failure counts toward the gate only if the campaign *covers* it. A campaign covers a failure if one of its
+runs is expected to be valid and has the same system and workload. That run must also include all the fault types,
+checkers and options of the shrunk failure. A hunt covers every failure that it could have generated itself.
 """
 
 from __future__ import annotations

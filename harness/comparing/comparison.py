@@ -1,4 +1,8 @@
-"""Compares two sets of runs metric by metric: effect size, significance, and how many more runs would be needed."""
+"""Compares two sets of runs metric by metric: effect size, significance, and how many more runs would be needed.
+
+``splitbrain compare --json`` prints a ``Comparison``, with one ``Answer`` for each metric. This output is stable
+(docs/stability.md). Times are in seconds, and a ``change`` of 0.1 means an increase of 10%.
+"""
 
 from __future__ import annotations
 

@@ -10,6 +10,14 @@ selects what the client does before each read:
 | ``local`` | nothing | stale at times |
 
 A server executes a session's requests in order, so a read after the dummy write sees all earlier writes.
+
+When faults hit leaders, version 3.8.0 sometimes diverges permanently:
+
+1. A leader without a quorum logs writes that no other node has. The others elect a different node, but the old leader
+   believes that it has won. It takes a snapshot that includes those writes.
+2. It follows the real leader and truncates its log (``Truncating log to get in sync with the leader``), but loads
+   that snapshot (``Snapshot loaded, highest zxid``).
+3. From then on, it returns values that the other nodes never had.
 """
 
 from __future__ import annotations
