@@ -79,7 +79,7 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line(
-        "markers", f"splitbrain(seeds={SEEDS}): run the test with this many seeds, once per seed"
+        "markers", f"splitbrain(seeds={SEEDS}): run the test this many times, each time with a different seed"
     )
     given = getattr(config, "workerinput", {}).get("splitbrain_seed", config.getoption("splitbrain_seed"))
     if not re.fullmatch(r"random|[0-9]{1,18}", given):

@@ -141,8 +141,8 @@ class Outcome:
         """Yield the run's directory, from the working directory to which the run's file names are relative."""
         if self.directory is None:
             raise UsageError(
-                "this outcome has no run to replay; only run(), a failed hunt() and check() of a run directory "
-                "produce a replayable run"
+                "this outcome has no run to replay. An outcome can be replayed only if it comes from run(), "
+                "from a hunt() that found a failure, or from check() on a run directory."
             )
         with own_packages(), in_original_directory(load_spec(self.directory)[1]):
             yield self.directory

@@ -35,7 +35,7 @@ def faults(system: Any = "raft", *, max_size: int = 4, **fields: Any) -> st.Sear
         ]
     if not pool:
         raise UsageError(
-            "faults: no fault can be scheduled; expected nemesis=[...] and a time_limit long enough for one fault"
+            "faults: no fault can be scheduled; pass nemesis=[...] and a time_limit that is long enough for one fault"
         )
     limit_ms = int(spec.time_limit * 1000)
 
@@ -68,7 +68,7 @@ def operations(
         spec = spec_of(system, (), fields)
         if not spec.simulated:
             raise UsageError(
-                f"operations: sampling requires the simulator; expected env: sim, not {spec.env}"
+                f"operations: sampling requires the simulator; set env to sim instead of {spec.env}"
             )
         sample = replace(spec, nemesis=[], faults=[], heal="all", time_limit=1.0, rate=3.0 * max_size)
         recording = Recording(plan_of(sample), None)

@@ -109,9 +109,9 @@ def resolve(reference: str) -> Any:
         return _given[key]
     if is_local(reference):
         raise OwnFileError(
-            f"{reference} was an in-memory Python object that cannot be imported by name; expected "
-            "FILE.py:NAME. Define it at the top level of an imported module, or repeat the run from that "
-            "program"
+            f"{reference} was an in-memory Python object that cannot be imported by name. Define it at the "
+            "top level of an imported module so that it can be named as FILE.py:NAME, or repeat the run "
+            "from the program that created it."
         )
     if not is_file(reference) or not name:
         raise OwnFileError(f"expected FILE.py:NAME, got {reference!r}")

@@ -170,8 +170,9 @@ class DaskCluster:
             why = f"no Dask scheduler responds at {address}; expected a scheduler address such as tcp://HOST:PORT"
             if not isinstance(e, OSError | ValueError):
                 why = (
-                    f"cannot connect to {address}: {type(e).__name__}: {e}; the scheduler must run the same "
-                    "Dask version as this machine, and tls:// needs certificates in Dask's configuration"
+                    f"cannot connect to {address} ({type(e).__name__}: {e}). Check that the scheduler runs "
+                    "the same Dask version as this machine. A tls:// address also needs certificates in "
+                    "Dask's configuration."
                 )
             raise UsageError(one_line(f"--dask: {why}")) from e
         try:
@@ -181,7 +182,10 @@ class DaskCluster:
             self._client.close()
             if isinstance(e, UsageError) or not isinstance(e, Exception):
                 raise
-            why = f"{address}: {type(e).__name__}: {e}; the scheduler must run the same Dask version as this machine"
+            why = (
+                f"cannot use the scheduler at {address} ({type(e).__name__}: {e}). Check that it runs the "
+                "same Dask version as this machine."
+            )
             raise UsageError(one_line(f"--dask: {why}")) from e
 
     def _check(self) -> None:
@@ -215,8 +219,8 @@ class DaskCluster:
     def _compare(self, worker: str, found: str) -> None:
         if found != build():
             raise UsageError(
-                f"--dask: {worker} has {found}; expected {build()}, as on this machine; install that build "
-                "and restart the worker"
+                f"--dask: {worker} has {found}, but this machine has {build()}. Install the same build on "
+                "the worker and restart it."
             )
 
     def __enter__(self) -> Self:

@@ -81,17 +81,17 @@ def advise(needs: Requirements) -> Advice:
     """Return the simplest cluster that meets the requirements. Raises UsageError with the reason if none does."""
     if needs.machines is not None and (needs.survive or 0) >= needs.machines:
         raise UsageError(
-            f"advise: --survive {needs.survive}: with {_count(needs.machines, 'machine')}, at least one machine must "
-            "survive to serve requests"
+            f"advise: --survive {needs.survive}: you have only {_count(needs.machines, 'machine')}, and at "
+            "least one must survive to serve requests"
         )
     load = 2 * needs.agents / CHANGE_EVERY_S
     if needs.cut_off and not needs.tasks and not needs.liars:
         return _gossip(needs, load)
     if load > CHANGES_MAX:
         raise UsageError(
-            f"advise: --agents {needs.agents}: that is {load:,.0f} changes a second (one change and one renewal per "
-            f"agent every {CHANGE_EVERY_S} s), but one leader commits about {CHANGES_MAX:,} a second, and more nodes "
-            "do not help; give each project its own fleet"
+            f"advise: --agents {needs.agents}: these agents would make {load:,.0f} changes a second, but a "
+            f"leader can commit only about {CHANGES_MAX:,}. More nodes do not help, so give each project its "
+            "own fleet."
         )
     if needs.liars:
         return _tendermint(needs, load)
@@ -131,21 +131,21 @@ def _raft(needs: Requirements, load: float) -> Advice:
 def _hybrid(needs: Requirements, voters: int, load: float) -> Advice:
     if voters not in VOTERS:
         raise UsageError(
-            f"advise: --survive {needs.survive}: needs {voters} voters, but --cut-off with --tasks needs a hybrid "
-            f"fleet, which has at most {max(VOTERS)}"
+            f"advise: --survive {needs.survive} needs {voters} voters, but a hybrid fleet has at most "
+            f"{max(VOTERS)}. Only a hybrid fleet supports --cut-off with --tasks."
         )
     _check_majority("--cut-off with --tasks", needs, voters)
     members = needs.machines or voters
     spare = members - voters
     reasons = [
         f"tasks and locks use Raft; {_explain_majority(voters, 'voter')}",
-        f"a dead voter is replaced automatically by a node chosen from {_count(spare, 'other machine')}"
+        f"a dead voter is replaced automatically, because the fleet has {_count(spare, 'spare machine')}"
         if spare
         else "a dead voter is replaced automatically once another machine has joined",
-        "notes use gossip and stay writable during a partition; a side without a majority of voters rejects claims",
+        "notes use gossip and stay writable during a partition, but claims need a majority of the voters",
         (
-            "if two writes to a note are concurrent, the later write wins; a write that is not replicated yet is "
-            "lost if its machine is lost"
+            "if two writes to a note are concurrent, the later one wins; losing a machine also loses any "
+            "writes that it has not replicated yet"
         ),
         _explain_load(needs, load),
         "the first machine prints one join command for all the other machines",
@@ -160,7 +160,7 @@ def _hybrid(needs: Requirements, voters: int, load: float) -> Advice:
 def _gossip(needs: Requirements, load: float) -> Advice:
     members = needs.machines if needs.machines is not None else (needs.survive or 1) + 1
     if members < 2:
-        raise UsageError("advise: --cut-off: needs 2 machines; a single machine cannot be partitioned")
+        raise UsageError("advise: --cut-off needs 2 machines, because a single machine cannot be partitioned")
     reasons = [
         (
             f"each of the {members} nodes responds independently, so {members - 1} of them may be lost; the nodes "
@@ -188,17 +188,18 @@ def _tendermint(needs: Requirements, load: float) -> Advice:
     members = 3 * faulty + 1
     if (n := needs.machines) is not None and n < members:
         raise UsageError(
-            f"advise: --liars {needs.liars}: needs {members} machines with one node each; of {n} nodes "
-            f"{_only_n_may((n - 1) // 3)} be Byzantine or lost: floor(({n} - 1) / 3)"
+            f"advise: --liars {needs.liars} needs {members} machines with one node each. With "
+            f"{_count(n, 'machine')}, {_only_n_may((n - 1) // 3)} be Byzantine or lost, because more than "
+            "two thirds must work correctly."
         )
     reasons = [
-        f"{faulty} of {members} nodes may be Byzantine or lost: floor(({members} - 1) / 3) = {faulty}",
+        f"{faulty} of {members} nodes may be Byzantine or lost, because more than two thirds must work correctly",
         (
             f"{2 * members // 3 + 1} nodes must agree, and a client accepts a response once {faulty + 1} nodes have "
             "returned it"
         ),
         f"claims and tasks are rejected: {NO_LEASES}",
-        "this protects against untrusted machines; no protocol can detect that an agent's work is wrong",
+        "Tendermint protects against untrusted machines, but no protocol can detect that an agent's work is wrong",
         _explain_load(needs, load),
     ]
     start = f"splitbrain cluster up --system bft --nodes {members} --env process"
@@ -210,17 +211,14 @@ def _tendermint(needs: Requirements, load: float) -> Advice:
 def _check_majority(option: str, needs: Requirements, voters: int) -> None:
     if (n := needs.machines) is not None and n < voters:
         raise UsageError(
-            f"advise: {option}: needs {voters} machines with one node each; with {n}, a majority is {n // 2 + 1}, "
-            f"so {_only_n_may((n - 1) // 2)} be lost: floor(({n} - 1) / 2)"
+            f"advise: {option} needs {voters} machines with one node each. With {_count(n, 'machine')}, "
+            f"{_only_n_may((n - 1) // 2)} be lost, because a majority must remain."
         )
 
 
 def _explain_majority(voters: int, noun: str) -> str:
     lost = voters // 2
-    return (
-        f"{_count(lost, noun)} may be lost: floor(({voters} - 1) / 2) = {lost}, because {lost + 1} {noun}s must "
-        "agree"
-    )
+    return f"{lost} of {voters} {noun}s may be lost, because the other {lost + 1} still form a majority"
 
 
 def _count(count: int, noun: str) -> str:
@@ -233,8 +231,8 @@ def _only_n_may(count: int) -> str:
 
 def _explain_load(needs: Requirements, load: float) -> str:
     return (
-        f"{needs.agents} agents make about {load:g} changes a second (one change and one renewal per agent every "
-        f"{CHANGE_EVERY_S} s); one leader commits about {CHANGES_MAX:,} a second"
+        f"{needs.agents} agents make about {load:g} changes a second if each makes one change and renews one "
+        f"lease every {CHANGE_EVERY_S} s; a leader can commit about {CHANGES_MAX:,} a second"
     )
 
 

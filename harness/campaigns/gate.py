@@ -144,7 +144,7 @@ def _check_leader_changes(
         demand(
             min(changes) >= least,
             name,
-            f"fewest leader changes in a run: {min(changes)} (minimum {least})",
+            f"lowest number of leader changes in any run: {min(changes)} (at least {least} required)",
             UNKNOWN,
         )
     if most is not None:
@@ -152,7 +152,7 @@ def _check_leader_changes(
         demand(
             max(changes) <= most,
             name,
-            f"most leader changes in a run: {max(changes)} (maximum {most})",
+            f"highest number of leader changes in any run: {max(changes)} (at most {most} allowed)",
             INVALID,
         )
 

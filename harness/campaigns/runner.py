@@ -326,7 +326,7 @@ class Conductor:
                 result.reason = "starved"
                 result.why = (
                     f"{first[1].sign} occurred in {first[1].folder} under CPU starvation, but did not recur "
-                    "when run alone"
+                    "when the run was repeated alone"
                 )
             self._finished(job, result)
 
@@ -366,7 +366,9 @@ class Conductor:
 
     def _unconfirmed(self, job: Job, entry: Entry) -> None:
         self._doubtful.pop(entry.number, None)
-        entry.why = f"{entry.sign} occurred under CPU starvation and was not confirmed by running it alone"
+        entry.why = (
+            f"{entry.sign} occurred under CPU starvation and was not confirmed by repeating the run alone"
+        )
         entry.verdict, entry.undecided, entry.sign = "unknown", "starved", ""
         entry.anomalies, entry.caught, entry.caught_by = [], False, []
         self._finished(job, entry)

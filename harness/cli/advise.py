@@ -27,7 +27,9 @@ def advise(
     survive: Annotated[
         int | None,
         typer.Option(
-            help="Machine failures to tolerate. Default: 1, given 3 or more machines.", min=0, metavar="N"
+            help="Number of machine failures to tolerate (default: 1 if there are at least 3 machines).",
+            min=0,
+            metavar="N",
         ),
     ] = None,
     liars: Annotated[int, typer.Option(help="Byzantine nodes to tolerate.", min=0, metavar="N")] = 0,
@@ -35,7 +37,7 @@ def advise(
         bool, typer.Option("--cut-off", help="Notes must stay writable on both sides of a partition.")
     ] = False,
     tasks: Annotated[
-        bool, typer.Option("--tasks", help="With --cut-off: tasks and locks are needed too.")
+        bool, typer.Option("--tasks", help="Require tasks and locks as well as notes (use with --cut-off).")
     ] = False,
     json: Annotated[bool, typer.Option("--json", help="Print the recommendation as JSON.")] = False,
     prove: Annotated[

@@ -118,8 +118,8 @@ def say_found(found: Found, report: Path | None, *, verbose: bool = False) -> No
         say("  " + note.replace("\n", "\\n"))
     if not COMPILED:
         say(
-            "the checkers are not compiled (installed without a C compiler, or with SPLITBRAIN_PURE=1); "
-            "verdicts are the same, but checking is slower"
+            "the checkers are not compiled, because Splitbrain was installed without a C compiler or with "
+            "SPLITBRAIN_PURE=1. Verdicts are the same, but checking is slower."
         )
     verdict, first = merge(found.results), []
     if verdict == "invalid" and found.history is not None:
@@ -135,13 +135,13 @@ def check_report_path(path: Path) -> None:
     """Raise UsageError if the HTML report cannot be written to ``path``, before a long check is started."""
     if not path.parent.is_dir():
         raise UsageError(
-            f"check: --report: {path.parent}: no such directory, so {path.name} cannot be written"
+            f"check: --report: cannot write {path.name}, because the directory {path.parent} does not exist"
         )
     if path.exists() and not path.is_file():
-        raise UsageError(f"check: --report: {path}: not a file; expected a file name such as report.html")
+        raise UsageError(f"check: --report: {path} is not a file; expected a file name such as report.html")
     if not os.access(path.parent, os.W_OK):
         raise UsageError(
-            f"check: --report: {path.parent}: the directory is not writable, so {path.name} cannot be written"
+            f"check: --report: cannot write {path.name}, because the directory {path.parent} is not writable"
         )
 
 

@@ -36,8 +36,8 @@ history."""
 TRACE_FILE = "trace.jsonl"
 
 UNWRITTEN = (
-    "no operation writes the values that were read, so this is not a register history; use --workload "
-    "monotonic for values that must increase, or --workload unique-ids for values that must be unique"
+    "no operation writes the values that were read, so this is not a register history. Use --workload "
+    "monotonic if the values must increase, or --workload unique-ids if they must be unique."
 )
 
 
@@ -176,7 +176,7 @@ def check_options(request: Request, given: dict[str, Any], names: Sequence[str])
     """Raise UsageError for an option that none of these checkers reads."""
     if request.engine is not None and "linearizability" not in names:
         raise UsageError(
-            f"check: --engine: applies only to linearizability, but the selected checkers are {', '.join(names)}"
+            f"check: --engine applies only to linearizability, but the selected checkers are {', '.join(names)}"
         )
     try:
         of_checkers.check(given, names)

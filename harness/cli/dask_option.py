@@ -21,8 +21,8 @@ ClustersOption = Annotated[
         min=1,
         max=CLUSTERS_MAX,
         help=(
-            "Number of parallel runs on real clusters (default: 1 in a campaign; as many as CPU and memory "
-            "allow in a hunt)."
+            "Number of parallel runs on real clusters (default: 1 for a campaign; a hunt uses as many as "
+            "CPU and memory allow)."
         ),
         metavar="N",
     ),

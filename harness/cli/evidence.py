@@ -45,5 +45,5 @@ def verify(
     except (evidence.NoEvidenceError, NoCryptographyError) as e:
         raise UsageError(f"{file}: {e}") from e
     for guilty, proof in proved:
-        say(f"proved: {one_line(guilty.member)} is Byzantine: it {proof}; its key is {guilty.key}")
+        say(f"proved: {one_line(guilty.member)} is Byzantine, because it {proof} (its key is {guilty.key})")
     return OK

@@ -59,14 +59,14 @@ def down(
                 end(workers)
             stopped = local.stop()
     say(
-        f"stopped: {', '.join(stopped)}; splitbrain fleet up starts them again"
+        f"stopped: {', '.join(stopped)}; run `splitbrain fleet up` to start them again"
         if stopped
         else "no node was running"
     )
     if workers and everything:
         say(f"workers stopped: {len(workers)}")
     elif workers:
-        say(f"workers still running: {len(workers)}; splitbrain fleet down --all stops them")
+        say(f"workers still running: {len(workers)}; run `splitbrain fleet down --all` to stop them")
     return OK
 
 
@@ -89,9 +89,9 @@ def note(
 ) -> int:
     writes = remove or value is not None
     if remove and (key is None or value is not None):
-        raise UsageError("fleet note: --remove: expected a KEY and no VALUE")
+        raise UsageError("fleet note: --remove needs a KEY and takes no VALUE")
     if if_revision is not None and not writes:
-        raise UsageError("fleet note: --if-revision: expected a VALUE or --remove too")
+        raise UsageError("fleet note: --if-revision needs either a VALUE or --remove")
     with usage_errors("note"), Fleet() as fleet:
         result: object
         if key is None:

@@ -23,11 +23,7 @@ JOIN_S = 15.0
 def settings(voters: int | None, replace_after_s: float | None) -> dict[str, int]:
     """Return the node's parameters for the options that were given. Raises UsageError."""
     if voters is not None and voters not in VOTERS:
-        why = (
-            f"a core of {voters} voters tolerates only as many failures as a core of {voters - 1}; "
-            if voters % 2 == 0
-            else ""
-        )
+        why = f"{voters} voters tolerate no more failures than {voters - 1}; " if voters % 2 == 0 else ""
         raise UsageError(f"fleet up: --voters {voters}: {why}expected 3 or 5")
     if replace_after_s is not None and not 1 <= replace_after_s <= 86_400:
         raise UsageError(f"fleet up: --replace-after {replace_after_s:g}: expected 1 to 86400 seconds")
@@ -72,7 +68,7 @@ def join(local: Local, seed: Topology, secret: str, where: str) -> None:
     seed_address = seed.machines[seed.node].address
     if _is_loopback(where) and not _is_loopback(seed_address):
         raise UsageError(
-            f"fleet up: --host: other machines cannot reach {where}; expected this machine's address"
+            f"fleet up: --host: other machines cannot reach {where}; use an address that they can reach"
         )
     name = _unique_name(*seed.machines)
     local.create(secret)
@@ -94,8 +90,8 @@ def check_log(local: Local) -> None:
     for name in local.processes:
         if not (local.root / name / "wal").exists():
             raise UsageError(
-                f"fleet up: {name} has lost its log, {local.root / name / 'wal'}; "
-                f"move {local.root} away, and add this machine again with --join"
+                f"fleet up: {name} has lost its log ({local.root / name / 'wal'}). Move {local.root} away, "
+                "then add this machine again with --join."
             )
 
 

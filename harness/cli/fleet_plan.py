@@ -81,7 +81,7 @@ def add_plan(fleet: Fleet, plan: list[Task], *, update: bool, dry_run: bool) -> 
 def _malformed(task: Task) -> Iterator[str]:
     """Yield a mistake for each field of a task that is unknown, or has a wrong type or value."""
     if not isinstance(task.get("name"), str):
-        yield f"expected a task with a name as text, got {task!r:.80}"
+        yield f"expected a task whose name is a string, got {task!r:.80}"
         return
     for field, value in task.items():
         try:

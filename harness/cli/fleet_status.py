@@ -272,7 +272,7 @@ def _board_lines(overview: Overview) -> list[str]:
         output += ["", f"failed: {join_names(overview.failed, overview.tasks['failed'])}; {again}"]
     if overview.stuck:
         least = "at least " if overview.tasks["waiting"] > FETCHED_MAX else ""
-        output += ["", "stuck; to list the blocked tasks: splitbrain fleet list --state stuck"]
+        output += ["", "some tasks are stuck; list them with: splitbrain fleet list --state stuck"]
         output += [
             f"  {one_line(stopped(each.name, each.state, each.reason))} blocks {least}{each.blocks}"
             for each in overview.stuck[:LISTED_MAX]

@@ -94,7 +94,9 @@ def add(
     if (name is None) == (not file):
         raise UsageError("fleet add: expected either a NAME or --file")
     if (update or dry_run) and not file:
-        raise UsageError("fleet add: --update and --dry-run need --file; `fleet edit` changes one task")
+        raise UsageError(
+            "fleet add: --update and --dry-run need --file; to change a single task, use `fleet edit`"
+        )
     settings = _settings(priority, timeout, backoff, max_tries, max_deaths)
     tasks = read_plan("add", file or [], names(after), settings)
     with board("add") as fleet:
@@ -189,9 +191,9 @@ def edit(
     with board("edit") as fleet:
         state = fleet.edit(name, what, after=names(after), not_after=names(not_after), **settings)
         if state == "claimed":
-            say(f"{name}: edited; it is running, so the change applies from its next attempt")
+            say(f"{name}: edited while running, so the change applies from its next attempt")
         elif state in STOPPED:
-            say(f"{name}: edited, still {state}; `fleet retry` runs it again")
+            say(f"{name}: edited, but still {state}; use `fleet retry` to run it again")
         else:
             say(f"{name}: edited, now {state}")
         _warn_if_blocked(fleet, [name])
@@ -213,7 +215,7 @@ def cancel(
     dry_run: DryRun = False,
 ) -> int:
     if dependents and free:
-        raise UsageError("fleet cancel: expected --dependents or --free, not both")
+        raise UsageError("fleet cancel: use --dependents or --free, not both")
     with board("cancel") as fleet:
         chosen = _in_states(fleet, "cancel", tasks, [state for state in STATES if state != "done"])
         outcomes = [fleet.cancel(name, reason, dependents=dependents, dry_run=dry_run) for name in chosen]
@@ -348,14 +350,17 @@ def postpone(
         raise UsageError("fleet postpone: expected a NAME or --file")
     if not tasks and len(words) == 1 and (after or settings):
         raise UsageError(
-            "fleet postpone: settings apply only to a new task; expected a description after the name"
+            "fleet postpone: settings apply only to a new task; to create one, add a description after the name"
         )
     with board("postpone") as fleet:
         for name, what in zip(words[:-1:2], words[1::2], strict=True):
             if "," in name:
                 raise UsageError(f"fleet postpone: {name!r}: expected one NAME before each description")
             if what and what != name and [t["name"] for t in fleet.find((), what, limit=1).items] == [what]:
-                raise UsageError(f"fleet postpone: {what!r} is a task; expected a description, or NAME,NAME")
+                raise UsageError(
+                    f"fleet postpone: {what!r} is the name of a task, not a description; to wait for several "
+                    "tasks, separate their names with commas"
+                )
             tasks.append({"name": name, "what": what, "after": names(after), **settings})
         tasks += [{"name": name} for name in names(words[-1:] if len(words) % 2 else [])]
         say(f"{claim.name}: {fleet.postpone(claim, tasks=tasks)}")

@@ -175,8 +175,8 @@ def _take_possession(local: Local, *, moved: bool) -> None:
         )
     else:
         raise UsageError(
-            f"fleet up: {local.root} is a copy of {original}, and the two cannot run at the same time; if the copy "
-            "replaces the original, add --moved; for a new board, rename the copy first"
+            f"fleet up: {local.root} is a copy of {original}, and the two cannot run at the same time. Add "
+            "--moved if the copy replaces the original. To start a new board instead, rename the copy first."
         )
 
 
@@ -195,22 +195,22 @@ def _check_options(strategy: str, size: int | None, join: str, hosts: str) -> No
     """Raise UsageError if the options are unsupported or contradict each other."""
     if strategy == "tendermint":
         raise UsageError(
-            "fleet up: --strategy tendermint: its blocks have no timestamps, so leases would never expire; for "
-            "registers only, run: splitbrain cluster up --system bft --nodes 4 --env process"
+            "fleet up: Tendermint cannot run a fleet, because its blocks have no timestamps and leases "
+            "would never expire. If you need only registers, run: splitbrain cluster up --system bft "
+            "--nodes 4 --env process"
         )
     if strategy and strategy not in STRATEGIES.values():
         raise UsageError(f"fleet up: --strategy: expected raft, hybrid or gossip, got {strategy!r}")
     if (strategy == "gossip") != bool(hosts) or (hosts and (size or join)):
         raise UsageError(
-            "fleet up: a gossip fleet needs both --strategy gossip and --hosts HOST,HOST on every machine, "
-            "without --members or --join"
+            "fleet up: a gossip fleet needs both --strategy gossip and --hosts HOST,HOST on every machine. "
+            "It does not accept --members or --join."
         )
     if join and size:
         raise UsageError("fleet up: --members and --join are mutually exclusive")
     if size is not None and size % 2 == 0:
         raise UsageError(
-            f"fleet up: --members {size}: a cluster of {size} nodes tolerates only as many failures as a cluster of "
-            f"{size - 1}; expected an odd number"
+            f"fleet up: --members {size}: {size} nodes tolerate no more failures than {size - 1}; use an odd number"
         )
 
 
@@ -224,7 +224,7 @@ def _check_strategy(actual: str, which: str, wanted: str, size: int | None, sett
         )
     if size and actual == "hybrid":
         raise UsageError(
-            "fleet up: --members: a hybrid fleet has one node on each machine; expected --voters"
+            "fleet up: --members: a hybrid fleet has one node on each machine; use --voters instead"
         )
 
 
@@ -232,7 +232,7 @@ def _check_existing(local: Local, host: str, port: int, size: int | None) -> Non
     """Raise UsageError if the existing fleet has no member here, or the options ask for different settings."""
     processes = local.processes
     if not processes:
-        raise UsageError(f"fleet up: {local.root} no longer has a node; --join adds one")
+        raise UsageError(f"fleet up: {local.root} no longer has a node; use --join to add one")
     if size and (local.root / "fleet.json").exists() and size < len(local.saved_members):
         raise UsageError(
             f"fleet up: --members {size}: the fleet already has {len(local.saved_members)} nodes and cannot shrink"
@@ -251,7 +251,10 @@ def _check_existing(local: Local, host: str, port: int, size: int | None) -> Non
 def _print_next_steps(local: Local, hosts: str, port: int) -> None:
     """Print the commands to try next, including the one with which other machines can join."""
     say()
-    say(f"data and key: {local.root}; next: splitbrain fleet add, splitbrain fleet work, splitbrain-mcp")
+    say(
+        f"the data and key are in {local.root}. Next, try `splitbrain fleet add`, `splitbrain fleet work` or "
+        "`splitbrain-mcp`."
+    )
     first, is_hybrid = next(iter(local.saved_members.values())), local.strategy == "hybrid"
     if hosts:
         line = f"--strategy gossip --hosts {hosts} --port {port}"
@@ -259,7 +262,9 @@ def _print_next_steps(local: Local, hosts: str, port: int) -> None:
         line = f"{'--strategy hybrid ' if is_hybrid else ''}--join {Addresses.of(first).client}"
     else:
         if is_hybrid:
-            say("other machines cannot reach this node; to let them join: splitbrain fleet up --host ADDRESS")
+            say(
+                "other machines cannot reach this node; to let them join, run: splitbrain fleet up --host ADDRESS"
+            )
         return
     say(f"on {'every other' if is_hybrid else 'another'} machine, with a copy of {local.root / 'key'}:")
     say(f"  splitbrain fleet up {line} --key-file key")
@@ -339,7 +344,7 @@ def _join(local: Local, seed: Seed, secret: str, host: str, port: int, settings:
 def _read_key(key_file: Path | None) -> str:
     if key_file is None:
         raise UsageError(
-            "fleet up: --join: expected --key-file too, a copy of the first machine's .fleet/key"
+            "fleet up: --join also needs --key-file with a copy of the first machine's .fleet/key"
         )
     try:
         secret = key_file.read_text(errors="replace").strip()

@@ -84,7 +84,7 @@ def hunt(
         int | None,
         typer.Option(
             min=0,
-            help="Maximum number of short simulated runs (default with --runs: 25 per long run).",
+            help="Maximum number of short simulated runs (default: 25 per long run if --runs is given).",
             metavar="N",
         ),
     ] = None,
@@ -116,7 +116,7 @@ def hunt(
     base = spec_of({**stated, "name": name}, "hunt")
     if runs == 0 and (short_runs == 0 or not base.simulated):
         raise UsageError(
-            "hunt: --runs: 0 leaves nothing to run; it is allowed only with short runs, which need --env sim"
+            "hunt: --runs 0 leaves nothing to run. Use it only together with short runs, which need --env sim."
         )
     place = place_of(dask, jobs)
     with preparing(console()) as on_step:

@@ -73,7 +73,7 @@ def replay(
     simulated = spec.simulated and place in (None, "sim")
     if simulated and times > 1:
         raise UsageError(
-            "replay: --times: applies only to runs on real clusters; a simulated run always repeats byte for byte"
+            "replay: --times applies only to runs on real clusters; a simulated run always repeats byte for byte"
         )
     if (heartbeats or no_clients) and not messages:
         flag = "--heartbeats" if heartbeats else "--no-clients"

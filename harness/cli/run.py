@@ -99,7 +99,7 @@ def run(
     if resumed:
         say(f"resuming {conductor.folder}: {count(len(conductor.entries), 'run is', 'runs are')} done")
     elif resume:
-        say("nothing to resume: no unfinished campaign has these settings; starting a new one")
+        say("nothing to resume: no unfinished campaign has these settings, so a new one is starting")
     processes = jobs or os.cpu_count() or 1
     judgement = conductor.run(place or processes)
     if no_shrink:

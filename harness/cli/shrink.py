@@ -91,7 +91,8 @@ def shrink_failures(folder: Path, runs: Sequence[Entry], jobs: int, time_s: floa
         if smallest is None:
             longer = f"splitbrain shrink {folder / run.folder}"
             say(
-                f"{run.sign} (seed {run.seed}): found no smaller run within the time limit; to keep trying: {longer}"
+                f"{run.sign} (seed {run.seed}): found no smaller run within the time limit. To keep trying, "
+                f"run: {longer}"
             )
             _say_diagnosis(folder / run.folder)
             continue

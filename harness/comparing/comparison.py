@@ -136,8 +136,8 @@ def compare(first: Side, second: Side, tolerance: float = TOLERANCE) -> Comparis
     matched = _match(first, second)
     if not matched.runs:
         raise UsageError(
-            f"{second.name} has no run configuration in common with {first.name}; expected the same "
-            "workloads and faults, or runs selected with :field=value"
+            f"{second.name} has no run configuration in common with {first.name}. Compare campaigns with the "
+            "same workloads and faults, or select runs with CAMPAIGN:FIELD=VALUE."
         )
     answers = [_measure(question, matched, tolerance) for question in QUESTIONS]
     found = [(answer, sample) for answer, sample in answers if sample is not None]

@@ -126,7 +126,7 @@ class Scenario:
         if overview.tasks["done"] < TASKS:
             return False
         os.kill(self.workers["w2"].pid, signal.SIGCONT)
-        say(f"   all tasks are done; resuming w2, which reports {self.frozen} late")
+        say(f"   all tasks are done; resuming w2, which now submits a late result for {self.frozen}")
         return True
 
     def close(self) -> None:

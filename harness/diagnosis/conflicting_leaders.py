@@ -23,7 +23,7 @@ def from_leadership(incident: Incident, run: Evidence) -> Suspicion | None:
                 continue
             if others := _leaders(run, away.start, away.stop - 1):
                 return Suspicion(
-                    how=f"{words.listing(others)} took over while {node} was {LOOKS[away.role]}; {node} came "
+                    how=f"{words.listing(others)} took over while {node} was {LOOKS[away.role]}. {node} came "
                     f"back at {words.seconds(away.stop)} s, between the conflicting responses, and acted as "
                     f"{run.leader}.",
                     who=node,

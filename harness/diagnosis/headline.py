@@ -242,8 +242,8 @@ def _cause(case: Case, found: Findings) -> str:
         counts = words.listing([words.count(n, f"{family} fault") for family, n in families.items()])
         latest = describe_fault(max(earlier, key=lambda fault: fault.start or 0), found.roles)
         return (
-            f"Only the final reads show the anomaly, so any of the faults may have caused it: {counts}. In "
-            f"the last one, {latest}."
+            f"Only the final reads show the anomaly, so any of the faults ({counts}) may have caused it. In "
+            f"the last fault, {latest}."
         )
     if not descriptions:
         when = (

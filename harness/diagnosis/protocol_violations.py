@@ -189,8 +189,8 @@ def _committed_earlier_term(step: _Step, run: Evidence) -> Suspicion:
     term = data.get("entry_term")
     how = (
         f"{data['node']}, {run.leader} of {run.term(data['term'])}, counted replicas {step.at} to commit entry "
-        f"{data['index']} of {run.term(term) if term else 'an earlier term'}: a later leader may still overwrite it "
-        "(Figure 8 of the Raft paper)."
+        f"{data['index']} of {run.term(term) if term else 'an earlier term'}. A later leader may still "
+        "overwrite that entry (Figure 8 of the Raft paper)."
     )
     return _suspect(step, run, how, "A leader commits entries from earlier terms by counting replicas.")
 
@@ -211,8 +211,8 @@ def _diverged(step: _Step, run: Evidence) -> Suspicion:
 def _executed_twice(step: _Step, run: Evidence) -> Suspicion:
     event = step.events[-1]
     how = (
-        f"A request was retried or duplicated, and logged twice: {event.node} applied entry "
-        f"{event.data.get('index')} {step.at}, and its state changed, although an earlier entry contains the "
+        f"A retried or duplicated request was logged twice. {event.node} changed its state when it applied "
+        f"entry {event.data.get('index')} {step.at}, although an earlier entry contains the "
         "same request."
     )
     requests = step.anomaly.data.get(ENTRIES, ())

@@ -232,7 +232,8 @@ def _diagnose_stale_read(
         if run.case.is_led and leader is not None and leader[0] != node:
             suspect = leader[0]  # the node had passed the request on to the leader
             defect = (
-                f"{suspect} serves requests forwarded by {node} without knowing of all acknowledged writes."
+                f"{suspect} serves requests forwarded by {node} although it has not seen all "
+                "acknowledged writes."
             )
     else:
         how = f"{node} itself had acknowledged {what}, but later {answer}."

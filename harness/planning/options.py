@@ -99,7 +99,9 @@ def check_options(spec: RunSpec, workload: Workload) -> None:
             raise UsageError(f"options.{name}: expected a JSON-compatible value, got {value!r}") from e
     for name in SIMULATED if not spec.simulated else ():
         if spec.options.get(name):
-            raise UsageError(f"options.{name}: this option requires env: sim, not {spec.env}")
+            raise UsageError(
+                f"options.{name}: this option works only in simulation; set env to sim instead of {spec.env}"
+            )
     _check_checkers(spec, workload)
     given = spec.options.get("workload", {})
     try:
@@ -112,7 +114,7 @@ def check_options(spec: RunSpec, workload: Workload) -> None:
         raise UsageError(f"concurrency: {spec.clients()} clients; expected at most {CLIENTS_MAX}")
     if spec.bin is not None and spec.bug is not None:
         raise UsageError(
-            f"bug: {spec.bug!r} can be enabled only in the built-in systems, not in bin: {spec.bin}"
+            f"bug: {spec.bug!r} can be enabled only in the built-in systems, not in the program {spec.bin}"
         )
 
 

@@ -99,8 +99,8 @@ def looked_up(spec: RunSpec) -> Plan:
     if spec.bin is None and system is None and foreign is None:
         if spec.system == "mcp":
             raise UsageError(
-                "system: testing an MCP server needs a file that starts it and maps requests to its tools: "
-                "--system ./FILE.py --env process (docs/mcp.md)"
+                "system: testing an MCP server needs a file that starts it and maps requests to its tools. "
+                "Use --system ./FILE.py --env process (docs/mcp.md)"
             )
         known = (*SYSTEMS, *adapters())
         raise UsageError(f"system: unknown system {spec.system!r}{nearest(spec.system, known)}")
@@ -130,13 +130,13 @@ def _check_spares(planned: Plan) -> None:
     spec = planned.spec
     if not spec.spares:
         if spec.spares == 0 and any(name.partition(":")[0] == MEMBERSHIP for name in spec.nemesis):
-            raise UsageError(f"spares: 0; expected at least 1 for nemesis {MEMBERSHIP!r}")
+            raise UsageError(f"spares: nemesis {MEMBERSHIP!r} needs at least 1 spare node, got 0")
     elif planned.membership is None:
         raise UsageError(
-            f"spares: {spec.spares}; {spec.bin or spec.system} does not support membership changes"
+            f"spares: {spec.bin or spec.system} does not support membership changes, so it cannot use spare nodes"
         )
     elif MEMBERSHIP not in planned.environment.faults(planned):
-        raise UsageError(f"spares: {spec.spares}; environment {spec.env!r} does not support spare nodes")
+        raise UsageError(f"spares: environment {spec.env!r} does not support spare nodes")
 
 
 def _check_system(subject: Subject) -> None:
@@ -147,7 +147,7 @@ def _check_system(subject: Subject) -> None:
         raise UsageError(f"bug: unknown bug {spec.bug!r}{nearest(spec.bug, bugs)}")
     if spec.invariants and not spec.simulated:
         raise UsageError(
-            f"invariants: only the simulator can inspect node state; expected env: sim, not {spec.env}"
+            f"invariants: only the simulator can inspect node state; set env to sim instead of {spec.env}"
         )
     if system is not None and spec.system not in SYSTEMS and not spec.simulated:
         if is_local(spec.system):
@@ -157,7 +157,7 @@ def _check_system(subject: Subject) -> None:
             )
         if spec.env != "process":
             raise UsageError(
-                f"system: {spec.system} cannot be copied to other machines; expected env: sim or process"
+                f"system: {spec.system} cannot be copied to other machines; set env to sim or process"
             )
     if spec.bin is not None:
         return
@@ -223,8 +223,8 @@ def _check_nemesis(planned: Plan) -> None:
         family = found.name
         if found.visits and planned.adapter is None:
             raise UsageError(
-                f"nemesis: {name} sends client requests to the nodes, but {planned.spec.system} has no client file; "
-                "expected a client file, such as system: ./client.py"
+                f"nemesis: {name} sends client requests to the nodes, but {planned.spec.system} has no "
+                "client file. Set system to a client file, such as ./client.py."
             )
         # Only built-in fault families are checked here; plug-ins do their own checking.
         if nemeses.built_in(family) and family not in able:
@@ -280,12 +280,15 @@ def _permanent(planned: Plan, streams: Streams, liars: int, limit_ms: int) -> li
     may_fail = planned.may_fail(len(members))
     if not may_fail:
         raise UsageError(
-            f"heal: quorum; {spec.bin or spec.system} tolerates no failures with nodes: {len(members)}; use "
-            "more nodes"
+            f"heal: quorum leaves some nodes down, but a {len(members)}-node cluster of "
+            f"{spec.bin or spec.system} tolerates no failures; use more nodes"
         )
     families = [name for name in ("kill", "partition") if name in planned.environment.faults(planned)]
     if not families:
-        raise UsageError(f"heal: quorum; environment {spec.env!r} can neither kill nor partition these nodes")
+        raise UsageError(
+            f"heal: quorum leaves some nodes down or isolated, but environment {spec.env!r} can neither kill "
+            "nor partition these nodes"
+        )
     # Keep two nodes where there are more, so that replicas can still be compared.
     most = min(may_fail - liars, max(1, len(members) - 2))
     return permanent_faults(
@@ -323,7 +326,7 @@ def _check_checkers(planned: Plan) -> None:
     spec = planned.spec
     if spec.histories and planned.adapter is None:
         raise UsageError(
-            "histories: this key requires a client file that writes the histories, such as system: ./client.py"
+            "histories: this key needs a client file that writes the histories; set system to such a file"
         )
     places = {
         "checkers": spec.checkers,

@@ -120,7 +120,12 @@ def commands(run: Run) -> list[tuple[str, str]]:
         parts += ["--nodes", str(spec.get("nodes", 5)), "--time-limit", _number(spec.get("time_limit", 10))]
         parts += ["--seed", str(spec.get("seed", 1)), "--env", str(spec.get("env", "sim"))]
         parts += _settings(spec)
-        out.append(("Repeat the run with flags (settings without a flag are in run.yaml)", " ".join(parts)))
+        out.append(
+            (
+                "Repeat the run from the command line (settings that have no flag are in run.yaml)",
+                " ".join(parts),
+            )
+        )
     workload = shlex.quote(str(spec.get("workload", "register")))
     out.append(
         (

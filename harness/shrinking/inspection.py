@@ -48,7 +48,9 @@ def activities(folder: Path, ends: Callable[[], bool] | None = None) -> list[Act
     if (folder / MESSAGES_FILE).is_file():
         return read_messages(folder)
     if not load_spec(folder)[0].simulated:
-        raise UsageError(f"{folder}: no messages were recorded; expected a simulated run or a run with --bin")
+        raise UsageError(
+            f"{folder}: no messages were recorded; they are available only for simulated runs and runs with --bin"
+        )
     run, first = run_reader.read(folder), _whole(folder, Tap(ends=ends))
     if run.summary.get("world", {}).get("hash", first.world.hash) != first.world.hash:
         raise UsageError(
@@ -71,7 +73,7 @@ def core_at(folder: Path, node: str, step: int | None) -> object:
     spec, _ = load_spec(folder)
     if not spec.simulated:
         raise UsageError(
-            f"{folder}: only the simulator can inspect node state; expected env: sim, not {spec.env}"
+            f"{folder}: only the simulator can inspect node state, but this run used the {spec.env} environment"
         )
     if node not in spec.node_names():
         raise UsageError(f"state: unknown node {node!r}{nearest(str(node), spec.node_names())}")

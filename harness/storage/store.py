@@ -129,6 +129,8 @@ class Store:
             if (folder / RUN_FILE).is_file() or (folder / CAMPAIGN_FILE).is_file():
                 return folder.resolve() if folder.is_symlink() or folder.name == "latest" else folder
         if text == "latest":
-            raise UsageError(f"{self.root}: the store has no runs yet; expected a run directory")
+            raise UsageError(
+                f"{self.root}: the store has no runs yet; run a test first, or give a run directory"
+            )
         what = "contains neither run.yaml nor campaign.json" if Path(text).is_dir() else "does not exist"
         raise UsageError(f"{text}: {what}; expected a run directory, or latest")

@@ -24,7 +24,10 @@ def rejection(response: dict[str, Any]) -> str:
     if "error" not in response:
         return ""
     revision = json.loads(INITIALIZE)["params"]["protocolVersion"]
-    return f"the MCP server rejected initialize: {json.dumps(response['error'])}; expected support for MCP {revision}"
+    return (
+        f"the MCP server rejected initialize: {json.dumps(response['error'])}; check that it supports MCP "
+        f"{revision}"
+    )
 
 
 def _response(line: bytes) -> dict[str, Any] | None:

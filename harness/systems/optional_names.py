@@ -164,11 +164,11 @@ def settings_of(file: UserFile) -> dict[str, Any]:
             del found[name]
         elif is_read and name not in file.declared and form.release > known and not form.meant(value, uses):
             how = (
-                f'declare {DECLARATIONS} = {{"{name}": {name}}} to make it a setting, '
-                "or use None as the value to silence this warning"
+                f'Declare {DECLARATIONS} = {{"{name}": {name}}} to make it a setting, '
+                "or use None as the value to silence this warning."
             )
             _warn(
-                file, f"{name} is not treated as a setting, because the file's own code uses that name; {how}"
+                file, f"{name} is not treated as a setting, because the file's own code uses that name. {how}"
             )
             del found[name]
     _warn_of_typos(file, uses)

@@ -184,8 +184,7 @@ class Adapter:
         """
         if inside and not (image or self.image or self.packages):
             raise ValueError(
-                f"system: {self.name} specifies neither an image nor packages to build one from; expected "
-                "--image NAME"
+                f"system: {self.name} specifies neither an image nor packages to build one from; pass --image NAME"
             )
 
     def command(self, place: Place) -> list[str]:

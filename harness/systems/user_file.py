@@ -45,7 +45,7 @@ class ClientFileAdapter(Adapter):
             )
         hooks = {hook: namespace[hook] for hook in HOOKS if hook in namespace}
         if any(inspect.iscoroutinefunction(getattr(made, part)) for part in CLIENT_METHODS):
-            raise ValueError("class Client is asynchronous; expected blocking methods, or a full ADAPTER")
+            raise ValueError("class Client is asynchronous; use blocking methods, or define a full ADAPTER")
         self._make: Callable[[], Any] = made
         self._hooks: Mapping[str, Callable[..., Any]] = hooks
         self._hook_keywords = {hook: hook_keywords(hook, function) for hook, function in hooks.items()}
@@ -84,7 +84,7 @@ class ClientFileAdapter(Adapter):
             if not (self.packages or self._files):
                 raise ValueError(
                     f"system: {self.name} specifies no image, and no packages or files to build one from; "
-                    "expected --image NAME"
+                    "pass --image NAME"
                 )
             if self._command is None:
                 raise ValueError(

@@ -196,7 +196,10 @@ class ZooKeeper(Adapter):
     faults = frozenset({"partition", "link", "kill", "pause", "power-loss"})
     """Clock faults are excluded: under libfaketime 0.9.10, ZooKeeper never elects a leader."""
     settings: Mapping[str, str] = {
-        "reads": "ordered (after a quorum write), sync (after a sync) or local (may be stale)",
+        "reads": (
+            "how reads are served: ordered (after a quorum write), sync (after a sync request) or local "
+            "(may be stale)"
+        ),
         "tick_ms": "ZooKeeper's tickTime, the base unit of its timeouts (default: 500)",
     }
 

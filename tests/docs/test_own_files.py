@@ -73,7 +73,7 @@ def test_what_a_checker_yields_is_an_anomaly(tmp_path: Path) -> None:
             {"checkers": ["totl-queue"]},
             "checkers: unknown checker 'totl-queue'; did you mean total-queue?",
         ),
-        ({"histories": {"a.jsonl": "queue"}}, "histories: this key requires a client file"),
+        ({"histories": {"a.jsonl": "queue"}}, "histories: this key needs a client file"),
     ],
 )
 def test_what_is_not_there(spec: dict[str, Any], words: str) -> None:
@@ -85,7 +85,7 @@ def test_what_is_not_there(spec: dict[str, Any], words: str) -> None:
 def test_a_fault_that_calls_members_needs_a_client_file(tmp_path: Path) -> None:
     fault = file(tmp_path, "def begin(host, port): pass\n")
     assert nemeses.parse(f"{fault}:leader")[1].name == "leader"
-    with pytest.raises(UsageError, match="raft has no client file; expected a client file"):
+    with pytest.raises(UsageError, match=r"raft has no client file\. Set system to a client file"):
         make_plan(RunSpec(nemesis=[fault]))
     planned = make_plan(RunSpec(system=CLIENT, env="process", workload="queue", nemesis=[fault]))
     assert {one.family for one in planned.schedule.faults} == {fault}

@@ -267,10 +267,10 @@ def test_machines_that_are_cut_off_go_on_with_notes(call, tmp_path, monkeypatch)
 @pytest.mark.parametrize(
     ("words", "expected"),
     [
-        ("up --members 2", ("a cluster of 2 nodes tolerates only as many failures as a cluster of 1",)),
+        ("up --members 2", ("2 nodes tolerate no more failures than 1",)),
         (
             "up --strategy hybrid --voters 4",
-            ("a core of 4 voters tolerates only as many failures as a core of 3; expected 3 or 5",),
+            ("4 voters tolerate no more failures than 3; expected 3 or 5",),
         ),
         ("up --strategy tendermint", ("leases would never expire",)),
         ("up --strategy chain", ("expected raft, hybrid or gossip",)),
@@ -282,8 +282,8 @@ def test_machines_that_are_cut_off_go_on_with_notes(call, tmp_path, monkeypatch)
         ("up --join 127.0.0.1:1", ("--key-file",)),
         ("up --join 127.0.0.1:1 --key-file missing", ("missing: no such file",)),
         ("status", ("splitbrain fleet up",)),
-        ("note --remove", ("expected a KEY",)),
-        ("note k --if-revision 1", ("expected a VALUE",)),
+        ("note --remove", ("needs a KEY",)),
+        ("note k --if-revision 1", ("needs either a VALUE",)),
         ("work -- no-such-program", ("no such program",)),
         ("work -- true", ("splitbrain fleet up",)),
         ("down", ("splitbrain fleet up",)),

@@ -85,7 +85,7 @@ def test_machines_join_through_any_other_and_share_the_board(at, tmp_path):
 @pytest.mark.parametrize(
     ("words", "expected"),
     [
-        ("--strategy hybrid --voters 2", "2 voters tolerates only as many failures as a core of 1"),
+        ("--strategy hybrid --voters 2", "2 voters tolerate no more failures than 1"),
         ("--strategy hybrid --voters 7", "expected 3 or 5"),
         ("--strategy hybrid --replace-after nan", "expected 1 to 86400 seconds"),
         ("--strategy hybrid --members 3", "one node on each machine"),

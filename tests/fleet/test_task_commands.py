@@ -208,7 +208,7 @@ def test_an_edit_says_when_it_applies_and_a_cancellation_keeps_the_failure(fleet
     claim = board.claim(holder="w")
     assert "applies from its next attempt" in fleet("edit", "a", "--timeout", "60")
     board.fail(claim, "no ink", again=False)
-    assert fleet("edit", "a", "new").startswith("a: edited, still failed")
+    assert fleet("edit", "a", "new").startswith("a: edited, but still failed")
     fleet("cancel", "a")
     assert board.task("a")["result"] == "no ink"
     board.add("b")
@@ -237,7 +237,7 @@ def test_a_task_is_postponed_for_several_but_not_for_a_typo_or_in_a_loop(fleet, 
     api, before = held("api"), states(board)
     refused(call("fleet", "postpone", "lgo", *api), "needs a description; did you mean 'logo'?")
     refused(call("fleet", "postpone", "a,b", "both", *api), "one NAME before each description")
-    refused(call("fleet", "postpone", "db", "logo", *api), "'logo' is a task")
+    refused(call("fleet", "postpone", "db", "logo", *api), "'logo' is the name of a task")
     refused(call("fleet", "postpone", "db", *api), "'db' is done, and 'api' already depends on it")
     assert states(board) == before
     Path("more.yaml").write_text("- {name: cdn, what: rent one, after: dns}")

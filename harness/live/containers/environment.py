@@ -72,10 +72,10 @@ def check(subject: Subject) -> None:
     spec = subject.spec
     latency(spec)
     if spec.bin is not None:
-        raise UsageError(f"bin: {spec.bin}: a binary cannot run in containers; expected env: process")
+        raise UsageError(f"bin: {spec.bin}: a binary cannot run in containers; set env to process")
     nodes = len(spec.node_names())
     if nodes > NODES_MAX:
-        raise UsageError(f"nodes: {nodes} containers are too many; the limit is {NODES_MAX}")
+        raise UsageError(f"nodes: the run needs {nodes} containers, but the limit is {NODES_MAX}")
     if spec.options.get("latency") and spec.options.get("link_faults") == "netem":
         raise UsageError(
             "options.link_faults: netem cannot be combined with options.latency, which needs proxies"
@@ -225,7 +225,8 @@ class Containers:
         entered = namespaces(name, container)
         if entered is None:
             raise RemoteError(
-                "its process is not visible on this machine, which links=inside requires; try --option links=gateway"
+                "links=inside needs the container's process to be visible on this machine, but it is not; "
+                "try --option links=gateway"
             )
         return entered
 

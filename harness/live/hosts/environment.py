@@ -34,12 +34,12 @@ FAULTS = frozenset(
 def hosts_of(spec: RunSpec) -> Hosts:
     """Read the hosts file and return its first hosts, one per node. Raises UsageError."""
     if spec.hosts is None:
-        raise UsageError("env: ssh needs a hosts file; expected --hosts FILE (docs/containers.md)")
+        raise UsageError("env: ssh needs a hosts file; pass --hosts FILE (docs/containers.md)")
     found = read_hosts(Path(spec.hosts))
     nodes = len(spec.node_names())
     if len(found.hosts) < nodes:
         raise UsageError(
-            f"{spec.hosts}: {len(found.hosts)} hosts for {nodes} nodes; expected one host per node"
+            f"{spec.hosts}: {nodes} nodes need one host each, but the file lists only {len(found.hosts)}"
         )
     used = found.hosts[:nodes]
     places: dict[tuple[str, int], str] = {}
@@ -48,7 +48,7 @@ def hosts_of(spec: RunSpec) -> Hosts:
         if other != host.name:
             raise UsageError(
                 f"{spec.hosts}: {other} and {host.name} both use {host.at} with peer_port {host.peer_port}; "
-                "expected different ports"
+                "give them different ports"
             )
     return Hosts(used, found.jump)
 
@@ -72,9 +72,9 @@ def check(subject: Subject) -> None:
     spec = subject.spec
     latency(spec)
     if subject.adapter is not None:
-        raise UsageError(f"system: {spec.system} cannot run in env: ssh; expected env: process or docker")
+        raise UsageError(f"system: {spec.system} cannot run on SSH hosts; set env to process or docker")
     if spec.bin is not None:
-        raise UsageError(f"bin: {spec.bin}: a binary cannot be deployed to SSH hosts; expected env: process")
+        raise UsageError(f"bin: {spec.bin}: a binary cannot be deployed to SSH hosts; set env to process")
 
 
 def _same_places(hosts: Sequence[Host]) -> str:
@@ -91,7 +91,7 @@ def _same_places(hosts: Sequence[Host]) -> str:
                     "their sender"
                 )
         except ValueError:
-            return f"{host.name}'s address {host.at!r} is a host name; expected an IP address (address: ...)"
+            return f"{host.name}'s address {host.at!r} is a host name; set address to an IP address in the hosts file"
         if host.at in addresses:
             return f"{addresses[host.at]} and {host.name} have the same address"
         addresses[host.at] = host.name

@@ -187,7 +187,8 @@ class Machine:
         free_kb = int(disk.split()[3])
         if free_kb < FREE_KB_MIN:
             raise RemoteError(
-                f"{self.name}: {folder} has {free_kb / 1000:.0f} MB free; expected at least {FREE_KB_MIN // 1000}"
+                f"{self.name}: {folder} has {free_kb / 1000:.0f} MB free, but at least {FREE_KB_MIN // 1000} "
+                "MB is needed"
             )
         major, minor, suffix = python.split()
         if (int(major), int(minor)) < PYTHON_MIN:
@@ -256,7 +257,7 @@ class Machine:
                     f"{self.name}: cannot write to {self.host.folder}: {done.last_line}"
                 ) from None
             raise RemoteError(
-                f"{self.name}: in use by run {other.run} (process {other.pid} on {other.machine}); if that "
+                f"{self.name} is in use by run {other.run} (process {other.pid} on {other.machine}). If that "
                 "run has ended, release the host with: splitbrain cluster sweep --hosts FILE --force"
             )
 

@@ -139,7 +139,7 @@ class Fleet:
             for name in () if self.given_up else self._held:
                 machine = self._machines[name]
                 if name in self._lost:
-                    warn(f"{machine.name}: not cleaned up; to clean it up, run: {self._found.sweep}")
+                    warn(f"{machine.name} was not cleaned up; to clean it up, run: {self._found.sweep}")
                     continue
                 try:
                     machine.collect(name, self._folder / "nodes" / name)
@@ -180,7 +180,7 @@ class Fleet:
             if why:
                 self.given_up = True
                 raise RemoteError(
-                    f"{why}; the run was aborted; to remove what it left behind, run: {self._found.sweep}"
+                    f"{why}, so the run was aborted. To remove what it left behind, run: {self._found.sweep}"
                 )
             self._flush_warnings(count)
             await asyncio.sleep(LOOK_S)

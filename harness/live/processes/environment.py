@@ -52,14 +52,14 @@ def check(subject: Subject) -> None:
         for fault in spec.disturbances():
             if fault in INSIDE:
                 raise UsageError(
-                    f"nemesis: {fault} works only with built-in nodes; for bin: {spec.bin}, only messages in "
-                    "transit can be altered"
+                    f"nemesis: {fault} works only with built-in nodes. With the program {spec.bin}, only "
+                    "messages in transit can be altered."
                 )
     if spec.transport != "tcp":
         return
     if spec.bin is not None:
         raise UsageError(
-            f"transport: tcp works only with built-in nodes; bin: {spec.bin} communicates over stdio"
+            f"transport: tcp works only with built-in nodes; the program {spec.bin} communicates over stdio"
         )
     if len(spec.node_names()) > TCP_NODES_MAX:
         raise UsageError(

@@ -14,7 +14,7 @@ def test_the_guilty_are_named(call: Call) -> None:
     Path("evidence.json").write_bytes(PROOF)
     called = call("evidence", "verify", "evidence.json")
     assert called.code == 0
-    assert [line.split(" is Byzantine: ")[0] for line in called.out.splitlines()] == [
+    assert [line.split(" is Byzantine, ")[0] for line in called.out.splitlines()] == [
         "proved: n2",
         "proved: n3",
     ]

@@ -136,7 +136,7 @@ def test_wrong_final_balances_are_not_blamed_on_the_reader(tmp_path, led):
         run.event(time * S, "n0", kind)
     read = run.does(20 * S, 21 * S, "n1", "read", None, [4])
     lines = run.write(tmp_path, invalid("bank", Anomaly("lost-transfer", read)))
-    assert "any of the faults may have caused it: 1 kill fault" in lines[2]
+    assert "any of the faults (1 kill fault) may have caused it" in lines[2]
     assert [line for line in lines if line.startswith("Suspect")] == [
         "Suspect: n0 (went down as leader)"
     ] * led

@@ -32,7 +32,7 @@ def test_spares_are_drawn_where_members_are_to_change() -> None:
             "bft does not support membership changes",
         ),
         ({"system": "bft", "nodes": 4}, "'membership' is not supported"),
-        ({"spares": 0}, "expected at least 1"),
+        ({"spares": 0}, "needs at least 1 spare node"),
     ],
 )
 def test_what_cannot_change_its_members_is_refused(change: dict[str, object], said: str) -> None:

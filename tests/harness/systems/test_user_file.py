@@ -46,10 +46,14 @@ def test_a_file_with_a_client_is_an_adapter(tmp_path: Path) -> None:
     [
         ("9000", '"9000"', "port: expected the port number"),
         ("def close", "def shut", "class Client has no close"),
-        ("def invoke", "async def invoke", "expected blocking methods"),
+        ("def invoke", "async def invoke", "use blocking methods"),
         ("image", "command = 3\nimage", "command: expected a list of arguments"),
         ("image", "__splitbrain__ = {'unsure': 3}\nimage", "unsure: expected exception classes"),
-        ("class Client", "class Other", "expected a class Client with open, invoke and close, an ADAPTER"),
+        (
+            "class Client",
+            "class Other",
+            "expected a class Client (with the methods open, invoke and close), an ADAPTER",
+        ),
     ],
 )
 def test_what_a_file_lacks_is_named(tmp_path: Path, old: str, new: str, words: str) -> None:

@@ -139,7 +139,7 @@ def test_nodes_are_spoken_to_without_a_tunnel(boxes: Boxes, tmp_path: Path) -> N
     [
         (
             {"user": GUEST, "sudo": False},
-            r"box\d: 127.0.0.1 does not allow TCP forwarding; expected AllowTcpForwarding",
+            r"box\d: 127.0.0.1 does not allow TCP forwarding; enable AllowTcpForwarding",
         ),
         (
             {"user": GUEST},

@@ -187,7 +187,9 @@ def test_a_full_disk_is_one_line(hosts: Hosts, tmp_path: Path) -> None:
         given = yaml.safe_load(path.read_text())
         given["hosts"][0]["folder"] = str(small / "splitbrain")
         path.write_text(yaml.safe_dump(given))
-        with pytest.raises(UsageError, match=r"^host0: \S+splitbrain has 1 MB free; expected at least 50$"):
+        with pytest.raises(
+            UsageError, match=r"^host0: \S+splitbrain has 1 MB free, but at least 50 MB is needed$"
+        ):
             check_spec(spec_on(path, nodes=1))
     finally:
         subprocess.run([*inside, "umount", small], check=True)
@@ -196,7 +198,7 @@ def test_a_full_disk_is_one_line(hosts: Hosts, tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("fields", "line"),
     [
-        ({"nodes": 6}, "5 hosts for 6 nodes"),
+        ({"nodes": 6}, "6 nodes need one host each, but the file lists only 5"),
         ({"bin": "/bin/cat"}, "a binary cannot be deployed to SSH hosts"),
     ],
 )
@@ -209,7 +211,7 @@ def test_what_hosts_cannot_do_is_refused_before_the_run(
 
 
 def test_without_a_hosts_file_there_is_no_run() -> None:
-    with pytest.raises(UsageError, match="expected --hosts FILE"):
+    with pytest.raises(UsageError, match="pass --hosts FILE"):
         check_spec(RunSpec(env="ssh"))
 
 
@@ -231,7 +233,7 @@ def test_what_a_killed_harness_left_is_swept_and_a_living_one_is_left_alone(
             assert time.monotonic() < deadline
             time.sleep(0.05)
         assert sweep_hosts(hosts.file) == (0, [])
-        with pytest.raises(UsageError, match=rf"host0: in use by run \S+ \(process {harness.pid} on"):
+        with pytest.raises(UsageError, match=rf"host0 is in use by run \S+ \(process {harness.pid} on"):
             execute(spec_on(hosts.file, nodes=3), tmp_path / "second", report=False)
         assert any("-m nodes" in line for line in left(hosts))
     finally:
