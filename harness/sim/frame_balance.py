@@ -48,5 +48,5 @@ def in_flight(world: World) -> dict[tuple[str, str], int]:
 def leaked(in_force: ActiveFaults) -> str:
     """Return an error message if any link delivered frames while it was cut, else ""."""
     for (src, dst), frames in in_force.leaks.items():
-        return f"{src}>{dst} delivered {frames} frames while it was cut"
+        return f"the link from {src} to {dst} delivered {frames} frames while it was cut"
     return ""

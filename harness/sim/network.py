@@ -37,7 +37,7 @@ class Latency(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     def __post_init__(self) -> None:
         if self.dist not in ("constant", "uniform", "exponential"):
-            raise ValueError(f"latency: dist is {self.dist!r}, expected constant, uniform or exponential")
+            raise ValueError(f"latency: dist must be constant, uniform or exponential, got {self.dist!r}")
         if not 0 <= self.min_us <= self.mean_us:
             raise ValueError("latency: expected 0 <= min_us <= mean_us")
 

@@ -77,8 +77,14 @@ def doubles(monkeypatch: Patch) -> None:
 
 
 NETWORKS: dict[str, tuple[Callable[[Patch], None], str]] = {
-    "delivers on a cut link": (ignores_cuts, r"network: n\d>n\d delivered \d+ frames while it was cut"),
-    "leaks and counts it as refused": (leaks_now_and_then, r"network: n\d>n\d delivered \d+ frames while"),
+    "delivers on a cut link": (
+        ignores_cuts,
+        r"network: the link from n\d to n\d delivered \d+ frames while it was cut",
+    ),
+    "leaks and counts it as refused": (
+        leaks_now_and_then,
+        r"network: the link from n\d to n\d delivered \d+ frames while",
+    ),
     "delivers and counts it as refused": (refuses_what_it_delivers, r"network: n\d received \d+ frames, but"),
     "loses a frame on sending": (loses("send"), r"network: n\d sent \d+ frames, but its links account for"),
     "loses a frame on arrival": (loses("_arrive"), r"network: n\d sent \d+ frames, but its links account"),
