@@ -297,7 +297,7 @@ def _of_registers(values: _Values, options: Options) -> Iterator[Unused]:
     if "keys" not in options and len(asked) and np.isin(kind[asked], (LIST, MAP)).all():
         arguments = values.distinct(asked)
         roles = {name: role_of(name) for one in arguments if isinstance(one, dict) for name in one}
-        what = f"reads have arguments that are not used: {_shown(arguments[0])}"
+        what = f"the reads have arguments that the checker ignores: {_shown(arguments[0])}"
         if "key" in roles.values():
             fields = {f"value.{name}": role for name, role in roles.items() if role == "key"}
             yield Unused(what, ANY, Then.USE, [{"fields": fields}], {"keys": False})

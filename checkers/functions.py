@@ -278,7 +278,8 @@ def _fill_write_values(history: History, pairs: Pairs, puts: list[str]) -> Histo
     if unknown.any():
         op = history[int(pairs.begin[np.argmax(unknown)])]
         raise MalformedHistoryError(
-            f"op {op.index}: the value of this {op.f} is unknown: neither its invocation nor a response has a value"
+            f"op {op.index}: the value of this {op.f} is unknown: it is recorded in neither the invocation "
+            "nor a response"
         )
     result = copy(history)
     nothing = done & silent & (kind[pairs.end] == NIL) & (history.f[pairs.begin] == history.code_of(REMOVE))
@@ -297,7 +298,8 @@ def _check_written(history: History, pairs: Pairs, puts: list[str]) -> None:
     if len(begin) and not history.value.kind[history.process != NEMESIS].any():
         op = history[int(begin[0])]
         raise MalformedHistoryError(
-            f"op {op.index}: no {op.f} has a value, and no read returned a value; expected ops with values"
+            f"op {op.index}: no {op.f} has a value, and no read returned a value; the ops must include their "
+            "values"
         )
 
 

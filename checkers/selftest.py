@@ -191,9 +191,15 @@ def problem_of(name: str, case: Case) -> str:
         if case.anomaly and types != [case.anomaly]:
             return f"{how}: the modified history shows {', '.join(types) or 'nothing'} instead of only {case.anomaly}"
         if case.reason and case.reason != result.reason:
-            return f"{how}: the modified history is unknown with the reason {result.reason!r}, not {case.reason!r}"
+            return (
+                f"{how}: the modified history has the verdict unknown, but its reason is {result.reason!r} "
+                f"instead of {case.reason!r}"
+            )
         if case.why and case.why not in result.why:
-            return f"{how}: the modified history is unknown because {result.why!r}; expected {case.why!r}"
+            return (
+                f"{how}: the modified history has the verdict unknown, but its explanation {result.why!r} "
+                f"does not contain {case.why!r}"
+            )
         witnesses = [a for a in result.anomalies if a.op_indexes or a.trace_indexes]
         if case.anomaly and not (witnesses and all(a.explanation for a in result.anomalies)):
             return f"{how}: an anomaly has no witness ops or events, or no explanation"

@@ -52,7 +52,10 @@ def find_project_dir() -> str:
     while not os.path.isdir(os.path.join(folder, FOLDER)):  # noqa: PTH112, PTH118
         parent = os.path.dirname(folder)  # noqa: PTH120
         if parent == folder:
-            text = f"no fleet: no {FOLDER} in {start} or its parent directories; `splitbrain fleet up` starts one"
+            text = (
+                f"no fleet found: there is no {FOLDER} in {start} or its parent directories; "
+                "`splitbrain fleet up` starts one"
+            )
             raise Refused(UNREACHABLE, text)
         folder = parent
     return folder

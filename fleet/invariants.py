@@ -41,7 +41,7 @@ def _wrong_claim(board: Board) -> str:
             if claim.token > board.changes.revision:
                 return f"the token of {name!r} is greater than the board's revision"
         if leases.ends != sorted([(claim.until, name) for name, claim in leases.items()]):
-            return "the index of leases does not agree with the claims, so a claim may never expire"
+            return "the lease index is inconsistent with the claims, so a claim may never expire"
     return ""
 
 
@@ -49,7 +49,7 @@ def _wrong_task(board: Board) -> str:
     tasks = board.graph.tasks
     for name, task in tasks.items():
         if (task.state == "claimed") != (name in board.claims.on_tasks):
-            return f"task {name!r} is {task.state}, which does not agree with the claims"
+            return f"task {name!r} is in state {task.state}, which is inconsistent with the board's claims"
         if not task.added <= task.revision <= board.changes.revision:
             return f"the revision of task {name!r} is out of order"
         if 0 < task.not_before <= board.now:
@@ -60,7 +60,10 @@ def _wrong_task(board: Board) -> str:
                 return f"task {name!r} is not among the dependents of {other!r}"
             blocked |= tasks[other].state != "done"
         if task.state not in ("failed", "cancelled") and blocked != (task.state == "waiting"):
-            return f"task {name!r} is {task.state}, which does not agree with the states of its dependencies"
+            return (
+                f"task {name!r} is in state {task.state}, which is inconsistent with the states of its "
+                "dependencies"
+            )
     return ""
 
 
@@ -72,9 +75,9 @@ def _wrong_index(board: Board) -> str:
     for state, index in graph.ranks.items():
         found = ranks[state]
         if index != sorted(found) or graph.names[state] != sorted([name for _, _, name in found]):
-            return f"the index of {state} tasks does not agree with the tasks"
+            return f"the index of {state} tasks is inconsistent with the task table"
     if graph.delayed != sorted([(task.not_before, n) for n, task in graph.tasks.items() if task.not_before]):
-        return "the index of backoffs does not agree with the tasks"
+        return "the index of tasks in backoff is inconsistent with the task table"
     if changes.revision not in changes or changes.revision + 1 in changes:
         return f"the last recorded change does not have revision {changes.revision}"
     return ""

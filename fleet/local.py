@@ -132,7 +132,9 @@ class Local:
         description = _read(self.root / "fleet.json", Description)
         first = {name: member.peer for name, member in description.members.items()}
         if folder.name not in first:
-            raise Refused(MALFORMED, f"{folder} has a log, but neither {PROCESS} nor an entry in fleet.json")
+            raise Refused(
+                MALFORMED, f"{folder} contains a log, but has no {PROCESS} and is not listed in fleet.json"
+            )
         process = Process(0, "", address=first[folder.name], first=first, system=description.system)
         if description.system == HYBRID and description.first:
             process = replace(process, first=description.first, config=description.config)

@@ -104,11 +104,11 @@ class Session:
             raise Refused(UNREACHABLE, last_error, cut_off)
         if may_have_happened:
             raise Unknown(
-                f"no response in {wait_s + patience_s:g} s; the request may have been executed: {last_error}"
+                f"no response in {wait_s + patience_s:g} s ({last_error}); the request may have been executed"
             )
         text = (
-            f"the fleet is unavailable at {self._format_addresses()}: {last_error}; "
-            "`splitbrain fleet up` starts this machine's nodes"
+            f"the fleet is unavailable at {self._format_addresses()} ({last_error}); `splitbrain fleet up` "
+            "starts this machine's nodes"
         )
         raise Refused(UNREACHABLE, text)
 

@@ -131,7 +131,7 @@ def _in_our_words(name: str, given: Json) -> Json:
     """Translate or reject those arguments of similar tools that it would be harmful to ignore."""
     arguments = dict(given)
     if name == "task_complete" and given.get("success") is False:
-        raise _wrong("task_complete marks a task as done; expected task_fail for a failed task")
+        raise _wrong("task_complete marks a task as done; use task_fail for a failed task")
     if name == "task_list" and isinstance(states := given.get("state"), list):
         arguments["state"] = ",".join(map(str, states))
     if name == "task_create" and isinstance(tasks := given.get("tasks"), list):

@@ -48,7 +48,9 @@ class Options(NamedTuple):
 def parse(arguments: list[str] | None) -> Options:
     """Parse the arguments. Exits with status 2 and one line on bad usage."""
     parser = Parser(prog="python -m nodes", description=__doc__)
-    parser.add_argument("system", help=f"{', '.join(sorted(SYSTEMS))}, or FILE.py that defines a protocol")
+    parser.add_argument(
+        "system", help=f"{', '.join(sorted(SYSTEMS))}, or a Python file that defines a protocol"
+    )
     parser.add_argument(
         "--data",
         required=True,
@@ -118,7 +120,8 @@ def from_file(name: str) -> System:
     if system is None:
         known = ", ".join(sorted(SYSTEMS))
         raise ValueError(
-            f"argument system: invalid choice: {name!r} (choose from {known}, or FILE.py with a System)"
+            f"argument system: invalid choice: {name!r} (choose from {known}, or a Python file that defines "
+            "a System)"
         )
     return system
 

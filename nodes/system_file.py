@@ -47,5 +47,5 @@ def _only_system(file: str) -> System | None:
     if "SYSTEM" in systems or all(systems[other] is systems[first] for other in others):
         return systems.get("SYSTEM", systems[first])
     raise OwnFileError(
-        f"{file}: defines the systems {', '.join(systems)}; expected one of them, such as {file}:{first}"
+        f"{file} defines several systems ({', '.join(systems)}); choose one, as in {file}:{first}"
     )

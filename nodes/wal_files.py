@@ -56,7 +56,8 @@ class WalNewerError(WalCorruptError):
     def __init__(self, name: str, version: int) -> None:
         Exception.__init__(
             self,
-            f"{name}: format {version} was written by a later version; expected format {ALONE} to {VERSION}",
+            f"{name}: written by a later version in format {version}; this version reads formats {ALONE} to "
+            f"{VERSION}",
         )
         self.offset = _MAGIC_SIZE
 

@@ -23,8 +23,8 @@ OPTIONS = (
         5,
         0,
         50,
-        "percentage of operations that commit offsets; the same percentage of operations read the committed offsets, "
-        "and the remaining operations are sends",
+        "percentage of operations that commit offsets; an equal share reads the committed offsets, and the "
+        "rest are sends",
     ),
 )
 Messages = dict[str, list[tuple[int, Any]] | None] | None

@@ -76,8 +76,8 @@ def from_file(name: str) -> Workload:
             else ""
         )
         raise OwnFileError(
-            f"{name}: expected either a WORKLOAD, or both requests (a set of request types) and a function "
-            f"request(number, random){hint}"
+            f"{name}: the file must define either WORKLOAD, or both `requests` (a set of request types) and "
+            f"the function `request(number, random)`{hint}"
         )
     judges = (*([name] if _has_checker(name) else []), *namespace.get("checkers", ()))
     first = tuple(namespace.get("setup", ()))

@@ -47,7 +47,7 @@ OPTIONS = (
         100,
         0,
         60_000,
-        "how long a waiting claim blocks until a task is ready; half of the claims wait",
+        "how long a blocking claim waits for a task to become ready; half of all claims are blocking",
     ),
     Option("die_percent", 10, 0, 50, "percentage of workers that die while holding a task"),
     Option("freeze_percent", 15, 0, 50, "percentage of workers that pause and resume late"),

@@ -195,9 +195,9 @@ class Accountability(Testimony):
                     "unproved",
                     [],
                     [by[stmt.by]],
-                    f"{stmt.by} cast {stmt} at height {height}, but that value had no quorum of prevotes in "
-                    f"round {stmt.valid_round} (prevoted by: {listing(sorted(voters)) or 'nobody'}), so it "
-                    "accepted a proposal without proof",
+                    f"{stmt.by} cast {stmt} at height {height}, so it accepted a proposal without proof: "
+                    f"that value had no quorum of prevotes in round {stmt.valid_round} "
+                    f"({listing(sorted(voters)) or 'nobody'} prevoted for it)",
                     node=stmt.by,
                     height=height,
                 )

@@ -161,7 +161,7 @@ class BftAgreement(Testimony):
                 [],
                 [event.index],
                 f"{event.node} decided {short(decision.id)} at height {decision.height} with precommits from "
-                f"{plural(len(votes), 'node')}, {signed} of them validly signed; a quorum is "
+                f"{plural(len(votes), 'node')}, but only {signed} had a valid signature; a quorum is "
                 f"{self.chain.quorum} of {len(self.chain.keys)}",
                 node=event.node,
                 height=decision.height,

@@ -261,8 +261,8 @@ class PnCounter(Running):
             else ""
         )
         return (
-            f"the additions acknowledged before the read total {read.certain}{open_}{past}, so the value can "
-            f"only be {sums.shown(read.certain)}"
+            f"the additions acknowledged before the read add up to {read.certain}{open_}{past}, so the value "
+            f"can only be {sums.shown(read.certain)}"
         )
 
     def _count_anomaly(self, read: _Read, found: Findings) -> bool:  # noqa: ARG002

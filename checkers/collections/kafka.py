@@ -300,9 +300,8 @@ class Kafka(Running):
         done = send.done
         assert done is not None
         text = (
-            f"{_describe_operation(seen)} polled message {_value(send.value)} of key "
-            f"{log.key}, whose send by {who(done)} had failed "
-            f"at {moment(done)}"
+            f"{_describe_operation(seen)} polled message {_value(send.value)} of key {log.key}, although the "
+            f"attempt by {who(done)} to send it had failed at {moment(done)}"
         )
         self._report("G1a", [seen, Witness(send.invoke, done)], text)
 
@@ -385,12 +384,12 @@ class Kafka(Running):
                 how = (
                     "was acknowledged"
                     if send.type == "ok"
-                    else "must have been written, since another message of the same operation was polled,"
+                    else "must have been written (another message of the same operation was polled)"
                 )
                 text = (
-                    f"message {_value(send.value)} of key {log.key} (offset {offset}, sent by {who(send.done)} "
-                    f"at {moment(send.done)}) {how} but was never polled, although offset {bound} was polled "
-                    f"by {_describe_operation(by)}"
+                    f"message {_value(send.value)} of key {log.key} (offset {offset}, sent by "
+                    f"{who(send.done)} at {moment(send.done)}) {how}. It was never polled, although offset "
+                    f"{bound} was polled by {_describe_operation(by)}"
                 )
                 tell("lost-write", [Witness(send.invoke, send.done), by], text)
 

@@ -132,13 +132,13 @@ class ExpectedBalances:
         expected = {account: self._expected(account) for account in read.balances}
         differing = [account for account in expected if expected[account] != read.balances[account]]
         unsure = (
-            f"no subset of the {plural(len(self._unsure), 'transfer')} with an unknown outcome explains the "
-            "difference, and "
+            f", and no subset of the {plural(len(self._unsure), 'transfer')} with an unknown outcome "
+            "explains the difference"
         )
         text = (
-            f"after the last transfer, {who(read.op)} read {_shown(read.balances, differing)} at {moment(read.op)}; "
-            f"the acknowledged transfers imply {_shown(expected, differing)}; {unsure if self._unsure else ''}no "
-            "later read agrees with the transfers"
+            f"after the last transfer, {who(read.op)} read {_shown(read.balances, differing)} at "
+            f"{moment(read.op)}, but the acknowledged transfers imply {_shown(expected, differing)}. No "
+            f"later read agrees with the transfers{unsure if self._unsure else ''}"
         )
         account = self._out_of_range(read.balances) or differing[0]
         found.keep(

@@ -45,9 +45,9 @@ class AdyaG2(Running):
             return
         if self.found.room("G2-predicate"):
             text = (
-                f"key {key.decode()} was inserted twice although each transaction must have found it absent: by "
-                f"{who(first[1])} at {moment(first[1])} and by {who(op)} at {moment(op)}; "
-                "each missed the other's insert"
+                f"key {key.decode()} was inserted twice, by {who(first[1])} at {moment(first[1])} and by "
+                f"{who(op)} at {moment(op)}. Each transaction must have found the key absent, so each missed "
+                "the other's insert"
             )
             ops = (first[0].index, first[1].index, invoke.index, op.index)
             self.found.keep("G2-predicate", ops, text)

@@ -60,8 +60,8 @@ class Causal:
         appended = (micro.f == APPEND).any()
         if appended and (micro.f == W).any():
             why = (
-                "some keys are written and others appended to, but the causal checker supports only one kind "
-                "per history"
+                "the history has both writes and appends, but the causal checker supports only one kind of "
+                "update per history"
             )
             return Result("unknown", self.name, why=why)
         if not appended and not (micro.value.kind == LIST).all():

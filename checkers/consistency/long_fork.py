@@ -145,7 +145,7 @@ class LongFork(Running):
 
         only = (one.seen | two.seen) - (one.seen & two.seen)
         writes = [self._writes[n][1].index for n in found if n in only and n in self._writes]
-        text = f"{saw(one, two)}; {saw(two, one)}: no order of these writes explains both reads"
+        text = f"{saw(one, two)}, whereas {saw(two, one)}. No order of these writes explains both reads"
         ops = (one.invoke.index, one.done.index, two.invoke.index, two.done.index, *writes)
         self.found.keep("long-fork", ops, text)
 

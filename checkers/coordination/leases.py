@@ -206,8 +206,9 @@ class Leases(Running):
             or ttl_ms < 0
         ):
             raise MalformedHistoryError(
-                f"op {op.index}: a grant must return the field lease, and its invocation or response must have "
-                f"a ttl_ms of at least 0; got the invocation {invoke.value!r} and the response {op.value!r}"
+                f"op {op.index}: a grant needs the field lease in its response, and a non-negative ttl_ms in "
+                f"its invocation or response; got the invocation {invoke.value!r} and the response "
+                f"{op.value!r}"
             )
         ttl = int(ttl_ms * MS)
         lease = _Lease(
@@ -262,7 +263,7 @@ class Leases(Running):
                         second.holder.index,
                         now.index,
                     ],
-                    f"{_describe_key(lease.key)}: two clients held a lease at {seconds(at)}: "
+                    f"{_describe_key(lease.key)}: two clients held a lease at {seconds(at)}. "
                     f"{who(first.granted)} held lease {_describe_lease(first)} (granted at "
                     f"{seconds(first.holder.time)} for {seconds(first.ttl)}, valid until at least "
                     f"{seconds(first.end)}), and {who(second.granted)} held lease {_describe_lease(second)} "

@@ -446,9 +446,9 @@ class Tasks(Running):
         asked, told, _ = claim.overdue
         text = (
             f"{who(asked)} was told at {seconds(told.time)} that no task was ready, and {who(op)} saw at "
-            f"{seconds(op.time)} that {who(claim.done)} still held this task, although its lease "
-            f"({seconds(claim.lease)}, starting at {seconds(claim.begin)}) had expired while the cluster was "
-            "available. The system extends leases, perhaps at each leader change"
+            f"{seconds(op.time)} that {who(claim.done)} still held this task. Its lease "
+            f"({seconds(claim.lease)}, starting at {seconds(claim.begin)}) had already expired while the "
+            "cluster was available, so the system must be extending leases, perhaps at each leader change"
         )
         self._report("withheld", task, text, claim.invoke, claim.done, asked, told, invoke, op)
 
@@ -684,8 +684,8 @@ class Tasks(Running):
         """Return caveats for a valid verdict: the properties that this history did not test."""
         if self._unjudged:
             yield (
-                f"{plural(self._unjudged, 'lease')} ended early during clock faults, when two-holders is not "
-                "checked"
+                f"{plural(self._unjudged, 'lease')} ended early during clock faults, when the two-holders "
+                "check is suspended"
             )
         if not self._fenced:
             yield (

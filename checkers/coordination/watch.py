@@ -168,7 +168,8 @@ class Watch(Running):
         name, start, prefix = identity(asked["watch"]), asked.get("from"), asked.get("prefix")
         if not (start is None or type(start) is int) or not (prefix is None or isinstance(prefix, str)):
             raise MalformedHistoryError(
-                f"op {op.index}: in a watch, the field from must be an integer and the field prefix a string"
+                f"op {op.index}: in a watch, the field 'from' must be an integer and the field 'prefix' must "
+                "be a string"
             )
         known = self._current.get(name)
         if known is not None and start is None:
@@ -397,7 +398,7 @@ class Watch(Running):
         if not self._answers:
             why = "no watch received a response"
         elif not self._events and not self._compared:
-            why = "no watch delivered an event or covered an acknowledged write"
+            why = "no watch delivered an event, and no acknowledged write fell within a watched range"
         return conclude(self.name, self.anomalies, self.found, coverage, why)
 
 

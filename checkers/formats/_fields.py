@@ -225,8 +225,8 @@ class Fields:
                 proposed[rest[0]] = open_roles[0]
             option = flags({OPTION: self.named}, {OPTION: proposed or dict.fromkeys(unread)})
             raise MalformedHistoryError(
-                f"{path}:1:1: no op has a field for {', '.join(lacking)}; fields not read: "
-                f"{', '.join(unread)}; map them with {option} (null ignores a field)"
+                f"{path}:1:1: no op has a field for {', '.join(lacking)} (fields not read: "
+                f"{', '.join(unread)}). Map these fields with {option}; null ignores a field"
             )
 
     def _proposed(self) -> dict[str, str | None]:

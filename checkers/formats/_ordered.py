@@ -79,8 +79,8 @@ def _check_processes(history: History, path: Path) -> None:
         at = int(np.flatnonzero(back)[0])
         op = history[int(order[at + 1])]
         raise MalformedHistoryError(
-            f"{path}: op {op.index}: process {op.process} goes back in time, from {time[at]} to {time[at + 1]} "
-            "ns; expected each client to have its own process id"
+            f"{path}: op {op.index}: process {op.process} goes back in time, from {time[at]} to "
+            f"{time[at + 1]} ns; give each client its own process id"
         )
 
 

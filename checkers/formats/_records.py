@@ -365,14 +365,14 @@ class _Reader:
                 _fail(
                     self._path,
                     line,
-                    f"this operation has no {self._names['call'][0]}; expected its call time",
+                    f"this operation has no {self._names['call'][0]}; every operation needs a call time",
                 )
             if returned is None or returned < call:
                 if returned is not None and self._get(record, "return") not in (0, -1):
                     _fail(
                         self._path,
                         line,
-                        "this operation returns before it is called; expected times from a single clock",
+                        "this operation returns before it is called; all times must come from a single clock",
                     )
                 done["type"] = "fail" if done["type"] == "fail" else "info"
             if f == "read" and (request in (0, "") or not self._has(record, "output")):

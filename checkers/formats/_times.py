@@ -60,5 +60,7 @@ def nanoseconds(times: Sequence[Time]) -> list[int]:
     found = [int(time.number * (time.unit or unit)) for time in times]
     start = min(found, default=0)
     if max(found, default=0) - start >= SPAN_MAX:
-        raise ValueError("the times are too far apart to fit in 64 bits; expected times from a single clock")
+        raise ValueError(
+            "the times are too far apart to fit in 64 bits; all times must come from a single clock"
+        )
     return found if 0 <= start < 10**15 else [time - start for time in found]

@@ -138,7 +138,9 @@ def cell_value(cell: str) -> Any:
     if number := _SCIENTIFIC.fullmatch(text):
         digits, exponent = number[2] or "", int(number[3])
         if len(digits) < exponent:
-            raise NotAnOpError(f"{text}: a spreadsheet has rounded this number; expected all of its digits")
+            raise NotAnOpError(
+                f"{text}: a spreadsheet has rounded this number; export it with all of its digits"
+            )
         text = f"{number[1]}{digits[:exponent]}.{digits[exponent:]}0"
     elif _GROUPED.fullmatch(text):
         raise NotAnOpError(

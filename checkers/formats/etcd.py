@@ -186,7 +186,7 @@ class _Report:
         if missing is not None and self._written:
             raise MalformedHistoryError(
                 f"{path}:1:1: {missing[0]} was read as {missing[1]!r}, which no client in this file wrote; "
-                "expected the operations of all clients, as in the report directory"
+                "pass the report directory, which has the operations of all clients"
             )
 
     def translate(self, form: Form) -> None:

@@ -133,8 +133,8 @@ def _never_written(objects: Objects, wrong: int, shown: str, describer: Describe
     for other in failures(objects, wrong):
         describer = Describer(objects.key(0), [it, other])
         why = (
-            f"The only operation so far that could have written {shown} is {describer.noun(other)}, invoked at "
-            f"{describer.began(other)} (op {other.invoke.index}), but it definitely failed, so it must not "
+            f"The only operation so far that could have written {shown} is {describer.noun(other)}, invoked "
+            f"at {describer.began(other)} (op {other.invoke.index}). It definitely failed, so it must not "
             "take effect."
         )
         return Reason("failed write took effect", [why], operations=[other])

@@ -395,7 +395,7 @@ class Agreement(Stepwise):
                 [gone.known.index, gone.event.index],
                 f"{gone.known.node} delivered {gone.told()} as {_nth(gone.index)} "
                 f"({seconds(gone.known.time)}), but {node} delivered {_text(gone.event.data['value'])} "
-                f"({seconds(gone.event.time)}) after the same {plural(gone.index - 1, 'value')}: neither "
+                f"({seconds(gone.event.time)}) after the same {plural(gone.index - 1, 'value')}, so neither "
                 "sequence is a prefix of the other",
                 {"nodes": [gone.known.node, node], "index": gone.index},
             )

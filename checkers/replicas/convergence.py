@@ -227,10 +227,10 @@ class Convergence(Running):
             self.found.keep(
                 "too-late",
                 [index, invoke.index, done.index],
-                f"{node} did not return {listing(texts, 4)} in a read by {who(invoke)} invoked at "
+                f"{node} did not return {listing(texts, 4)} in a read that {who(invoke)} invoked at "
                 f"{seconds(invoke.time)}, although {'the first was' if len(late) > 1 else 'it was'} "
-                f"acknowledged at {seconds(time)} and no fault had been active since {seconds(self._healed)}; "
-                f"the limit is {seconds(self._bound)}",
+                f"acknowledged at {seconds(time)} and no fault had been active since "
+                f"{seconds(self._healed)}; the limit is {seconds(self._bound)}",
                 node=node,
                 missing=len(late),
             )
@@ -323,8 +323,8 @@ class Convergence(Running):
                 text = (
                     f"{_subject(key)}{node} returned {_brief(done.value)} to {who(read.invoke)} for a read "
                     f"invoked at {seconds(read.invoke.time)}, but {_brief(last.value)} in the final read "
-                    f"({seconds(last.time)}), with no update in between and no fault active since "
-                    f"{seconds(self._healed)}; the limit is {seconds(self._bound)}"
+                    f"({seconds(last.time)}). There was no update in between, and no fault had been active "
+                    f"since {seconds(self._healed)}; the limit is {seconds(self._bound)}"
                 )
                 found.append(
                     Anomaly("too-late", [*read.indexes(), last.index], explanation=text, data={"node": node})

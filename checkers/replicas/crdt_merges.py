@@ -204,8 +204,9 @@ def counter(case: Case, value: Any) -> Iterator[Wrong]:
         return
     unknown = [u for u in case.updates if u.done is None]
     explanation = (
-        f"the acknowledged updates ({len(case.updates) - len(unknown)}) add up to {certain}; allowing for "
-        f"{plural(len(unknown), 'indeterminate update')}, the possible totals are {sums.shown(certain)}"
+        f"the sum of the {plural(len(case.updates) - len(unknown), 'acknowledged update')} is {certain}; "
+        f"allowing for {plural(len(unknown), 'indeterminate update')}, the possible totals are "
+        f"{sums.shown(certain)}"
     )
     under = type(value) is not int or value < certain
     yield Wrong("counter-undershoot" if under else "counter-overshoot", explanation, case.updates[-1:])

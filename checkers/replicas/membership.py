@@ -268,10 +268,10 @@ class Membership(Stepwise):
             "back-from-the-dead",
             [],
             sorted({process.event, dead_event, view.event}),
-            f"{member} {process.how} at {seconds(process.time)}, and {observer} marked it dead at {seconds(dead_at)} "
-            f"(incarnation {view.dead_incarnation}). While {member} was still down, {observer} marked it alive again "
-            f"at {seconds(view.time)}{details}, although the new incarnation number ({view.incarnation}) was no "
-            "higher than the one in which it was marked dead",
+            f"{member} {process.how} at {seconds(process.time)}, and {observer} marked it dead at "
+            f"{seconds(dead_at)} (incarnation {view.dead_incarnation}). While {member} was still down, "
+            f"{observer} marked it alive again at {seconds(view.time)}{details}, although its incarnation "
+            f"number ({view.incarnation}) had not increased",
             member=member,
             observer=observer,
         )
@@ -396,7 +396,7 @@ class Membership(Stepwise):
         details = [f"{d.member} by {d.by} at {seconds(d.time)}" for d in deaths]
         text = (
             f"a running node was declared dead {how_often(len(deaths))} by a peer that never lost its "
-            f"connection to it; only a third node had been cut off: {listing(details, 5)}"
+            f"connection to it ({listing(details, 5)}). Only a third node had been cut off"
         )
         data = {"times": len(deaths), "member": deaths[0].member, "by": deaths[0].by}
         return Anomaly("false-positive", [], [d.event for d in deaths[:8]], text, data)
@@ -460,7 +460,7 @@ class Membership(Stepwise):
     def _false_positives(self, claims: list[_Claim]) -> Anomaly:
         details = [f"{c.member} by {c.by} at {seconds(c.time)}" for c in claims]
         text = (
-            f"a running node unaffected by any fault was declared dead {how_often(len(claims))}: "
-            f"{listing(details, 5)}; the limit is {self._allowed:g}"
+            f"a running node unaffected by any fault was declared dead {how_often(len(claims))} "
+            f"({listing(details, 5)}); the limit is {self._allowed:g}"
         )
         return Anomaly("false-positive", [], [c.event for c in claims[:8]], text, {"times": len(claims)})

@@ -53,7 +53,7 @@ class ElectionRules(Stepwise):
         if n.lead_term and n.term_at(data["index"]) == n.lead_term != n.term_at(n.commit):
             why = (
                 f"{n.name}, leader of term {n.lead_term}, changed the membership at {seconds(time)} before "
-                "committing an entry in that term: an earlier, uncommitted change could resurface, and each "
+                "committing an entry in that term. An earlier, uncommitted change could resurface, and each "
                 "configuration could form its own majority"
             )
             self._note("CurrentTermChange", [index], why, node=n.name, term=n.lead_term, index=data["index"])
@@ -106,8 +106,8 @@ class ElectionRules(Stepwise):
             self._note(
                 "ElectionSafety",
                 [known[1], index],
-                f"{n.name} became leader of term {term} at {seconds(time)}, but {known[0]} had already become leader "
-                f"of that term at {seconds(known[2])}: two leaders in one term",
+                f"{n.name} became leader of term {term} at {seconds(time)}, but {known[0]} had already "
+                f"become leader of that term at {seconds(known[2])}, so there were two leaders in one term",
                 term=term,
                 nodes=[known[0], n.name],
             )

@@ -183,7 +183,7 @@ class RaftInvariants(ElectionRules):
             "LogMatching",
             [index],
             f"{n.name} appended entry {at} of term {term} ({named(entry_id)}) at {seconds(time)}, after an "
-            f"entry of term {prev}; in another log, the entry with the same index and term ({named(known)}) "
+            f"entry of term {prev}. In another log, the entry with the same index and term ({named(known)}) "
             f"follows an entry of term {known_prev}",
             node=n.name,
             index=at,
@@ -346,8 +346,9 @@ class RaftInvariants(ElectionRules):
             self._note(
                 "CommittedIsDurable",
                 [event] if event == index else [event, index],
-                f"at {seconds(time)}, only {where} ({listing([n.name for n in holders]) or 'none'}) contained "
-                f"{lost} {moment}; a majority is {self._majority}, and the entry was committed by {by}",
+                f"at {seconds(time)}, only {where} ({listing([n.name for n in holders]) or 'none'}) "
+                f"contained {lost} {moment}, but a majority is {self._majority}. The entry was committed by "
+                f"{by}",
                 index=first,
                 term=self._committed[first - 1],
                 entries=entries,

@@ -25,7 +25,8 @@ def entries_of(event: TraceEvent) -> Sequence[Sequence[Any]]:
     entries = event.data.get("entries")
     if not isinstance(entries, list | tuple):
         raise MalformedHistoryError(
-            f"trace event {event.index}: append of {event.node}: expected a list of entries, got {entries!r}"
+            f"trace event {event.index}: the append event of {event.node} must have a list of entries, got "
+            f"{entries!r}"
         )
     for entry in entries:
         if not (
@@ -35,8 +36,8 @@ def entries_of(event: TraceEvent) -> Sequence[Sequence[Any]]:
             and isinstance(entry[1], str)
         ):
             raise MalformedHistoryError(
-                f"trace event {event.index}: append of {event.node}: expected each entry to be [term, id], got "
-                f"{entry!r}"
+                f"trace event {event.index}: each entry in the append event of {event.node} must be [term, "
+                f"id], got {entry!r}"
             )
     return entries
 

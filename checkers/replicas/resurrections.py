@@ -126,9 +126,9 @@ def _returned(story: _Element) -> tuple[str, list[TraceEvent]]:
     others = sorted({event.node for event, _ in story.returns[1:]} - {taker})
     spread = f". {plural(len(others), 'more node')} then accepted it: {listing(others)}" if others else ""
     text = (
-        f"How the element reappeared: {_undone(remove)}. At {seconds(back.time)} {source} sent the element back to "
-        f"{taker}: {why}{taker} had dropped its tombstone at {seconds(forgot.time)}, so it treated the element as "
-        f"new{spread}"
+        f"How the element reappeared: {_undone(remove)}. At {seconds(back.time)} {source} sent the element "
+        f"back to {taker}. {why}{taker} had dropped its tombstone at {seconds(forgot.time)}, so it treated "
+        f"the element as new{spread}"
     )
     return text, [*(add for name, add in story.adds.items() if name == _id(back)), remove.event, forgot, back]
 
@@ -139,8 +139,8 @@ def _stayed(remove: _Remove, ignorant: list[str]) -> tuple[str, list[TraceEvent]
     text = f"Why the element is still present: {_undone(remove)}, and {listing(ignorant)} never learned of the remove"
     if forgot:
         text += (
-            f": {listing([event.node for event in forgot])} knew of the remove, but began dropping the tombstone at "
-            f"{seconds(forgot[0].time)}, before every node had received it"
+            f". {listing([event.node for event in forgot])} knew of the remove, but began dropping the "
+            f"tombstone at {seconds(forgot[0].time)}, before every node had received it"
         )
     return text, [remove.event, *forgot]
 

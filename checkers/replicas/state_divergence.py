@@ -104,7 +104,7 @@ class StateDivergence(Stepwise):
         node, other = event.node, known.node
         since = self._agreed.get(node, 0)
         whose = f"the state of {other}" if other != node else "its own state before a restart"
-        agreed = f"they last agreed at index {since}" if since else "no earlier index was compared"
+        agreed = f"They last agreed at index {since}" if since else "No earlier index was compared"
         details, identities = self._between(since + 1, index, node, other)
         self._report(
             self.name,
@@ -112,7 +112,7 @@ class StateDivergence(Stepwise):
             [known.index, event.index],
             f"after applying index {index}, the state of {node} was {event.data['state']} (reported at "
             f"{seconds(event.time)}), but {whose} was {known.data['state']} (reported at "
-            f"{seconds(known.time)}); {agreed}{details}",
+            f"{seconds(known.time)}). {agreed}{details}",
             index=index,
             nodes=[other, node],
             states=[known.data["state"], event.data["state"]],

@@ -140,8 +140,8 @@ class Tombstones(Stepwise):
             return None
         text = (
             f"at the end of the run ({seconds(end)}), {node} still kept tombstones for "
-            f"{plural(len(kept), 'remove')}: {listing([name for _, name in kept], 4)}; there had been no "
-            f"updates or faults since {seconds(calm)}"
+            f"{plural(len(kept), 'remove')} ({listing([name for _, name in kept], 4)}), although there had "
+            f"been no updates or faults since {seconds(calm)}"
         )
         events = sorted(event for event, _ in kept[:SHOWN_MAX])
         return Anomaly("kept-tombstone", [], events, text, {"member": node, "removes": len(kept)})

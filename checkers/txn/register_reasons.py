@@ -128,8 +128,8 @@ class RegisterReasons:
                 timed = micro.outcome[x] == OK and micro.end[x] < micro.begin[y]
                 if LINEARIZABLE in names and timed:
                     return (
-                        f"{self._who(x)} read or wrote the earlier version and committed before {self._who(y)} "
-                        "began; the latter read or wrote the later version"
+                        f"{self._who(x)} read or wrote the earlier version, and committed before the start "
+                        f"of {self._who(y)}, which read or wrote the later version"
                     )
                 if SEQUENTIAL in names and x < y and micro.process[x] == micro.process[y]:
                     return (

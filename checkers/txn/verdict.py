@@ -92,6 +92,7 @@ def conclude(
         return Result("invalid", checker, anomalies, f"not {model}: {', '.join(names)}", coverage)
     if not unknown and not cycles.complete:
         unknown = (
-            "the dependency graph has cycles, but the search for one that the model forbids did not finish"
+            "the dependency graph has cycles, but the search for a cycle that violates the model did not "
+            "finish"
         )
     return Result("unknown" if unknown else "valid", checker, why=unknown, coverage=coverage)

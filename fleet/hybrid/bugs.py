@@ -48,10 +48,10 @@ BUGS: dict[str, Bug] = {
         Bug("replaces-suspects", 1, "a voter is replaced as soon as gossip suspects it",
             ReplacesSuspects, (("voter-replacement", "healthy-voter-replaced"),), "partition",
             client_symptom=False),
-        Bug("promotes-anybody", 2, "a node is added to the core without a health check",
+        Bug("promotes-anybody", 2, "a node is promoted to voter without a health check",
             PromotesAnybody, (("voter-replacement", "dead-node-promoted"),), "kill",
             client_symptom=False),
-        Bug("grants-while-cut-off", 3, "a node that is cut off from the core grants a claim itself",
+        Bug("grants-while-cut-off", 3, "a node that is cut off from the voters grants a claim itself",
             GrantsWhileCutOff, (("lock", "two-holders"),), "partition", client_symptom=True),
     )
 }  # fmt: skip

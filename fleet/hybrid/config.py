@@ -40,7 +40,7 @@ class HybridConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     def __post_init__(self) -> None:
         if self.voters not in VOTERS:
-            why = ", because an even number of voters tolerates only as many failures as the odd number below it"
+            why = " (an even number of voters tolerates no more failures than the odd number below it)"
             raise ValueError(
                 f"voters is {self.voters}; expected an odd number from 1 to 7{'' if self.voters % 2 else why}"
             )

@@ -141,7 +141,10 @@ class Contact:
             self._heard_ns[name] = LONG_AGO
         recently = now.monotonic_ns - self._heard_ns[name] < core.config.raft.election_ms_max * MS
         if recently and any(type(effect) is Reply and effect.body.get("cut_off") for effect in effects):
-            why = f"{name} rejects a request as cut off, although it has just heard from the leader"
+            why = (
+                f"{name} rejects a request on the grounds that it is cut off, although it has just heard "
+                "from the leader"
+            )
             raise ViolationError("ContactUsed", why)
         for event in given if type(given) is list else (given,):
             view = event.message if type(event) is Receive else None

@@ -168,7 +168,9 @@ class Acceptor:
         """Answer a Hello. Raises RefusedError."""
         hello = _step(body, Hello)
         if hello.version != VERSION:
-            raise RefusedError(f"the peer uses protocol version {hello.version}, expected {VERSION}")
+            raise RefusedError(
+                f"the peer uses protocol version {hello.version}, but this node uses version {VERSION}"
+            )
         if hello.cluster != self._cluster:
             raise RefusedError(
                 f"the peer belongs to cluster {hello.cluster!r}, but this is cluster {self._cluster!r}"

@@ -100,7 +100,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     tcp.add_argument(
         "--members",
         metavar="n0,n1,...",
-        help="the initial members; other nodes are spares; default: all",
+        help="the initial members (default: all nodes); the other nodes are spares",
     )
     tcp.add_argument(
         "--join",
@@ -121,7 +121,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     tcp.add_argument(
         "--metrics-port",
         type=port,
-        help="port for /metrics and /healthz; 0 picks a free port; default: disabled",
+        help="port for /metrics and /healthz, which are disabled by default; 0 picks a free port",
     )
     tcp.add_argument(
         "--ports-file",
@@ -136,7 +136,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--key-file",
         type=Path,
         metavar="FILE",
-        help=f"file with the cluster's shared secret; or set {KEY_VARIABLE}",
+        help=f"file with the cluster's shared secret; alternatively, set {KEY_VARIABLE}",
     )
     tcp.add_argument("--tls-cert", type=Path, metavar="FILE", help="certificate for mutual TLS between peers")
     tcp.add_argument("--tls-key", type=Path, metavar="FILE")
@@ -190,7 +190,9 @@ def config_of(given: argparse.Namespace, environment: Mapping[str, str]) -> TcpC
     book = address_book(given.peers or "")
     seeds = address_book(given.join or "", "--join")
     if seeds and (given.members or given.node in seeds):
-        raise ValueError(f"--join: expected nodes other than {given.node}, and no --members")
+        raise ValueError(
+            f"--join must list nodes other than {given.node}, and cannot be combined with --members"
+        )
     book |= seeds
     own = book.pop(given.node, None)
     peer_port = given.peer_port if given.peer_port is not None else own and own[1]
@@ -209,7 +211,7 @@ def config_of(given: argparse.Namespace, environment: Mapping[str, str]) -> TcpC
         own = given.bind, peer_port
     if seeds and not (own and own[1]):
         raise ValueError(
-            f"--join: other nodes must be able to connect to this node; expected {given.node}=HOST:PORT in --peers"
+            f"--join: other nodes must be able to connect to this node; add {given.node}=HOST:PORT to --peers"
         )
     unsigned = tuple(filter(None, (given.unsigned_peers or "").split(",")))
     if unknown := sorted(set(unsigned) - set(known)):

@@ -92,7 +92,7 @@ def test_a_fault_that_calls_members_needs_a_client_file(tmp_path: Path) -> None:
 
 
 def test_a_workload_that_is_none(tmp_path: Path) -> None:
-    with pytest.raises(ValueError, match="expected either a WORKLOAD, or both requests"):
+    with pytest.raises(ValueError, match="must define either WORKLOAD, or both `requests`"):
         workloads.get(file(tmp_path, "requests = {'read'}"))
 
 

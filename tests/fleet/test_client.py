@@ -50,7 +50,7 @@ def test_when_nobody_serves_the_caller_learns_whether_it_may_have_happened(answe
 
 
 def test_no_running_fleet_is_one_clear_line():
-    with pytest.raises(Refused, match=r"the fleet is unavailable at 127.0.0.1:1: .*refused"):
+    with pytest.raises(Refused, match=r"the fleet is unavailable at 127.0.0.1:1 \(.*refused"):
         Fleet(at(1), patience_s=0.1).get("k")
 
 

@@ -176,7 +176,7 @@ def test_an_agent_that_goes_gives_back_what_it_has(agents, end):
         ("task_create", {"name": "t", "after": [1]}, "'after' must be array of string, got [1]"),
         ("task_complete", {"name": "nobody's"}, "does not hold"),
         ("unlock", {"name": "nobody's"}, "does not hold"),
-        ("task_complete", {"name": "t", "success": False}, "expected task_fail"),
+        ("task_complete", {"name": "t", "success": False}, "use task_fail"),
         ("task_create", {"name": "t", "depends_on": ["nobody"]}, "'nobody' is no task"),
         ("task_update", {"name": "t", "action": "cancel", "priority": 1}, "cancel takes no 'priority'"),
     ],

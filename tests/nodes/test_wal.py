@@ -446,7 +446,8 @@ def test_a_log_of_a_later_version_is_left_alone() -> None:
     later = struct.pack("<8sI", b"splitwal", 4)
     files = Memory({"wal": later + struct.pack("<I", zlib.crc32(later)) + content[16:]})
     with pytest.raises(
-        WalCorruptError, match=r"^wal: format 4 was written by a later version; expected format 1 to 3$"
+        WalCorruptError,
+        match=r"^wal: written by a later version in format 4; this version reads formats 1 to 3$",
     ):
         Wal(files, Records).recover()
     assert files.calls == []
@@ -455,7 +456,7 @@ def test_a_log_of_a_later_version_is_left_alone() -> None:
 def test_a_last_segment_of_a_later_version_is_not_taken_for_a_torn_one() -> None:
     content, _ = image(SYNCED, [])
     files = Memory({"wal": content, "wal.1": header(4, SECTOR).ljust(SECTOR, b"\0")})
-    with pytest.raises(WalCorruptError, match=r"^wal\.1: format 4"):
+    with pytest.raises(WalCorruptError, match=r"^wal\.1: written by a later version in format 4"):
         Wal(files, Records).recover()
     assert files.list() == ["wal", "wal.1"]
 

@@ -43,7 +43,7 @@ def test_registers_and_lists_in_one_history_are_not_judged() -> None:
     ops = [Op(0, 0, 0, "invoke", "txn", None, txn), Op(1, 1, 0, "ok", "txn", None, txn)]
     result = registry.create("causal").check(Record(ops))
     assert result.verdict == "unknown"
-    assert "only one kind per history" in result.why
+    assert "only one kind of update per history" in result.why
 
 
 def test_a_list_that_nobody_appended_to_holds_nothing() -> None:

@@ -78,7 +78,7 @@ def test_other_names_of_columns(tmp_path: Path) -> None:
     assert read(tmp_path, text) == OPS
     with pytest.raises(
         MalformedHistoryError,
-        match=r'no op has a field for process; fields not read: client, took; .*"client": "pro',
+        match=r'no op has a field for process \(fields not read: client, took\).*"client": "pro',
     ):
         read(tmp_path, text.replace("kind", "type"))
 

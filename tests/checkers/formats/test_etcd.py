@@ -82,7 +82,7 @@ def test_files_of_some_clients(call: Call) -> None:
     refused(
         call("check", "report/client-2"),
         "client-2/operations.json:1:1: a was read as '1'",
-        "expected the operations of all clients",
+        "pass the report directory",
     )
     text = "".join((folder / f"client-{n}" / "operations.json").read_text() for n in (1, 2))
     Path("all.json").write_text(text)

@@ -217,9 +217,9 @@ def test_the_trace_tells_who_brought_a_removed_element_back() -> None:
         ("n2", "learned", {"id": "n0:1", "from": "n1"}, 950),
     )
     assert early.explanation.endswith(
-        "How the element reappeared: it was removed on n2 (0.005000 s). At 0.900000 s n0 sent the element back to "
-        "n1: n0 had not yet learned of the remove, and n1 had dropped its tombstone at 0.300000 s, so it treated "
-        "the element as new"
+        "How the element reappeared: it was removed on n2 (0.005000 s). At 0.900000 s n0 sent the element "
+        "back to n1. n0 had not yet learned of the remove, and n1 had dropped its tombstone at 0.300000 s, "
+        "so it treated the element as new"
     )
     assert early.trace_indexes == [0, 3, 5, 6]
     # an add that comes after its remove is no news to anybody who remembers that
@@ -230,8 +230,9 @@ def test_the_trace_tells_who_was_never_told_of_a_remove() -> None:
     knows = ("n1", "learned", {"id": "n2:1", "from": "n2"}, 6)
     never = came_back(("n2", "forgot", {"id": "n2:1"}, 300))
     assert never.explanation.endswith(
-        "Why the element is still present: it was removed on n2 (0.005000 s), and n1 never learned of the remove: "
-        "n2 knew of the remove, but began dropping the tombstone at 0.300000 s, before every node had received it"
+        "Why the element is still present: it was removed on n2 (0.005000 s), and n1 never learned of the "
+        "remove. n2 knew of the remove, but began dropping the tombstone at 0.300000 s, before every node "
+        "had received it"
     )
     assert never.trace_indexes == [3, 4]
     assert came_back().explanation.endswith("and n1 never learned of the remove")

@@ -324,8 +324,8 @@ def test_keeps_few_of_a_type_and_counts_all() -> None:
 def test_explanation_names_node_term_and_times() -> None:
     (anomaly,) = judge(*BASE, lead("n2", 1)).result().anomalies
     assert anomaly.explanation == (
-        "n2 became leader of term 1 at 0.006000 s, but n0 had already become leader of that term at 0.005000 s: "
-        "two leaders in one term"
+        "n2 became leader of term 1 at 0.006000 s, but n0 had already become leader of that term at "
+        "0.005000 s, so there were two leaders in one term"
     )
     assert anomaly.trace_indexes == [5, 6]
 

@@ -41,7 +41,7 @@ def test_the_first_index_the_nodes_and_the_entries_are_named() -> None:
     (anomaly,) = judge(StateDivergence(), *logs, *told, apply("n0", 4, 10), ops=ops).anomalies[:1]
     assert anomaly.explanation.startswith(
         "after applying index 3, the state of n1 was 9 (reported at 0.005000 s), but the state of n0 was 8 "
-        "(reported at 0.004000 s); they last agreed at index 2; both applied entry 3 (request c2:1). "
+        "(reported at 0.004000 s). They last agreed at index 2; both applied entry 3 (request c2:1). "
         "Request c2:1 is the write of 5 to key"
     )
     assert (anomaly.trace_indexes, anomaly.op_indexes) == ([4, 5], [0, 1])

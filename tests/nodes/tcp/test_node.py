@@ -350,7 +350,7 @@ ALONE = ("--node", "n0", "--peers", "n0=127.0.0.1:0", "--data", "/nowhere/at/all
         ),
         (ALONE, {"SPLITBRAIN_KEY": ""}, "peer connections need a shared secret (in SPLITBRAIN_KEY"),
         ((*ALONE, "--join", "n1"), {}, "--join: expected NAME=HOST:PORT"),
-        ((*ALONE, "--join", "n1=h:1", "--members", "n1"), {}, "and no --members"),
+        ((*ALONE, "--join", "n1=h:1", "--members", "n1"), {}, "combined with --members"),
         ((*ALONE, "--key-file", "/no/such/file"), {}, "--key-file: /no/such/file: No such file"),
         ((*ALONE, "--tls-cert", "a.pem"), {}, "--tls-cert, --tls-key and --tls-ca must be given together"),
         (
