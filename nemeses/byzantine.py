@@ -135,7 +135,7 @@ FAMILY = Family(
         _shape("censor", "a node ignores some clients' requests", 1),
         _shape(
             "forge",
-            "a node forges messages from other nodes, which signatures must catch",
+            "a node forges messages from other nodes; signature checks must reject them",
             1,
             _SHARE,
             by_name=True,
@@ -144,7 +144,7 @@ FAMILY = Family(
         _shape("twin", "a node runs as two instances, each talking to different peers", 1, by_name=True),
         _shape(
             "improvise",
-            "a node sends any peer arbitrary messages that its key can sign",
+            "a node sends its peers arbitrary messages, signed with its own key",
             12,
             _SHARE,
             by_name=True,

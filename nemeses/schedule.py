@@ -319,7 +319,7 @@ def _check(fault: Fault, where: str) -> None:
     if fault.permanent and family.visits:
         raise MalformedScheduleError(
             f"{where}.permanent: {family.name} heals its faults in its own code, so they cannot be "
-            "permanent; expected permanent: false"
+            "permanent; set permanent to false"
         )
     if fault.stop_ms <= fault.start_ms:
         raise MalformedScheduleError(

@@ -170,7 +170,7 @@ class Elections(Stepwise):
         summary = listing([f"{t.node} (term {t.number}, {seconds(t.time)})" for t in changes], 6)
         text = (
             f"the leader changed {len(changes)} times in the fault-free period from {seconds(first)} to "
-            f"{seconds(last)}: {summary}; at most {self._changes_max:g} changes are allowed"
+            f"{seconds(last)}: {summary}. At most {self._changes_max:g} changes are allowed"
         )
         return Anomaly(
             "unsettled", [], [t.event for t in changes[:SHOWN_MAX]], text, {"changes": len(changes)}
@@ -191,14 +191,14 @@ class Elections(Stepwise):
         if self._end - since < max(self._settle, self._least):
             return []
         lost = (
-            f"the last leader was lost at {seconds(self._lost_at)}"
+            f"The last leader was lost at {seconds(self._lost_at)}"
             if self._lost_event >= 0
-            else "no leader was ever elected"
+            else "No leader was ever elected"
         )
         events = [e for e in (self._lost_event, self._terms[-1].event if self._terms else -1) if e >= 0]
         text = (
             f"there was no leader at the end of the run ({seconds(self._end)}), although no fault had been "
-            f"active for {seconds(self._end - calm[-1][0] + self._settle)}; {lost}, and the highest term was "
+            f"active for {seconds(self._end - calm[-1][0] + self._settle)}. {lost}, and the highest term was "
             f"{self._high} ({plural(len({t.number for t in self._terms}), 'term')} seen)"
         )
         return [Anomaly("no-leader", [], sorted(set(events)), text, {"term": self._high})]

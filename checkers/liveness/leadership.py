@@ -273,8 +273,8 @@ class Leadership(Stepwise):
             return None
         text = (
             f"{reign.node} became leader of term {reign.term} at {seconds(reign.since)} and served a request "
-            f"(sent at {seconds(answer.asked)}, completed at {seconds(answer.answered)}) before committing an "
-            "entry in that term, so it could not know which entries earlier leaders had committed"
+            f"(sent at {seconds(answer.asked)}, completed at {seconds(answer.answered)}) before committing "
+            "an entry in that term. It therefore could not know which entries earlier leaders had committed"
         )
         data = {"node": reign.node, "term": reign.term}
         return Anomaly("hasty-leader", list(answer.ops), [reign.event], text, data)
@@ -344,9 +344,9 @@ class Leadership(Stepwise):
                 ):
                     continue
                 text = (
-                    f"{node} started elections at {seconds(alone[0][0])} and {seconds(alone[1][0])}, although "
-                    f"it had been cut off from every majority since {seconds(first)}: it cannot have won a "
-                    "pre-vote, and its higher term will force the leader to step down"
+                    f"{node} started elections at {seconds(alone[0][0])} and {seconds(alone[1][0])}, "
+                    f"although it had been cut off from every majority since {seconds(first)}. It cannot "
+                    "have won a pre-vote, and its higher term will force the leader to step down"
                 )
                 data = {"node": node, "term": alone[1][2], "fault": fault.number}
                 yield Anomaly("isolated-candidate", [], [event for _, event, _ in alone], text, data)

@@ -208,9 +208,9 @@ class Outages:
         error = proof[-1].error
         error_text = ": ".join(map(str, error)) if isinstance(error, list | tuple) else str(error or "")
         text = (
-            f"{streak.node or 'the cluster'} served no {streak.kind} from {seconds(since)} to {seconds(until)} "
-            f"({plural(len(failed), 'request')} failed), although {listing(nodes)} had been up, connected and "
-            f"fault-free since at least {seconds(first)}; the limit is "
+            f"{streak.node or 'the cluster'} served no {streak.kind} from {seconds(since)} to "
+            f"{seconds(until)} ({plural(len(failed), 'request')} failed), although {listing(nodes)} had been "
+            f"up, connected and fault-free since at least {seconds(first)}. The limit is "
             f"{seconds(due - first)}{f'; last error: {error_text}' if error_text else ''}"
         )
         data = {

@@ -311,8 +311,8 @@ class Progress(Running):
             return ""
         return (
             f"only {sum(served for _, served, _ in nodes)} of the {total} final requests succeeded, and the "
-            "last one failed at every node: check the node logs, or increase the setting quiet if the system "
-            "needs longer to recover"
+            "last one failed at every node. Check the node logs, or increase the setting quiet if the "
+            "system needs longer to recover"
         )
 
     def _stopped(self) -> list[Anomaly]:
@@ -368,9 +368,10 @@ class Progress(Running):
             else "no faults were injected"
         )
         text = (
-            f"{since}; none of the {plural(silent.asked, 'operation')} invoked on {what} {silent.name} after a grace "
-            f"period of {seconds(self._bound)} had succeeded by {seconds(self._end)}, although operations on other "
-            f"{what}s had succeeded{f'; last error: {silent.error}' if silent.error else ''}"
+            f"{since}. After a grace period of {seconds(self._bound)}, clients invoked "
+            f"{plural(silent.asked, 'operation')} on {what} {silent.name}. None had succeeded by "
+            f"{seconds(self._end)}, although operations on other {what}s had "
+            f"succeeded{f'; last error: {silent.error}' if silent.error else ''}"
         )
         indexes = [*([heal.index] if heal is not None else []), *silent.shown]
         return Anomaly(kind, indexes, explanation=text, data={what: silent.name})

@@ -175,11 +175,11 @@ class Takeover(Stepwise):
             first = hit[0].start
             assert first is not None
             return (
-                "failover was not tested: the leader was cut off, stopped or killed "
-                f"{how_often(len(hit))} (first at {seconds(first.time)}), but no other node took over: "
-                "none reported being the leader, and none started serving clients that it had rejected before. "
-                "If a failover takes longer than these faults last, set recovery_s (--recovery-s) to the "
-                "failover time, and leave interval unset"
+                f"failover was not tested: the leader was cut off, stopped or killed {how_often(len(hit))} "
+                f"(first at {seconds(first.time)}), but no other node took over. None reported being the "
+                "leader or started serving clients that it had rejected before. If a failover takes longer "
+                "than these faults last, set recovery_s (--recovery-s) to the failover time, and leave "
+                "interval unset"
             )
         if not self._held.leases or any(self._held.over(since, time) for since, time in taken):
             return ""
@@ -188,10 +188,10 @@ class Takeover(Stepwise):
         advice = (
             f"ttl_ms must exceed the fastest failover ({soonest} ms), but the longest lease lasted {lasted} ms"
             if lasted <= soonest
-            else "leases outlasted the fastest failover, but no lease was contended at the time; try more faults "
-            "(a longer time_limit), a higher rate, or fewer keys"
+            else "Leases outlasted the fastest failover, but no lease was contended at the time; try more "
+            "faults (a longer time_limit), a higher rate, or fewer keys"
         )
-        return f"no client requested a lease that another client held across a leader change: {advice}"
+        return f"no client requested a lease that another client held across a leader change. {advice}"
 
     def _judge(self, fault: Fault, effective: list[Fault]) -> None:
         """Report a ``standstill`` if clients got no response for too long while only this fault was active.

@@ -86,7 +86,7 @@ BUGS: dict[str, Bug] = {
             _member(LockIgnored), (FORGETS,), "byzantine", client_symptom=True),
         Bug("stale-unlock", 34, "a lock is released by a quorum of prevotes from an earlier round",
             _member(UnlocksOnStaleProof), (FORGETS,), "byzantine", client_symptom=True),
-        Bug("hidden-lock", 35, "a node does not share the quorum of prevotes on which it is locked",
+        Bug("hidden-lock", 35, "a node does not forward the quorum of prevotes that justifies its lock",
             _member(HidesItsLock), (("bft-progress", "too-many-rounds"),), "byzantine", client_symptom=False),
         Bug("votes-counted-twice", 36, "a duplicate vote is counted again",
             _member(CountsVotesTwice), (UNCERTIFIED,), "byzantine",

@@ -121,9 +121,11 @@ class _Process:
                 top = record.height
             elif type(record) is Decided:
                 decided, top = record.certificate, top + 1
-                assert decided.height == top, f"the node's new log lacks the decision of height {top}"
+                assert decided.height == top, (
+                    f"the node's compacted log is missing the decision for height {top}"
+                )
                 assert value_of(decided.batch, decided.state) == decided.value, (
-                    f"the node's new log lacks batch {top}"
+                    f"the node's compacted log is missing the batch for height {top}"
                 )
             else:
                 said = record.statement if type(record) is Spoke else record.certificate
@@ -132,12 +134,16 @@ class _Process:
             if height > top:
                 assert all((Spoke, height, claim) in kept for claim in at.logged) and (
                     at.lock is None or (Locked, height, _claim(at.lock)) in kept
-                ), f"the node's new log ends at height {top} and lacks its votes or lock for height {height}"
+                ), (
+                    f"the node's compacted log is missing its votes or its lock for height {height}, "
+                    f"although it has decisions only up to height {top}"
+                )
 
     def _certified(self, proof: Certificate, kind: str) -> None:
         signers = self.at(proof.height).heard.get(_claim(proof), set()).intersection(proof.signatures)
         assert proof.kind == kind and len(signers) >= self.quorum, (
-            f"the node treats the {_name(proof)} from {len(signers)} nodes as a quorum of {kind}s"
+            f"the node acts as if it had a quorum of {kind}s, but has only the {_name(proof)} from "
+            f"{len(signers)} nodes"
         )
 
     def _speak(self, said: Statement) -> None:
@@ -151,21 +157,22 @@ class _Process:
         if said.value is None:
             voters = self._voters(at, PREVOTE, said.round) if said.kind == PRECOMMIT else self.quorum
             assert voters >= self.quorum or self._passed(at, said.round), (
-                f"the node signs a {_name(said)} after only {voters} prevotes"
+                f"the node signs a {_name(said)} after receiving only {voters} prevotes"
             )
         elif said.kind == PRECOMMIT:  # line 36
             assert at.lock is not None and (at.lock.round, at.lock.value) == (said.round, said.value), (
-                f"the node signs a {_name(said)} without having logged that lock"
+                f"the node signs a {_name(said)} without first logging a lock on that value"
             )
         else:  # lines 14 to 33
             proposer = self.members[(said.height + said.round) % len(self.members)]
             proposed = at.heard.get((PROPOSAL, said.round, said.value, said.valid_round), ())
             assert said.by == proposer if said.kind == PROPOSAL else proposer in proposed, (
-                f"the node signs a {_name(said)}, which {proposer} did not propose"
+                f"the node signs a {_name(said)}, although the proposer, {proposer}, did not propose that "
+                "value"
             )
             assert said.valid_round >= at.locked_round, (
-                f"the node signs a {_name(said)} citing round {said.valid_round}, despite a lock in round "
-                f"{at.locked_round}"
+                f"the node signs a {_name(said)} with valid round {said.valid_round}, although it is locked "
+                f"in the later round {at.locked_round}"
             )
             assert said.valid_round == NO_ROUND or any(
                 claim[:3] == (PREVOTE, said.valid_round, said.value) and len(by) >= self.quorum
@@ -204,7 +211,7 @@ class _Process:
                 f"the node sends a {_name(message)} without a quorum"
             )
             assert value_of(message.batch, message.state) == message.value, (
-                f"the node sends the {_name(message)} with a batch that does not match it"
+                f"the node sends the {_name(message)} with a batch that does not match the signed hash"
             )
 
     def settle(self) -> None:
@@ -213,15 +220,15 @@ class _Process:
         at, valid = self.at(core.height), core.valid
         state = (core.height, core.round, core.locked_round, NO_ROUND if valid is None else valid.round)
         assert core.locked_round == at.locked_round, (
-            f"at height {core.height}, the node's locked round is {core.locked_round}, but its log says "
-            f"{at.locked_round}"
+            f"at height {core.height}, the node's locked round is {core.locked_round}, but its log records "
+            f"round {at.locked_round}"
         )
         assert (core.round, ORDER.get(core.step, 0)) >= at.last, (
-            f"the node has gone back to a step before its vote in round {at.last[0]}"
+            f"the node has returned to an earlier step after voting in round {at.last[0]}"
         )
         for (round_, kind), said in core.tally.agreed.items():
             assert said.value not in core.values or (kind == PREVOTE and round_ <= state[3]), (
-                f"the node does not act on a quorum's {_name(said)}"
+                f"the node has received a {_name(said)} from a quorum, but does not act on it"
             )
         if state == before:
             return
@@ -238,7 +245,9 @@ class _Process:
         if core.round:
             self._reached(core.height, core.round)
         if valid is not None:
-            assert valid.height == core.height, f"the node's valid value belongs to height {valid.height}"
+            assert valid.height == core.height, (
+                f"the node is at height {core.height}, but its valid value is from height {valid.height}"
+            )
             self._certified(valid, PREVOTE)
 
 
@@ -309,7 +318,7 @@ class Execution:
                 self._answer(effect)
             elif type(effect) is Trace and effect.kind == "restored":
                 assert effect.data["height"] > height, (
-                    f"the node goes back from height {height} to a snapshot that is not newer"
+                    f"the node has decided height {height}, but restores a snapshot that is not newer"
                 )
                 height, loaded = effect.data["height"], True
         assert ledger.height == height, (
@@ -348,21 +357,26 @@ class Execution:
         if said.value in self._valid:
             return
         what, last = f"the node accepts a {_name(said)}", dict[str, int]()
-        assert value_of(batch, state) == said.value, f"{what} with a batch that does not match it"
+        assert value_of(batch, state) == said.value, (
+            f"{what}, although the batch does not match the signed hash"
+        )
         for command in batch:
             before = last.get(command.client, self._last.get(command.client))
             assert before is None or before < command.msg_id, (
-                f"{what} that contains request {command.identity} after request number {before}"
+                f"{what}, although the batch puts request {command.identity} after that client's request "
+                f"{before}"
             )
             assert core.ledger.machine.refuse(command.body) is None, (
-                f"{what} that contains the malformed request {command.identity}"
+                f"{what}, although the batch contains the malformed request {command.identity}"
             )
             last[command.client] = command.msg_id
         executed, most = sum(not command.refused for command in batch), core.config.batch_max
-        assert executed <= most, f"{what} with too many requests ({executed})"
-        assert executed in (most, len(batch)), f"{what} that rejects requests although its batch is not full"
+        assert executed <= most, f"{what}, although the batch has too many requests ({executed})"
+        assert executed in (most, len(batch)), (
+            f"{what}, although the batch rejects requests without being full"
+        )
         known = self._snapshot is None or state in ("", self._snapshot)
-        assert known, f"{what} that certifies a snapshot that no honest node has"
+        assert known, f"{what}, although no honest node has the snapshot that it certifies"
         self._valid.add(str(said.value))
 
     def _compare(self, ledger: Any, *, loaded: bool) -> None:
@@ -400,7 +414,7 @@ class Execution:
         elif request in self._answers:
             first = self._answers[request] = self._answers[request] or reply.body
             assert first == reply.body, (
-                f"the node's response to request {name} differs from an earlier honest response"
+                f"the node's response to request {name} differs from an earlier response by an honest node"
             )
         else:
             assert len(self._answers) >= REMEMBERED, (

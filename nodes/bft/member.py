@@ -78,8 +78,8 @@ class Member:
         public, private = self._keys.read(folder)
         if public.chain != self._public.chain or sorted(public.members) != sorted(self._members):
             text = (
-                f"found keys for {', '.join(public.members)} in {public.chain}; expected "
-                f"{', '.join(self._members)} in "
+                f"found keys for {', '.join(public.members)} in chain {public.chain}; expected keys for "
+                f"{', '.join(self._members)} in chain "
             )
             raise ValueError(f"{folder}: {text}{self._public.chain}")
         if self._ed25519.public_key(private) != public.members[self._id]:

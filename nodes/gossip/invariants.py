@@ -173,7 +173,7 @@ class _Node:
         dot, before = record.dot, logged.have.get(record.origin, 0)
         _require(
             dot in cluster.made.updates,
-            "the node logs update {}, which its writer never made or has lost",
+            "the node logs update {}, but its writer never created that update or has lost it",
             dot,
         )
         original, at = cluster.made.updates[dot]
@@ -207,7 +207,9 @@ class _Node:
                 old.dot,
             )
         _require(
-            dict(update.over) == over, "update {} does not overwrite exactly what its writer has seen", dot
+            dict(update.over) == over,
+            "update {} must overwrite exactly the updates that its writer has seen, but does not",
+            dot,
         )
         if update.f == "count":
             total = request["delta"] + sum(old.value for old in seen)
@@ -234,7 +236,8 @@ class _Node:
             if wrong := sorted(held ^ logged.slot(at).keys()):
                 verb = "holds" if wrong[0] in held else "lacks"
                 raise AssertionError(
-                    f"the node {verb} the value of update {text(wrong[0])}, contrary to its log"
+                    f"the node {verb} the value of update {text(wrong[0])} in memory, which contradicts its "
+                    "log"
                 )
         self._touched.clear()
         self._standing = log.standing
@@ -329,7 +332,8 @@ class _Node:
         named = sum(last - first + 1 for report in reports for _, first, last in report.replaced)
         is_whole = len(reports) >= WAITING_MAX or named == sum(logged.have.values()) - len(logged.live)
         _require(
-            is_whole, "the node's full list of replaced updates does not match the updates that have no value"
+            is_whole,
+            "the node's list of overwritten updates does not match the updates whose values it has discarded",
         )
 
     def _traced(self, trace: Trace, event: Any, now: Now) -> None:
@@ -360,7 +364,11 @@ class _Node:
         young = {members.me, *offers}
         silent = sum(name not in young and not members.has_left(name) for name in members.names)
         is_new = len(young) > min(silent, ASKED_MAX)
-        _require(is_new, "the node ends its initial sync without a peer's data or a majority of empty nodes")
+        _require(
+            is_new,
+            "the node ends its initial sync, although it has neither copied a peer's data nor found that a "
+            "majority of nodes is empty",
+        )
 
 
 class _View:
@@ -385,17 +393,20 @@ class _View:
             announced[member] = max(incarnation, announced.get(member, 0))
         elif state != "left" and incarnation > announced.get(member, 0):
             raise AssertionError(
-                f"the node considers {member} {state} in incarnation {incarnation}, which {member} never announced"
+                f"the node considers {member} {state} in incarnation {incarnation}, but {member} never "
+                "announced that incarnation"
             )
         if type(event) is Start:
             return
         if before is not None and (incarnation, RANK[state]) < (before[0], RANK[before[1]]):
             raise AssertionError(
-                f"the node's view of {member} goes back from {before[1]} ({before[0]}) to {state} ({incarnation})"
+                f"the node's view of {member} goes back from {before[1]} (incarnation {before[0]}) to "
+                f"{state} (incarnation {incarnation})"
             )
         if type(event) is Timer and state == "suspect":
             _require(
-                member in self.unanswered.values(), f"the node suspects {member} without an unanswered probe"
+                member in self.unanswered.values(),
+                f"the node suspects {member}, although no probe of {member} has gone unanswered",
             )
         elif type(event) is Timer and state == "dead":
             config = self._core.config

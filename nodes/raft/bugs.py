@@ -144,7 +144,7 @@ BUGS: dict[str, Bug] = {
             MembersOnCommit, (OUTDATED_MEMBERS,), "membership, partition", client_symptom=False),
         Bug("always-truncates", 5, "AppendEntries always truncates the log at its first entry",
             AlwaysTruncates, (NOT_DURABLE,), "link", client_symptom=False),
-        Bug("index-before-term", 6, "a vote compares the last index before the last term",
+        Bug("index-before-term", 6, "voters compare logs by last index first, instead of by last term",
             IndexBeforeTerm, (INCOMPLETE_LEADER,), "partition", client_symptom=False),
         Bug("short-read-quorum", 7, "a read is confirmed by one node fewer than a majority",
             ShortReadQuorum, (NO_ORDER,), "partition", client_symptom=True),

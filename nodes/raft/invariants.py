@@ -270,20 +270,26 @@ class RaftState:
             and (kind is Appended or kind is HeartbeatReply or kind is Vote)
             and not _may_change_members(core, effects)
         ):
-            why = f"{core.id} is in term {node.term}, but acts on {kind.__name__} of term {m.term} from {src}"
+            why = (
+                f"{core.id} is in term {node.term}, but acts on a stale {kind.__name__} message (term "
+                f"{m.term}) from {src}"
+            )
             raise ViolationError("StaleRejected", why)
         if m.term > core.term:
-            why = f"{core.id} stays in term {core.term} after {kind.__name__} of term {m.term} from {src}"
+            why = (
+                f"{core.id} stays in term {core.term} although {src} sent it a message with the higher term "
+                f"{m.term} ({kind.__name__})"
+            )
             raise ViolationError("TermAdopted", why)
 
     def _rejected(self, node: Node, src: str, m: Any, effects: Sequence[Any], alone: bool) -> None:
         """Check that a leader of an earlier term is told the present one, and changes nothing."""
-        core, what = node.core, f"{type(m).__name__} of term {m.term} from {src}"
+        core, what = node.core, f"a stale {type(m).__name__} message (term {m.term}) from {src}"
         if not any(
             type(e) is Send and e.to == src and getattr(e.message, "term", 0) > m.term for e in effects
         ):
             raise ViolationError(
-                "StaleRejected", f"{core.id} does not respond to {what} with its own, higher term"
+                "StaleRejected", f"{core.id} does not report its own higher term in response to {what}"
             )
         acts = core.commit != node.commit or any(type(e) in (Persist, SetTimer) for e in effects)
         if alone and acts and not (node.role is LEADER and _may_change_members(core, effects)):
@@ -292,7 +298,10 @@ class RaftState:
     def _voted(self, node: Node) -> None:
         core = node.core
         if core.term < node.term or (core.term == node.term and node.vote is not None):
-            why = f"{core.id} went from term {node.term}, vote {node.vote} to term {core.term}, vote {core.vote}"
+            why = (
+                f"{core.id} lowered its term or changed its vote: it went from term {node.term} (voted for "
+                f"{node.vote}) to term {core.term} (voted for {core.vote})"
+            )
             raise ViolationError("VoteKept", why)
         node.term, node.vote = core.term, core.vote
 
@@ -310,17 +319,21 @@ class RaftState:
         what = f"{src} a {kind.__name__} for term {m.term}"
         if granted and not worthy:
             raise ViolationError(
-                "VoteDeserved", f"{core.id} grants {what}, although its own log, term or vote forbids that"
+                "VoteDeserved",
+                f"{core.id} grants {what}, although its own log, term or earlier vote requires it to refuse",
             )
         if free and worthy and not granted:
             raise ViolationError(
-                "VoteDeserved", f"{core.id} has not heard from a leader, but denies {what} without reason"
+                "VoteDeserved",
+                f"{core.id} denies {what}, although the candidate is eligible and no active leader "
+                "prevents the vote",
             )
         if free and m.term <= node.term and (answer is None or answer.term != core.term):
             raise ViolationError("StaleRejected", f"{core.id} denies {what} without reporting its own term")
         if free and kind is Vote and m.term > core.term:
             raise ViolationError(
-                "TermAdopted", f"{core.id} stays in term {core.term}, although it denies {what}"
+                "TermAdopted",
+                f"{core.id} denies {what}, but stays in term {core.term} instead of adopting the higher term",
             )
         if kind is PreVote and (core.term, core.vote) != (node.term, node.vote):
             raise ViolationError("VoteKept", f"{core.id} changes its term or vote when asked to grant {what}")
@@ -367,7 +380,10 @@ class RaftState:
             (PreVote, core.term + 1, core.pre_votes),
         ):
             if counted and (wrong := counted - self._given(core, kind, term)):
-                why = f"{core.id} counts a {kind.__name__} for term {term} that {min(wrong)} did not grant"
+                why = (
+                    f"{core.id} counts a {kind.__name__} from {min(wrong)} for term {term}, but {min(wrong)} "
+                    "never granted it"
+                )
                 raise ViolationError("VotesGiven", why)
 
     def _has_majority(self, core: Raft, kind: type, term: int) -> None:
@@ -499,7 +515,10 @@ class RaftState:
             or (vote and node.hard != vote)
             or node.hard_token > (send.after or node.stored)
         ):
-            why = f"{node.core.id} sends {type(m).__name__} of term {m.term} before its term and vote are durable"
+            why = (
+                f"{node.core.id} sends a message ({type(m).__name__}, term {m.term}) before its term and "
+                "vote are durable"
+            )
             raise ViolationError("DurableFirst", why)
 
     def _started(self, core: Raft, before: Node | None) -> Node:
@@ -509,11 +528,17 @@ class RaftState:
             return node
         term, vote = before.durable_hard
         if core.term < term or (core.term == term and vote not in (None, core.vote)):
-            why = f"{core.id} had stored term {term}, vote {vote}, and starts with term {core.term}, vote {core.vote}"
+            why = (
+                f"{core.id} had stored term {term} (voted for {vote}), but restarts in term {core.term} "
+                f"(voted for {core.vote})"
+            )
             raise ViolationError("VoteKept", why)
         had, has = ((log.last_index, log.last_term) for log in (before.core.log, core.log))
         if not before.log_writes and had != has:
-            why = f"the log of {core.id} was durable and ended at (index, term) {had}, but now ends at {has}"
+            why = (
+                f"the durable log of {core.id} ended at index {had[0]} (term {had[1]}), but after a restart "
+                f"it ends at index {has[0]} (term {has[1]})"
+            )
             raise ViolationError("LogKept", why)
         if core.config.reads == "lease" and before.bound_ns > core.now_ns:
             node.bound_ns = before.bound_ns
@@ -532,8 +557,8 @@ class RaftState:
             uncommitted = sum(entry.members is not None for entry in core.log.slice(core.commit + 1))
             if len({*before} ^ {*after}) > 1 or uncommitted > 1:
                 why = (
-                    f"{core.id} changes the voters from {before} to {after} with {uncommitted} uncommitted "
-                    "configurations"
+                    f"{core.id} changes the voters from {before} to {after} (uncommitted configurations: "
+                    f"{uncommitted}), but may change only one voter at a time"
                 )
                 raise ViolationError("OneChange", why)
             reign.confirm(core, node.members)
@@ -544,7 +569,10 @@ class RaftState:
         logged = (log[index].members for index in range(log.last_index, log.start, -1))
         latest = next(filter(None, logged), None) or core.configurations.at(log.start)[1]
         if _names(members) != _names(latest):
-            why = f"{core.id} uses the (voters, learners) {_names(members)}, but its log has {_names(latest)}"
+            why = (
+                f"{core.id} uses the configuration {_names(members)} of voters and learners, but the latest "
+                f"one in its log is {_names(latest)}"
+            )
             raise ViolationError("LatestMembers", why)
         if core.quorum != len(members.voters) // 2 + 1:
             why = f"{core.id} treats {core.quorum} nodes as a majority of {sorted(members.voters)}"
@@ -556,7 +584,10 @@ class RaftState:
         m: Any = send.message
         core = node.core
         if m.piece.index > core.commit:
-            why = f"{core.id} sends a snapshot of index {m.piece.index}, but has applied only {core.commit}"
+            why = (
+                f"{core.id} sends a snapshot taken at index {m.piece.index}, but has applied entries only up "
+                f"to index {core.commit}"
+            )
             raise ViolationError("SameState", why)
         if m.piece.number == 1:
             self._same_state(core)
@@ -576,7 +607,10 @@ class RaftState:
             raise ViolationError("SameState", why)
         members = _names(core.configurations.at(at)[1])
         if members[0] and (known := _remember(self._configurations, at, members)) != members:
-            why = f"{core.id} has the (voters, learners) {members} at index {at}, where another node had {known}"
+            why = (
+                f"{core.id} has the configuration {members} of voters and learners at index {at}, but "
+                f"another node had {known} at that index"
+            )
             raise ViolationError("LatestMembers", why)
 
     # --- 6.3 and 6.4 responses, reads and leases ------------------------------------------------------------
@@ -589,7 +623,10 @@ class RaftState:
                 reign.round = m.round
                 reign.began.append((m.round, node.core.now_ns))
             if m.commit > reign.acknowledged.get(send.to, 0):
-                why = f"{node.core.id} tells {send.to} to commit entry {m.commit}, which it has not acknowledged"
+                why = (
+                    f"{node.core.id} tells {send.to} to commit entry {m.commit}, which {send.to} has not "
+                    "acknowledged"
+                )
                 raise ViolationError("CommitIsMatched", why)
 
     def _sent_heartbeat_reply(self, node: Node, send: Send, events: Sequence[Any]) -> None:
@@ -602,7 +639,10 @@ class RaftState:
             if type(beat) is Heartbeat and beat.round == m.round and beat.term == m.term:
                 break
         else:
-            why = f"{core.id} confirms round {m.round} of term {m.term}, but received no such heartbeat"
+            why = (
+                f"{core.id} acknowledges heartbeat round {m.round} of term {m.term}, but received no such "
+                "heartbeat"
+            )
             raise ViolationError("ReadConfirmed", why)
         if send.after is None and core.edition >= 1 and len(events) == 1:
             node.bound_ns = core.now_ns + core.config.election_ms_min * MS
@@ -612,7 +652,10 @@ class RaftState:
     def _bound(self, node: Node) -> None:
         core = node.core
         if not _at(core, node.bound_ns - 1, core._hears_a_leader):
-            raise ViolationError("LeaseRespected", f"{core.id} would vote during a lease that it has granted")
+            raise ViolationError(
+                "LeaseRespected",
+                f"{core.id} is willing to vote before the lease that it granted to the leader has expired",
+            )
 
     def _unbound(self, node: Node, does: str) -> None:
         if node.core.now_ns < node.bound_ns:
@@ -631,7 +674,9 @@ class RaftState:
         end_ns = max(core.now_ns, reign.lease_end_ns(core))
         if _at(core, end_ns, core._holds_lease) and not _is_alone(core, core.members):
             why = (
-                "after it has asked a node to take over" if reign.handed_over else "that no majority granted"
+                "after it has asked another node to take over as leader"
+                if reign.handed_over
+                else "that no majority granted"
             )
             raise ViolationError("LeaseGranted", f"{core.id} would serve reads under a lease {why}")
 
@@ -662,7 +707,8 @@ class RaftState:
         what = f"{core.id} serves the read {client}:{msg_id}"
         if core.commit < commit:
             raise ViolationError(
-                "ReadConfirmed", f"{what} at index {core.commit}, but {commit} was committed"
+                "ReadConfirmed",
+                f"{what} at index {core.commit}, although index {commit} had already been committed",
             )
         if _is_alone(core, core.members) or _is_alone(core, node.members):
             return
@@ -671,7 +717,8 @@ class RaftState:
             reign.confirm(core, node.members)
         if reign.confirmed <= last_round and core.now_ns >= reign.lease_end_ns(core):
             why = (
-                f"{what} without a lease, and no majority has responded to a heartbeat sent after it arrived"
+                f"{what} although it has no lease and no majority has confirmed its leadership since the "
+                "read arrived"
             )
             raise ViolationError("ReadConfirmed", why)
 

@@ -66,7 +66,7 @@ def test_no_leader_at_the_end(kind: str) -> None:
     events: list[Event] = [lead("n0", 1, 10), ("n0", kind, data, 7000)]
     (anomaly,) = judge(Elections(), *events, ops=ops()).anomalies
     assert anomaly.type == "no-leader"
-    assert "the last leader was lost at 7.000000 s" in anomaly.explanation
+    assert "The last leader was lost at 7.000000 s" in anomaly.explanation
     assert types(judge(Elections(), *events, ops=ops(end=8500))) == []  # not for long enough
     assert types(judge(Elections(), *events, lead("n1", 3, 7500), ops=ops())) == []
     assert types(judge(Elections(), *events, ops=ops((6900, None)))) == []  # a fault is in force

@@ -157,8 +157,9 @@ def test_the_dead_are_told_with_their_operations() -> None:
     (anomaly,) = h.judge(Progress()).anomalies
     assert anomaly.op_indexes == [1, *range(4, 4 + 2 * SHOWN_MAX, 2)]
     assert anomaly.explanation == (
-        "the last fault was healed at 1.000000 s; none of the 7 operations invoked on node n1 after a grace "
-        "period of 2.000000 s had succeeded by 3.115000 s, although operations on other nodes had succeeded"
+        "the last fault was healed at 1.000000 s. After a grace period of 2.000000 s, clients invoked 7 "
+        "operations on node n1. None had succeeded by 3.115000 s, although operations on other nodes had "
+        "succeeded"
     )
     assert anomaly.data == {"node": "n1"}
 

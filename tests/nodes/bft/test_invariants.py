@@ -47,8 +47,13 @@ def unsynced(self, message, _after=None, broadcast=Rules._broadcast):
     ("owner", "name", "broken", "why"),
     [
         (Rules, "_broadcast", unsynced, "before logging it durably"),
-        (Rules, "_quorum", lambda _: 2, "as a quorum"),
-        (Ledger, "_execute", lambda ledger, _: {"id": id(ledger)}, "differs from an earlier honest response"),
+        (Rules, "_quorum", lambda _: 2, "as if it had a quorum"),
+        (
+            Ledger,
+            "_execute",
+            lambda ledger, _: {"id": id(ledger)},
+            "differs from an earlier response by an honest node",
+        ),
         (Allowance, "spend", lambda *_: True, "twice in one tick"),
     ],
 )
