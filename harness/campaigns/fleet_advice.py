@@ -89,7 +89,7 @@ def advise(needs: Requirements) -> Advice:
         return _gossip(needs, load)
     if load > CHANGES_MAX:
         raise UsageError(
-            f"advise: --agents {needs.agents}: these agents would make {load:,.0f} changes a second, but a "
+            f"advise: --agents {needs.agents}: these agents would make {load:,.0f} changes per second, but a "
             f"leader can commit only about {CHANGES_MAX:,}. More nodes do not help, so give each project its "
             "own fleet."
         )
@@ -163,8 +163,8 @@ def _gossip(needs: Requirements, load: float) -> Advice:
         raise UsageError("advise: --cut-off needs 2 machines, because a single machine cannot be partitioned")
     reasons = [
         (
-            f"each of the {members} nodes responds independently, so {members - 1} of them may be lost; the nodes "
-            "converge after a partition"
+            f"each of the {members} nodes responds independently, so the fleet can lose {members - 1} of "
+            "them; the nodes converge after a partition heals"
         ),
         "if two writes to a note are concurrent, the later write wins",
         "claims and tasks are rejected, because both sides of a partition could grant the same task",
@@ -189,11 +189,11 @@ def _tendermint(needs: Requirements, load: float) -> Advice:
     if (n := needs.machines) is not None and n < members:
         raise UsageError(
             f"advise: --liars {needs.liars} needs {members} machines with one node each. With "
-            f"{_count(n, 'machine')}, {_only_n_may((n - 1) // 3)} be Byzantine or lost, because more than "
+            f"{_count(n, 'machine')}, {_only_n_may((n - 1) // 3)} be Byzantine or down, because more than "
             "two thirds must work correctly."
         )
     reasons = [
-        f"{faulty} of {members} nodes may be Byzantine or lost, because more than two thirds must work correctly",
+        f"{faulty} of {members} nodes may be Byzantine or down, because more than two thirds must work correctly",
         (
             f"{2 * members // 3 + 1} nodes must agree, and a client accepts a response once {faulty + 1} nodes have "
             "returned it"
@@ -231,8 +231,8 @@ def _only_n_may(count: int) -> str:
 
 def _explain_load(needs: Requirements, load: float) -> str:
     return (
-        f"{needs.agents} agents make about {load:g} changes a second if each makes one change and renews one "
-        f"lease every {CHANGE_EVERY_S} s; a leader can commit about {CHANGES_MAX:,} a second"
+        f"{needs.agents} agents make about {load:g} changes per second (one change and one lease renewal per "
+        f"agent every {CHANGE_EVERY_S} s); a leader can commit about {CHANGES_MAX:,} per second"
     )
 
 

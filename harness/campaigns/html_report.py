@@ -321,7 +321,7 @@ def _coverage(found: Any) -> dict[str, Any] | None:
     judged, bit = (sum(count > 0 for _, count in counted) for counted in (workloads, shapes))
     changes = _int(found.get("leader_changes"))
     done = (
-        f"{judged} of {words.count(len(workloads), 'workload')} had a run with a definite verdict",
+        f"{judged} of {words.count(len(workloads), 'workload')} got a definite verdict in at least one run",
         f"{bit} of {words.count(len(shapes), 'fault variant')} took effect",
         *([f"the leader changed {words.count(changes, 'time')}"] if changes else []),
     )

@@ -326,7 +326,7 @@ class Conductor:
                 result.reason = "starved"
                 result.why = (
                     f"{first[1].sign} occurred in {first[1].folder} under CPU starvation, but did not recur "
-                    "when the run was repeated alone"
+                    "when the run was repeated with no other runs in progress"
                 )
             self._finished(job, result)
 
@@ -342,7 +342,8 @@ class Conductor:
         if self.clusters.halve(job.name):
             pace = "one at a time" if self.clusters.limit == 1 else f"{self.clusters.limit} at once"
             text = (
-                f"a cluster failed to start alongside others, so clusters now run {pace}: {failure.message}"
+                f"a cluster failed to start while others were running, so clusters now run {pace}: "
+                f"{failure.message}"
             )
         self.progress.note(text, job.relative)
 
@@ -351,8 +352,8 @@ class Conductor:
             self._finished(job, entry)
             return
         self.progress.note(
-            f"{job.relative}: {entry.sign} occurred under CPU starvation; the run will be repeated alone to "
-            "confirm it",
+            f"{job.relative}: {entry.sign} occurred under CPU starvation. To confirm it, the run will be "
+            "repeated with no other runs in progress.",
             job.relative,
         )
         shutil.rmtree(job.folder + STARVED, ignore_errors=True)
@@ -366,9 +367,7 @@ class Conductor:
 
     def _unconfirmed(self, job: Job, entry: Entry) -> None:
         self._doubtful.pop(entry.number, None)
-        entry.why = (
-            f"{entry.sign} occurred under CPU starvation and was not confirmed by repeating the run alone"
-        )
+        entry.why = f"{entry.sign} occurred under CPU starvation, and no repeat of the run has confirmed it"
         entry.verdict, entry.undecided, entry.sign = "unknown", "starved", ""
         entry.anomalies, entry.caught, entry.caught_by = [], False, []
         self._finished(job, entry)

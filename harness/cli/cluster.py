@@ -209,7 +209,7 @@ def sweep(
     ] = None,
     force: Annotated[
         bool,
-        typer.Option("--force", help="With --hosts: remove every run, even one that may still be in use."),
+        typer.Option("--force", help="With --hosts: clean up after all runs, even those still in progress."),
     ] = False,
 ) -> int:
     from harness.live.containers import engine  # noqa: PLC0415

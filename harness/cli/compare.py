@@ -28,7 +28,9 @@ def compare(
     ],
     second: Annotated[
         str,
-        typer.Argument(help="The campaign to compare with the baseline, in the same form.", metavar="SECOND"),
+        typer.Argument(
+            help="The campaign to compare with the baseline, specified in the same way.", metavar="SECOND"
+        ),
     ],
     tolerance: Annotated[
         float,

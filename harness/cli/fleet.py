@@ -83,7 +83,9 @@ def note(
     remove: Annotated[bool, typer.Option("--remove", help="Remove the note.")] = False,
     if_revision: Annotated[
         int | None,
-        typer.Option(help="Write only if the note has this revision (0: absent).", min=0, metavar="N"),
+        typer.Option(
+            help="Write only if the note has this revision (0: the note must not exist).", min=0, metavar="N"
+        ),
     ] = None,
     json: Annotated[bool, typer.Option("--json", help="Print JSON, with revisions.")] = False,
 ) -> int:

@@ -36,7 +36,8 @@ def check_settings(given: dict[str, int], actual: dict[str, Any]) -> None:
     for name, option, unit in (("voters", "--voters", 1), ("replace_after_ms", "--replace-after", 1000)):
         if name in given and given[name] != actual.get(name, given[name]):
             raise UsageError(
-                f"fleet up: {option} {given[name] / unit:g}: the fleet was created with {actual[name] / unit:g}"
+                f"fleet up: {option} {given[name] / unit:g}: the fleet was created with "
+                f"{option} {actual[name] / unit:g}"
             )
 
 

@@ -63,7 +63,7 @@ def add_plan(fleet: Fleet, plan: list[Task], *, update: bool, dry_run: bool) -> 
     for name, changes in edits.items():
         state = board[name]["state"]
         if state == "done" and changes:
-            say(f"{name}: left unchanged because it is done; the file has a different {', '.join(changes)}")
+            say(f"{name}: left unchanged because it is done (fields that differ: {', '.join(changes)})")
         elif changes or state == "failed":
             if not dry_run:
                 fleet.edit(name, retry=state == "failed", **changes)
@@ -124,7 +124,9 @@ def _compare(
             elif old["state"] == "cancelled":
                 mistakes.append(f"task {name!r} was cancelled (retry or purge it, or skip it with --update)")
             elif added or (changes and old["state"] != "failed"):
-                differing.append(f"task {name!r} differs from the board in {', '.join(changes)}")
+                differing.append(
+                    f"task {name!r} differs from the board's version (fields: {', '.join(changes)})"
+                )
     order: list[str] = []
     try:
         order = list(TopologicalSorter(graph).static_order())

@@ -87,7 +87,7 @@ def add(
     max_deaths: MaxDeaths = None,
     file: Files = None,
     update: Annotated[
-        bool, typer.Option("--update", help="With --file: edit the tasks that differ.")
+        bool, typer.Option("--update", help="With --file: update existing tasks to match the file.")
     ] = False,
     dry_run: DryRun = False,
 ) -> int:

@@ -48,10 +48,10 @@ def up(
     port: Annotated[int, typer.Option(help="The first of three ports.", min=0, max=65533, metavar="N")] = 0,
     join: Annotated[
         str,
-        typer.Option(help="The client address of any live node of the fleet to join.", metavar="HOST:PORT"),
+        typer.Option(help="Join a fleet through the live node at this client address.", metavar="HOST:PORT"),
     ] = "",
     key_file: Annotated[
-        Path | None, typer.Option(help="A copy of the key of the fleet to join.", metavar="FILE")
+        Path | None, typer.Option(help="With --join: a copy of the fleet's key file.", metavar="FILE")
     ] = None,
     size: Annotated[
         int | None,
@@ -59,7 +59,7 @@ def up(
     ] = None,
     voters: Annotated[
         int | None,
-        typer.Option(help="Hybrid: how many machines run Raft, 3 (the default) or 5.", metavar="N"),
+        typer.Option(help="Hybrid: the number of machines that run Raft (3 or 5). Default: 3.", metavar="N"),
     ] = None,
     replace_after: Annotated[
         float | None,
@@ -74,7 +74,7 @@ def up(
     moved: Annotated[
         bool,
         typer.Option(
-            "--moved", help="Use this copy in place of the original fleet, which must not run again."
+            "--moved", help="Use this copy in place of the original fleet. Never start the original again."
         ),
     ] = False,
 ) -> int:
@@ -337,7 +337,7 @@ def _join(local: Local, seed: Seed, secret: str, host: str, port: int, settings:
         local.join(free_name(seed.members), host, port=port)
     else:
         raise UsageError(
-            f"fleet up: --join: the fleet at {seed.client} uses gossip, whose machines are fixed by --hosts"
+            f"fleet up: --join: the fleet at {seed.client} uses gossip, so its machines are fixed by --hosts"
         )
 
 
@@ -359,7 +359,8 @@ def _check_not_nested(local: Local) -> None:
     with suppress(Refused):
         if (other := Path(find_project_dir())) != local.root.parent:
             raise UsageError(
-                f"fleet up: {other} has a fleet for this directory; for a separate fleet, run mkdir .fleet first"
+                f"fleet up: this directory already uses the fleet in {other}; to create a separate fleet, "
+                "run mkdir .fleet first"
             )
 
 

@@ -31,7 +31,7 @@ WEAKER: dict[str, list[Options]] = {
 """model or checker -> weaker ones for the same operations, the strongest first"""
 
 STRONGER = {
-    "counter": ("whether reads agree on one order of the additions", "counter"),
+    "counter": ("whether reads agree on the order of the updates", "counter"),
     "pn-counter": ("whether reads are up to date", "counter"),
     "set-full": ("whether reads are up to date", "set"),
     "total-queue": ("the order of the elements", "fifo-queue"),

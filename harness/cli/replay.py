@@ -187,7 +187,7 @@ def _report_divergence(result: Replayed) -> int:
     if result.other_build:
         say("the run was recorded by a different build of splitbrain, so differences are expected")
         return VERDICT_CODES[result.replayed]
-    say("the same build and seed must produce identical output: this is a bug in splitbrain", "red")
+    say("this is a bug in splitbrain: the same build and seed must produce identical output", "red")
     return FAILED
 
 

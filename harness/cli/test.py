@@ -163,8 +163,8 @@ def one_run(
         str,
         typer.Option(
             help=(
-                "What to heal at the end: all, or quorum (some nodes stay down or isolated, and the rest "
-                "must keep serving)."
+                "What to heal at the end: all or quorum. With quorum, some nodes stay down or isolated, and "
+                "the rest must keep serving."
             ),
             metavar="WHAT",
         ),

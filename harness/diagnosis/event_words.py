@@ -47,7 +47,7 @@ def _started(data: dict[str, Any]) -> str:
         return begun
     return (
         f"{begun} with term {data.get('term', '?')}"
-        f" and a log up to entry {data.get('last_index', '?')} of term {data.get('last_term', '?')}"
+        f" and a log ending at entry {data.get('last_index', '?')} of term {data.get('last_term', '?')}"
     )
 
 
@@ -76,7 +76,7 @@ _EVENT_FORMATTERS: dict[str, Callable[[dict[str, Any]], str]] = {
         )
     ),
     "unsynced": lambda d: (
-        f"lost {d['lost_bytes']:,} bytes from {d['lost_writes']:,} writes, and {d['lost_names']} directory "
+        f"lost {d['lost_writes']:,} writes ({d['lost_bytes']:,} bytes) and {d['lost_names']} directory "
         f"entries; it had requested {d['syncs']:,} syncs"
     ),
     "believes": lambda d: f"considered {d['master']} the master",

@@ -123,7 +123,7 @@ def _fault(
     seen = (
         "its trigger never fired"
         if fault.start is None
-        else "the recording ends before its effect was measured"
+        else "the recording ended before the fault's effect was measured"
     )
     if fault.stop or fault.kept:
         seen = _observed(wording, evidence)
@@ -186,7 +186,7 @@ def _unfired(number: int, planned: dict[str, Any]) -> Fault:
     aim = ", ".join(_names(target))
     phrase = Phrase(aim or "the cluster", "", f"{family}{f' ({shape})' if shape else ''}")
     detail = mapping(planned.get("parameters"))
-    seen = "planned, but the recording ends before it starts"
+    seen = "planned, but the recording ended before the fault started"
     return Fault(
         number, family, [], None, None, detail, "unfired", phrase, seen, rank=family_words(family).rank
     )

@@ -13,8 +13,8 @@ _PROMISES = {
     "client.",
     "availability": "Operations succeed, and succeed again after a fault is healed.",
     "bank": "Each acknowledged transfer takes effect exactly once, and the total of all accounts never changes.",
-    "bft-agreement": "Honest nodes agree on one chain, and a quorum backs each decision, whatever Byzantine nodes "
-    "send.",
+    "bft-agreement": "Honest nodes agree on one chain, and a quorum backs each decision, no matter what Byzantine "
+    "nodes send.",
     "bft-progress": "Honest nodes decide within a few rounds once the network is stable.",
     "bite": "The planned faults had an observable effect on their targets.",
     "catch-up": "Every healthy node catches up with the others.",
@@ -39,13 +39,13 @@ _PROMISES = {
     "pn-counter": "Every node eventually reports the sum of all increments, each counted once.",
     "progress": "Operations succeed while a quorum is healthy, and succeed on every node and key once faults are "
     "healed.",
-    "queue": "A queue delivers only what was enqueued, and no more often than allowed.",
+    "queue": "A queue delivers only what was enqueued, and delivers no element more often than allowed.",
     "raft-invariants": "Raft's safety properties: there is one leader per term, logs agree, committed entries are "
     "durable, and each request is executed once.",
     "growth": "Snapshots keep each node's log size and memory use bounded.",
     "rest": "Nodes become idle when clients send no requests.",
     "rw-register": "Transactions satisfy their isolation level.",
-    "sessions": "A client sees its own writes, and never an older value than it has already seen.",
+    "sessions": "A client sees its own writes, and never sees a value older than one it has already seen.",
     "set": "The final read contains every acknowledged element, and no element that was never added.",
     "set-full": "Every acknowledged element is visible to every later read.",
     "spreading": "An update that one node accepts reaches all other nodes within the time limit.",
@@ -58,7 +58,8 @@ _PROMISES = {
     "tasks": "Each task is completed once, by the worker that holds it, after its dependencies. A dead worker's "
     "tasks are released.",
     "tombstones": "Nodes eventually drop the tombstones of removed elements.",
-    "total-queue": "A queue delivers everything that was enqueued, nothing else, and no more often than allowed.",
+    "total-queue": "A queue delivers everything that was enqueued and nothing else. No element is delivered "
+    "more often than allowed.",
     "unique-ids": "No ID is issued twice.",
     "voter-replacement": "A dead voter is replaced by a healthy node, and a healthy voter is never replaced.",
     "watch": "A watch delivers every change once, in order, and resumes where it left off.",

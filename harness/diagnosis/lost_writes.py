@@ -43,7 +43,7 @@ def from_power_loss(known: int, seen: int, what: str, run: Evidence) -> Suspicio
     nodes = sorted(node for other, node in unsynced if other is fault)
     return Suspicion(
         how=f"{what} {words.listing(nodes)} did not sync between {words.seconds(known)} s and the power loss at "
-        f"{words.seconds(fault.start or 0)} s, which dropped unsynced writes.",
+        f"{words.seconds(fault.start or 0)} s, so unsynced writes were dropped.",
         who=run.suspects(nodes, known),
         defect=UNSYNCED,
         nodes=frozenset(nodes),

@@ -188,9 +188,9 @@ def _committed_earlier_term(step: _Step, run: Evidence) -> Suspicion:
     data = step.anomaly.data
     term = data.get("entry_term")
     how = (
-        f"{data['node']}, {run.leader} of {run.term(data['term'])}, counted replicas {step.at} to commit entry "
-        f"{data['index']} of {run.term(term) if term else 'an earlier term'}. A later leader may still "
-        "overwrite that entry (Figure 8 of the Raft paper)."
+        f"{data['node']}, {run.leader} of {run.term(data['term'])}, committed entry {data['index']} of "
+        f"{run.term(term) if term else 'an earlier term'} {step.at} by counting replicas. A later leader may "
+        "still overwrite that entry (Figure 8 of the Raft paper)."
     )
     return _suspect(step, run, how, "A leader commits entries from earlier terms by counting replicas.")
 
@@ -361,7 +361,9 @@ _ROOT_CAUSES: dict[str, Callable[[_Step, Evidence], Suspicion]] = {
     "LeaderAppendOnly": _as_explained("A leader removes entries from its own log."),
     "stale-leader": _stale_leader,
     "isolated-leader": _as_explained("A leader responds without confirming its leadership with a majority."),
-    "isolated-candidate": _as_explained("A node increments its term although it cannot have won a pre-vote."),
+    "isolated-candidate": _as_explained(
+        "A node increments its term although it could not have won a pre-vote."
+    ),
     "hasty-leader": _as_explained(
         "A new leader serves requests before it has committed an entry from its own term."
     ),

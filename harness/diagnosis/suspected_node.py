@@ -218,7 +218,7 @@ def _term_regression(incident: Incident, run: Evidence) -> str:
     if not forgot:
         return ""
     epochs = f"{run.case.roles.epoch}s up to {latest}"
-    return f" {words.listing(forgot)} had reached {epochs}, but forgot this after restarting."
+    return f" {words.listing(forgot)} had reached {epochs}, but lost that state after restarting."
 
 
 def _newer_leader_clause(answered: Sequence[str], time: int, run: Evidence) -> str:

@@ -190,7 +190,7 @@ def facts(run: Run, operations: Operations, means: Mapping[str, str]) -> list[tu
         rows.insert(-1, ("Links", "; ".join(done)))
     options = spec.get("options")
     if cut_vertices := _cut_vertices(run, mapping(mapping(options).get("config"))):
-        rows.insert(-1, ("Nodes whose loss splits the network", words.listing(cut_vertices, 8)))
+        rows.insert(-1, ("Nodes whose failure would partition the network", words.listing(cut_vertices, 8)))
     if isinstance(options, dict) and options:
         rows.insert(-1, ("Options", words.shorten(words.compact(options), 300)))
     return rows

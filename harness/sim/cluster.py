@@ -402,7 +402,7 @@ class SimCluster:
 
     async def visit(self, node: str, act: Callable[[str, int], Any]) -> Any:
         del act
-        raise UsageError(f"{node} is simulated, so it has no client port; expected env: process")
+        raise UsageError(f"{node} is simulated, so it has no client port; set env to process")
 
     async def lie(self, node: str, lie: Lie) -> None:
         try:

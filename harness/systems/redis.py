@@ -198,7 +198,7 @@ class Redis(Adapter):
     packages = ("redis-server",)
     settings: Mapping[str, str] = {
         "down_after_ms": "how long a server may be unresponsive before a sentinel considers it down (default: 1000)",
-        "failover_ms": "how long a failover may take, and the wait before the next failover (default: 3000)",
+        "failover_ms": "the time limit for a failover, which also sets the delay between failovers (default: 3000)",
         "appendfsync": "when acknowledged writes are synced: always, everysec or no (default: always)",
     }
 

@@ -73,7 +73,7 @@ def test_what_a_checker_yields_is_an_anomaly(tmp_path: Path) -> None:
             {"checkers": ["totl-queue"]},
             "checkers: unknown checker 'totl-queue'; did you mean total-queue?",
         ),
-        ({"histories": {"a.jsonl": "queue"}}, "histories: this key needs a client file"),
+        ({"histories": {"a.jsonl": "queue"}}, "histories: this setting needs a client file"),
     ],
 )
 def test_what_is_not_there(spec: dict[str, Any], words: str) -> None:

@@ -50,8 +50,8 @@ def test_the_arithmetic(call: Call, flags: str, expected: tuple[object, ...]) ->
         ("--liars 1 --tasks", ("leases would never expire",)),
         ("--cut-off --tasks --machines 2", ("needs 3 machines",)),
         ("--cut-off --tasks --survive 3", ("needs 7 voters", "at most 5")),
-        ("--cut-off --tasks --agents 100000", ("20,000 changes a second",)),
-        ("--agents 100000", ("20,000 changes a second", "1,000")),
+        ("--cut-off --tasks --agents 100000", ("20,000 changes per second",)),
+        ("--agents 100000", ("20,000 changes per second", "1,000")),
         ("--json --prove", ("mutually exclusive",)),
     ],
 )
@@ -62,7 +62,7 @@ def test_a_wish_that_cannot_be_granted(call: Call, flags: str, words: tuple[str,
 def test_the_answer_gives_its_reason_and_the_command(call: Call) -> None:
     called = call("advise", "--agents", "40", "--survive", "1")
     assert "1 of 3 machines may be lost" in called.out
-    assert "40 agents make about 8 changes a second" in called.out
+    assert "40 agents make about 8 changes per second" in called.out
     assert called.out.splitlines()[-1] == "start it: splitbrain fleet up --host HOST1"
     assert "each node needs its own machine" in called.out
 

@@ -324,5 +324,5 @@ def test_a_folder_of_a_later_version(call, tmp_path, command):
 def test_a_folder_inside_a_fleet_gets_no_fleet_of_its_own(call, tmp_path, monkeypatch):
     (tmp_path / "inner").mkdir()
     monkeypatch.chdir(tmp_path / "inner")
-    refused(call("fleet", "up"), f"{tmp_path} has a fleet")
+    refused(call("fleet", "up"), f"already uses the fleet in {tmp_path};")
     refused(call("fleet", "add", "x", "--after", "y"), "after: no task named 'y'")

@@ -55,7 +55,7 @@ def test_machines_join_through_any_other_and_share_the_board(at, tmp_path):
 
     (tmp_path / "wrong").write_text("another key")
     refused(at("b", *line.split()[2:-1], "../wrong"), "--join: wrong key")
-    refused(join(at, b, a, "--voters", "3"), "--voters 3: the fleet was created with 5")
+    refused(join(at, b, a, "--voters", "3"), "--voters 3: the fleet was created with --voters 5")
     refused(join(at, b, a, "--strategy", "raft"), "--strategy raft: the fleet at", "uses hybrid")
     assert not any(b.iterdir())
 

@@ -130,7 +130,7 @@ def test_a_timing_anomaly_of_a_starved_run_counts_if_it_recurs_alone(
     made = install(monkeypatch, judge, lambda _: sign)
     code, out, state = run(call, CAMPAIGN + "clusters: 4\n")
     assert (len(made), len(state.runs), state.figures.invalid, code) == (runs, 4, invalid, min(invalid, 1))
-    assert ("did not recur when the run was repeated alone" in out) == (not invalid)
+    assert ("did not recur when the run was repeated" in out) == (not invalid)
     assert all(Path("store/c/latest", entry.folder, "results.json").is_file() for entry in state.runs)
 
 
@@ -146,7 +146,7 @@ def test_an_anomaly_that_no_run_alone_could_check_is_unknown(
     install(monkeypatch, judge, lambda _: OUTAGE)
     code, _, state = run(call, CAMPAIGN + "clusters: 4\n")
     assert (code, state.runs[0].verdict) == (2, "unknown")
-    assert "was not confirmed by repeating the run alone" in state.runs[0].why
+    assert "no repeat of the run has confirmed it" in state.runs[0].why
 
 
 def test_the_meter_counts_a_daemon_that_names_the_runs_folder(
@@ -188,4 +188,4 @@ def test_a_node_that_fails_to_restart_does_not_slow_the_campaign(
     monkeypatch.setattr("harness.running.run.execute", execute)
     code, out, _ = run(call, CAMPAIGN + "clusters: 4\n")
     assert code == 254
-    assert "alongside others" not in out
+    assert "while others were running" not in out
