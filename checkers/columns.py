@@ -93,7 +93,7 @@ class History(Sequence[Op]):
     """``model`` and ``initial``, if the source file states them: the field that does, and its value"""
     form = ""
     """the format of the source file"""
-    order = "real time, from the order of the ops in the file"
+    order = "the file lists the ops in real-time order"
     """what is assumed about the order of the operations"""
     has_processes = True
     """false if the source file names no processes, so that each operation was given its own"""

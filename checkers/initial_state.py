@@ -55,7 +55,7 @@ def of_registers(history: History) -> Iterator[Unused]:
         return
     if early:
         what = (
-            "no read returns nil and keys have values before any write, so the data may be left over from an "
+            "keys have values before any write, and no read returns nil, so the data may be left over from an "
             "earlier run"
         )
         yield Unused(what, INVALID, Then.ASK, [{"prefilled": True}], quiet=True)

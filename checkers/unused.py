@@ -138,7 +138,10 @@ def _used(attempt: Attempt, options: Options, part: Unused, *, remarks: bool) ->
             break  # the likeliest reading was rejected, so no other may make the history invalid
         if other is not None and (other.verdict == "valid" or (chosen is None and part.then is Then.USE)):
             chosen = other._replace(
-                notes=(*other.notes, f"{part.what}: checked as if you had given {flags(options, reading)}")
+                notes=(
+                    *other.notes,
+                    f"{part.what}: the check was run as if you had passed {flags(options, reading)}",
+                )
             )
             if other.verdict == "valid":
                 break

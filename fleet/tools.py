@@ -50,7 +50,7 @@ class Tool(NamedTuple):
 
 TOOLS = {
     "memory_store": Tool(
-        Agent.store, DESTROYS, "Write a shared note; null removes it. if_revision 0: create only.",
+        Agent.store, DESTROYS, "Write a shared note; null removes it. if_revision=0 only creates.",
         {"key": TEXT, "value": {}, "namespace": TEXT, "if_revision": INTEGER}, ("key", "value"),
     ),
     "memory_retrieve": Tool(Agent.retrieve, READS, "Read a note.", {"key": TEXT, "namespace": TEXT}, ("key",)),
@@ -72,18 +72,18 @@ TOOLS = {
         Agent.complete, ADDS, "Finish your task.", {"name": TEXT, "result": {}, "token": INTEGER}, ("name",)
     ),
     "task_fail": Tool(
-        Agent.fail, ADDS, "Fail your task. It is retried unless final.",
+        Agent.fail, ADDS, "Fail your task. It is retried unless final is set.",
         {"name": TEXT, "reason": TEXT, "final": FLAG}, ("name", "reason"),
     ),
     "task_update": Tool(
         Agent.update, DESTROYS,
-        "Edit a task (after adds dependencies, not_after removes them), retry, cancel or purge it. "
+        "Edit, retry, cancel or purge a task. `after` adds dependencies; `not_after` removes them. "
         "With no name, purge removes all finished tasks.",
         {"name": TEXT, "action": {"type": "string", "enum": list(ACTIONS)}, "what": TEXT,
          "after": NAMES, "not_after": NAMES, **SETTINGS, "reason": TEXT, "dependents": FLAG, "dry_run": FLAG},
     ),
     "task_list": Tool(
-        Agent.list_tasks, READS, f"List tasks, or one by name. state: any of {','.join((*STATES, STUCK))}",
+        Agent.list_tasks, READS, f"List tasks, or get one by name. States: {','.join((*STATES, STUCK))}",
         {"name": TEXT, "state": TEXT, "prefix": TEXT, "cursor": TEXT, "limit": INTEGER},
     ),
     "lock": Tool(

@@ -377,7 +377,7 @@ class Wal:
         return alone
 
     def _missing(self, number: int) -> WalCorruptError:
-        return WalCorruptError(self._log(number), 0, "it is missing")
+        return WalCorruptError(self._log(number), 0, "the file is missing")
 
     def _read_log(self, number: int, segment: _Segment | WalCorruptError) -> _Log:
         if isinstance(segment, WalCorruptError):
@@ -404,11 +404,13 @@ class Wal:
         """Return the records and the bytes of a complete snapshot. Raises WalCorruptError."""
         name = f"{SUMMARY}.{number}"
         if not self._files.exists(name):
-            raise WalCorruptError(name, 0, "it is missing")
+            raise WalCorruptError(name, 0, "the file is missing")
         data = self._files.read(name)
         read_header(name, data)
         if not SECTOR <= length <= len(data):
-            raise WalCorruptError(name, len(data), f"{length} bytes were written")
+            raise WalCorruptError(
+                name, len(data), f"the snapshot should have {length} bytes, but the file has {len(data)}"
+            )
         data = data[:length]
         return self._read_frames(name, data, length, SECTOR).records, data
 
@@ -427,7 +429,7 @@ class Wal:
         name = self._name + BEFORE
         if not self._files.exists(name):
             raise WalCorruptError(
-                self._name, SECTOR, f"the summary fails its checksum, and {name} is missing"
+                self._name, SECTOR, f"the snapshot has a bad checksum, and the backup log {name} is missing"
             )
         before = self._files.read(name)
         read_header(name, before)
@@ -446,17 +448,19 @@ class Wal:
             # A frame that extends past the end of the file is treated like one with a bad checksum.
             if end > size or not self._intact(data[at:end], crc):
                 if self._expects(at, marker):
-                    raise WalCorruptError(name, at, "a record that was synced fails its checksum")
+                    raise WalCorruptError(name, at, "a synced record has a bad checksum")
                 break
             try:
                 decoded = self._decoder.decode(data[at + 8 : end])
             except (msgspec.MsgspecError, UnicodeDecodeError) as e:
-                raise WalCorruptError(name, at, f"not a record of this system: {e}") from e
+                raise WalCorruptError(
+                    name, at, f"a record cannot be decoded and may belong to another system: {e}"
+                ) from e
             if decoded and type(decoded[0]) is int:
                 marks[decoded.pop(0)] = at
             if int in map(type, decoded):
                 raise WalCorruptError(
-                    name, at, "not a record of this system: found a number instead of a record"
+                    name, at, "expected a record, got a number; the log may belong to another system"
                 )
             records += decoded
             at = end

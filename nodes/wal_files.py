@@ -83,7 +83,7 @@ def read_header(name: str, data: bytes) -> Header:
         raise WalCorruptError(name, 0, "not the header of a write-ahead log")
     if version not in (ALONE, SUMMED, VERSION):
         raise WalNewerError(name, version)
-    marker = _read_offset(name, data, MARKER_AT, "the marker of the synced length")
+    marker = _read_offset(name, data, MARKER_AT, "the synced length in the header has a bad checksum")
     synced = marker & ~FOLLOWED
     if synced > len(data):
         raise WalCorruptError(
@@ -91,14 +91,14 @@ def read_header(name: str, data: bytes) -> Header:
         )
     more = 0
     if version != ALONE and data[MORE_AT : MORE_AT + _MARKER.size].strip(b"\0"):
-        more = _read_offset(name, data, MORE_AT, "a length")
+        more = _read_offset(name, data, MORE_AT, "a length field in the header has a bad checksum")
     return Header(version, synced, marker != synced, more)
 
 
-def _read_offset(name: str, data: bytes, at: int, what: str) -> int:
+def _read_offset(name: str, data: bytes, at: int, reason: str) -> int:
     offset, crc = _MARKER.unpack_from(data, at)
     if crc != crc32(data[at : at + 8]) or offset < SECTOR:
-        raise WalCorruptError(name, at, f"{what} fails its checksum")
+        raise WalCorruptError(name, at, reason)
     return int(offset)
 
 

@@ -65,14 +65,14 @@ OPTIONS = (
         15,
         0,
         50,
-        "percentage of idle workers' requests that list the tasks; 0 also disables the final listing",
+        "chance, in percent, that an idle worker lists the tasks; 0 also disables the final listing",
     ),
     Option(
         "change_percent",
         0,
         0,
         50,
-        f"percentage of idle workers' requests that change the plan: {', '.join(CHANGES)}",
+        f"chance, in percent, that an idle worker changes the task graph ({', '.join(CHANGES)})",
     ),
 )
 

@@ -112,8 +112,8 @@ class BftAgreement(Testimony):
         self._last[node] = max(height, last)
         if height > last + 1:
             text = (
-                f"{node} decided height {height} at {seconds(event.time)}, but the last height it had decided "
-                f"was {last}"
+                f"{node} decided height {height} at {seconds(event.time)}, but had decided only up to "
+                f"height {last}"
             )
             self._report("gap", [], [event.index], text, node=node, height=height)
         self._certify(event, decision)

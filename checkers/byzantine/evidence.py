@@ -89,7 +89,7 @@ def verify(data: bytes) -> list[tuple[Guilty, Conviction]]:
     if write(found.guilty) != data:
         raise NotProvedError("the file was modified after it was written")
     if not found.guilty:
-        raise NotProvedError("the file does not accuse any node")
+        raise NotProvedError("the file contains no evidence against any node")
     return [(guilty, _proved(guilty)) for guilty in found.guilty]
 
 

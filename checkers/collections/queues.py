@@ -269,8 +269,8 @@ class TotalQueue(Queue):
         )
         if after:
             return (
-                f"{plural(after, 'value')} enqueued after the queue was last observed to be empty remained "
-                "undelivered"
+                f"{plural(after, 'value')} remained undelivered, but had been enqueued after the queue was "
+                "last observed to be empty"
             )
         return (
             f"{plural(waiting, 'value')} remained undelivered, but indeterminate dequeues may have taken them. If "
@@ -292,7 +292,7 @@ class TotalQueue(Queue):
         )
         shown = canonical(value.value).decode()
         text = (
-            f"value {shown}, acknowledged to {who(done)} at {moment(done)}, was never dequeued{end}{unknown}"
+            f"{who(done)} enqueued {shown} at {moment(done)}, but that value was never dequeued{end}{unknown}"
         )
         ops = [put.index, done.index] + ([] if empty is None else [empty.index])
         found.keep("lost", ops, text, value=value.value)

@@ -123,7 +123,7 @@ class FinalSet(Running):
                 recovered += element.done is None and element.tries > 0
             elif element.done is not None and element.end < begin and found.room("lost"):
                 text = (
-                    f"element {canonical(element.value).decode()} was acknowledged to {who(element.done)} at "
+                    f"element {canonical(element.value).decode()} was added by {who(element.done)} at "
                     f"{moment(element.done)}, but is missing from {read}"
                 )
                 ops = (element.invoke.index, element.done.index, invoke.index, done.index)

@@ -43,7 +43,7 @@ class Element(NamedTuple):
         """Say which operation first proved that the element was in the set, as in "element 3 was read by ..."."""
         if self.known is None:
             return f"{self.name()} was seen"
-        verb = "was acknowledged to" if self.known.f in ADDS else "was read by"
+        verb = "was added by" if self.known.f in ADDS else "was read by"
         return f"{self.name()} {verb} {who(self.known)} at {moment(self.known)}"
 
     def witnesses(self, reads: Sequence[Operation]) -> list[int]:

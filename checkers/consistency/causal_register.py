@@ -61,7 +61,7 @@ class CausalRegister(Running):
         if linked:
             link = op.value.get("link")
             if link not in ("init", register.position):
-                text = f"links to {link!r}, but the last position seen is {register.position!r}"
+                text = f"links to position {link!r}, but the previous operation was at position {register.position!r}"
                 self._report("broken-link", register, invoke, op, text)
             register.position = op.value.get("position")
         if invoke.f == "write":

@@ -165,7 +165,6 @@ class LongFork(Running):
             unknown = "no multi-key read succeeded"
         elif self._early + self._late == self._reads:
             unknown = (
-                "every read came too early or too late: it saw either none or all of the writes to its group "
-                "of keys"
+                "no read could reveal a fork, because each saw either none or all of the writes to its keys"
             )
         return conclude(self.name, self.anomalies, self.found, coverage, unknown)

@@ -119,7 +119,7 @@ class Monotonic(Running):
             )
         coverage = {"seen": self._seen, "compared": self._compared, "keys": len(self._greatest)}
         compared = self._compared or len(self._several) > 1
-        unknown = "" if compared else "no two operations of one process saw the same key"
+        unknown = "" if compared else "no process saw the same key in two operations"
         return conclude(self.name, self.anomalies, found, coverage, unknown)
 
     def _before(self, at: int, then: int, key: Hashable) -> str:

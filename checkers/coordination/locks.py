@@ -160,8 +160,8 @@ class Lock(Running):
             return
         if before is not None and before.token is not None and token < before.token:
             text = (
-                f"had its {hold.invoke.f} operation accepted with token {token} (invoked at {moment(hold.invoke)}), "
-                f"after an operation of {who(before.done)} with token {before.token} had been accepted at "
+                f"used token {token} in a successful {hold.invoke.f} operation (invoked at {moment(hold.invoke)}), "
+                f"although {who(before.done)} had successfully used the newer token {before.token} at "
                 f"{moment(before.done)}"
             )
             self._report("stale-token-accepted", hold.invoke, hold.done, before, text)

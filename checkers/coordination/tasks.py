@@ -684,8 +684,8 @@ class Tasks(Running):
         """Return caveats for a valid verdict: the properties that this history did not test."""
         if self._unjudged:
             yield (
-                f"{plural(self._unjudged, 'lease')} ended early during clock faults, when the two-holders "
-                "check is suspended"
+                f"{plural(self._unjudged, 'lease')} ended early, which is not reported as an anomaly "
+                "during clock faults"
             )
         if not self._fenced:
             yield (

@@ -27,7 +27,7 @@ def ordered(history: History, path: Path) -> History:
         by_index = np.argsort(index, kind="stable")
         if (np.diff(index[by_index]) > 0).all():
             history = history.rows(by_index)
-            history.order = "real time, from the ops' indexes rather than their order in the file"
+            history.order = "real-time order is taken from the ops' indexes, not their position in the file"
             return history
     if (time[1:] >= time[:-1]).all() or not _has_usable_times(history):
         return history
@@ -37,7 +37,7 @@ def ordered(history: History, path: Path) -> History:
         return history
     merged = history.rows(_order_by_time(clock, history))
     merged.index = np.arange(len(merged))
-    merged.order = "real time, from the ops' timestamps rather than their order in the file"
+    merged.order = "real-time order is taken from the ops' timestamps, not their position in the file"
     return merged
 
 

@@ -104,8 +104,8 @@ class _Reader:
         history.has_processes = "process" in self._names
         if is_whole:
             history.order = (
-                "real time, from the call and return times; a call and a return at the same time count as "
-                "overlapping"
+                "real-time order is taken from the call and return times; a call and a return at the same time "
+                "count as overlapping"
             )
             history.form = ", one record per operation"
         return history

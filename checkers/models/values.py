@@ -308,7 +308,9 @@ def _contains(state: Any, invoked: Any, completed: Any, known: bool) -> Any:
     if isinstance(completed, tuple) and len(completed) == 2 and completed[0] == invoked and invoked != "bool":
         completed = completed[1]  # the response may repeat the element: [element, true]
     if completed not in (("bool", True), ("bool", False)):
-        raise ModelError(f"contains {shown(invoked)} must return true or false, got {shown(completed)}")
+        raise ModelError(
+            f"the operation contains({shown(invoked)}) must return true or false, got {shown(completed)}"
+        )
     return state if completed[1] == (invoked in state) else INCONSISTENT
 
 

@@ -410,10 +410,10 @@ class Agreement(Stepwise):
         for process, (number, value, event) in sorted(self._claims.items()):
             invoked = self._invoked.get(process, 0)
             if number > invoked:
-                told = plural(invoked, "operation") if invoked else "nothing"
+                told = f"only {plural(invoked, 'operation')}" if invoked else "no operations"
                 text = (
-                    f"{event.node} decided {named(value)} ({_when(event)}), but process {process} invoked "
-                    f"{told} in the whole run"
+                    f"{event.node} decided {named(value)} ({_when(event)}), but that request was never sent: "
+                    f"process {process} invoked {told}"
                 )
                 found.append(Anomaly("forged", [], [event.index], text, {"node": event.node, "value": value}))
         return found

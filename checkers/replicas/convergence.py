@@ -251,8 +251,8 @@ class Convergence(Running):
         late = self.found.anomalies(self.anomalies) + self._late(set(compared))
         if diverged:
             why = (
-                f"the nodes disagree on {len(diverged)} of {plural(len(compared), 'key')} after the last fault "
-                "was healed"
+                f"the nodes still disagreed on {len(diverged)} of {plural(len(compared), 'key')} after the "
+                "last fault was healed"
             )
             return Result("invalid", self.name, [*diverged, *late], why, coverage)
         if late:

@@ -396,7 +396,7 @@ class Membership(Stepwise):
         details = [f"{d.member} by {d.by} at {seconds(d.time)}" for d in deaths]
         text = (
             f"a running node was declared dead {how_often(len(deaths))} by a peer that never lost its "
-            f"connection to it ({listing(details, 5)}). Only a third node had been cut off"
+            f"connection to it ({listing(details, 5)}). The fault had cut off only a third node"
         )
         data = {"times": len(deaths), "member": deaths[0].member, "by": deaths[0].by}
         return Anomaly("false-positive", [], [d.event for d in deaths[:8]], text, data)

@@ -120,9 +120,9 @@ class ElectionRules(Stepwise):
         if needed and (len(terms) < needed or terms[needed - 1] != committed[needed - 1]):
             first = self._entries.held(n.terms, needed) + 1
             have = (
-                f"its log ends at index {len(terms)}"
+                f"ends at index {len(terms)}"
                 if len(terms) < first
-                else f"its log has {self._entries.name(first, terms[first - 1])} at index {first}"
+                else f"has {self._entries.name(first, terms[first - 1])} at index {first}"
             )
             lost, entries = self._entries.span(first, needed)
             event, by = self._entries.committed_by(first)
@@ -130,7 +130,7 @@ class ElectionRules(Stepwise):
                 "LeaderCompleteness",
                 [event, index],
                 f"{n.name} became leader of term {term} at {seconds(time)} without {lost} which had been "
-                f"committed in an earlier term by {by}: {have}",
+                f"committed in an earlier term by {by}. The new leader's log {have}",
                 node=n.name,
                 term=term,
                 index=first,

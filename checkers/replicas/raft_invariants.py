@@ -276,7 +276,7 @@ class RaftInvariants(ElectionRules):
             self._note(
                 "StateMachineSafety",
                 [index],
-                f"{n.name} committed index {at} at {seconds(time)}, but its log ends at {len(terms)}",
+                f"{n.name} committed index {at} at {seconds(time)}, but its log ends at index {len(terms)}",
                 node=n.name,
                 index=at,
             )
@@ -347,8 +347,8 @@ class RaftInvariants(ElectionRules):
                 "CommittedIsDurable",
                 [event] if event == index else [event, index],
                 f"at {seconds(time)}, only {where} ({listing([n.name for n in holders]) or 'none'}) "
-                f"contained {lost} {moment}, but a majority is {self._majority}. The entry was committed by "
-                f"{by}",
+                f"contained {lost} {moment}, but a majority requires {self._majority}. The entry was "
+                f"committed by {by}",
                 index=first,
                 term=self._committed[first - 1],
                 entries=entries,

@@ -115,8 +115,7 @@ class Visibility:
         operation = micro.operation(int(micro.txn[m]))
         reader = f"{who(operation.invoke)} (op {operation.indexes()[-1]})"
         return (
-            f"{reader} {seen}, which {second} wrote, and had already observed {first}, which also wrote that "
-            "key"
+            f"{reader} {seen} (written by {second}) after observing {first}, which also wrote that key"
         ), key
 
     def _judge(

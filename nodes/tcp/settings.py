@@ -144,7 +144,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     tcp.add_argument(
         "--unsigned-peers",
         metavar="n0,n1,...",
-        help="Tendermint: peers that run an earlier release and do not sign their handshakes",
+        help="peers that run an earlier release and do not sign their handshakes (Tendermint only)",
     )
     tcp.add_argument(
         "--drain-s", type=float, default=2.0, help="seconds allowed for finishing requests after SIGTERM"

@@ -214,7 +214,7 @@ def test_the_marker_covers_what_was_appended_before_the_sync_began() -> None:
 
 def test_records_of_another_system_are_refused() -> None:
     content, _ = image(SYNCED, [])
-    with pytest.raises(WalCorruptError, match="not a record of this system"):
+    with pytest.raises(WalCorruptError, match="may belong to another system"):
         Wal(Memory({"wal": content}), Term).recover()
 
 
@@ -340,7 +340,7 @@ def test_the_last_two_summaries_are_kept_and_the_log_since_the_older_one() -> No
     assert files.list() == ["summary.4", "summary.5", "wal", "wal.4", "wal.5"]
     for name in ("summary.4", "summary.5"):
         del files.files[name]
-    with pytest.raises(WalCorruptError, match=r"^summary\.5: corrupt at byte 0: it is missing"):
+    with pytest.raises(WalCorruptError, match=r"^summary\.5: corrupt at byte 0: the file is missing"):
         Wal(files, Records).recover()
 
 
@@ -387,7 +387,7 @@ def test_a_damaged_summary_is_replaced_by_the_one_before_it_and_the_log_since_th
         assert Wal(bad, Records).recover() == [Term(7, "n1"), Term(8, None), Term(10, None)]
     both = Memory({name: data for name, data in files.files.items() if not name.startswith("summary")})
     del both.files["wal"]
-    with pytest.raises(WalCorruptError, match=r"^summary\.2: corrupt at byte 0: it is missing"):
+    with pytest.raises(WalCorruptError, match=r"^summary\.2: corrupt at byte 0: the file is missing"):
         Wal(both, Records).recover()
 
 
@@ -463,7 +463,7 @@ def test_a_last_segment_of_a_later_version_is_not_taken_for_a_torn_one() -> None
 
 def test_a_snapshot_without_any_segment_is_not_an_empty_log() -> None:
     files, _ = compacted([Term(7, "n1")])
-    with pytest.raises(WalCorruptError, match=r"^wal: corrupt at byte 0: it is missing"):
+    with pytest.raises(WalCorruptError, match=r"^wal: corrupt at byte 0: the file is missing"):
         Wal(Memory({"summary.1": files.files["summary.1"]}), Records).recover()
 
 

@@ -421,7 +421,9 @@ def _with_crashed_takes(
             decisions.status[key], decisions.position[key] = INVALID, impossible.position[key]
         else:
             decisions.status[key] = DECLINED
-            decisions.why[key] = "the result depends on which elements the crashed operations removed"
+            decisions.why[key] = (
+                "the result depends on which elements were removed by indeterminate operations"
+            )
 
 
 def _assign_to_crashed(kind: str, elements: Elements, crashed: Int64, violations: Violations) -> Elements:

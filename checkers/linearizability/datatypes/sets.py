@@ -306,7 +306,7 @@ def _supported(objects: Objects, timeline: Timeline, decisions: Decisions, keys:
     element = timeline.key[add] * (len(firsts) + 1) + codes
     order = np.argsort(element)
     again = element[order][1:] == element[order][:-1]
-    decline(add[order[1:][again]], "the whole set is read, and an element was added twice")
+    decline(add[order[1:][again]], "it does not support whole-set reads if an element was added twice")
     fitting: Flags = (decisions.status == VALID)[timeline.key]
     return fitting
 

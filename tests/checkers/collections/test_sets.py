@@ -130,7 +130,7 @@ def test_broadcast_is_an_add() -> None:
 def test_the_explanation_of_a_loss() -> None:
     (anomaly,) = final(added(1, 2), (0, [1, 2]), (1, [1])).judge(SetFull()).anomalies
     assert anomaly.explanation == (
-        "element 2 was acknowledged to process 0 at n0 at 0.004000 s, but is missing from the final reads of "
+        "element 2 was added by process 0 at n0 at 0.004000 s, but is missing from the final reads of "
         "n1; it was present on n0"
     )
 

@@ -131,7 +131,7 @@ def test_a_file_without_the_model_is_refused_in_one_line(tmp_path, text, name, w
             "each part of a transaction must be [read or write, register, value]",
         ),
         ("counter", "add", "x", "the amount added to a counter must be a number, got 'x'"),
-        ("set", "contains", 1, "contains 1 must return true or false, got 1"),
+        ("set", "contains", 1, "the operation contains(1) must return true or false, got 1"),
         ("fifo-queue", "enqueue", None, "cannot enqueue nil"),
         ("unordered-queue", "enqueue", None, "cannot enqueue nil"),
         ("stack", "push", None, "cannot push nil"),

@@ -96,7 +96,7 @@ def test_moments_of_a_history_without_times_are_op_indexes(tmp_path):
     found = made([*lines, (1, "invoke", "read", None), (1, "ok", "read", [])])
     text = report(tmp_path, found, [check(found, checker="set-full")]).text
     told = next(line for line in text if line.startswith("Element 1"))
-    assert "was acknowledged to process 0 at op 1, but is missing from the read" in told
+    assert "was added by process 0 at op 1, but is missing from the read" in told
     assert "0.000000" not in told
 
 

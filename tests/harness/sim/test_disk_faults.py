@@ -67,9 +67,9 @@ def test_a_node_that_cannot_store_stops_and_answers_nothing(refuses):
 @pytest.mark.parametrize(
     ("damage", "words"),
     [
-        (Damage("bit-flip", 999_000), "a record that was synced fails its checksum"),
+        (Damage("bit-flip", 999_000), "a synced record has a bad checksum"),
         (Damage("bit-flip", 0), "not the header of a write-ahead log"),
-        (Damage("lost-sector", 999_000), "a record that was synced fails its checksum"),
+        (Damage("lost-sector", 999_000), "a synced record has a bad checksum"),
         (Damage("truncated", 900_000), "bytes were synced"),
     ],
 )
