@@ -141,7 +141,7 @@ FAMILY = Family(
             fewest=lambda _: 1,
         ),
         Shape("turnover", "each spare replaces a member, one by one", 1, (("all", 1),)),
-        Shape("explicit", "the membership changes to the named nodes", 0),
+        Shape("explicit", "the named nodes become the new membership", 0),
     ),
     applied,
     in_turn=True,

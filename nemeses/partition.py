@@ -319,7 +319,7 @@ FAMILY = Family(
         Shape("one-way", "one side can receive but not send, or the reverse", 2, _SIDES, (_DIRECTION,), 2),
         Shape(
             "partial",
-            "two groups are cut off from each other, but a third can reach both",
+            "two groups are cut off from each other, but a third group can reach both",
             1,
             (("leader", 2), ("leader-minority", 1)),
             nodes_min=3,
@@ -345,7 +345,7 @@ FAMILY = Family(
         ),
         Shape(
             "every-leader",
-            "each leader in turn is cut off as the previous leader reconnects",
+            "each new leader is cut off, and the previous one is reconnected",
             8,
             (("leader", 1),),
             nodes_min=3,

@@ -32,8 +32,16 @@ FAMILY = Family(
     "request",
     "requests arrive at critical moments (simulation only)",
     (
-        Shape(NEW_LEADER, "each new leader immediately gets a read and a write", 3, _ALL, succession=True),
-        Shape(OLD_LEADER, "an old leader gets a read just after a write elsewhere", 3, _ALL, succession=True),
+        Shape(
+            NEW_LEADER, "a read and a write are sent to each new leader immediately", 3, _ALL, succession=True
+        ),
+        Shape(
+            OLD_LEADER,
+            "a read is sent to an old leader just after a write to another node",
+            3,
+            _ALL,
+            succession=True,
+        ),
         Shape(RETRY, "a request that timed out arrives again later, at any node", 2, _ALL, borne=True),
         Shape(HAND_OVER, "the leader is asked to transfer leadership", 2, _ALL, succession=True, borne=True),
     ),

@@ -186,9 +186,9 @@ class Takeover(Stepwise):
         lasted = max(lease.lasts for lease in self._held.leases) // MS
         soonest = min(time - since for since, time in taken) // MS
         advice = (
-            f"ttl_ms must exceed the fastest failover ({soonest} ms), but the longest lease lasted {lasted} ms"
+            f"Increase ttl_ms: the fastest failover took {soonest} ms, but no lease lasted over {lasted} ms"
             if lasted <= soonest
-            else "Leases outlasted the fastest failover, but no lease was contended at the time; try more "
+            else "Leases were long enough to span a failover, but none was contended during one; try more "
             "faults (a longer time_limit), a higher rate, or fewer keys"
         )
         return f"no client requested a lease that another client held across a leader change. {advice}"

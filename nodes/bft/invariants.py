@@ -322,7 +322,7 @@ class Execution:
                 )
                 height, loaded = effect.data["height"], True
         assert ledger.height == height, (
-            f"the node has decided height {height}, but its ledger is at {ledger.height}"
+            f"the node has decided height {height}, but its ledger is at height {ledger.height}"
         )
         if loaded or height != before:
             self._heights[node] = height

@@ -128,7 +128,7 @@ def member(
 BUGS: dict[str, Bug] = {
     bug.name: bug
     for bug in (
-        Bug("death-without-incarnation", 24, "a dead member's incarnation is not kept, so stale gossip revives it",
+        Bug("death-without-incarnation", 24, "stale gossip revives a dead member whose incarnation was forgotten",
             member("Revives", ForgetsIncarnations), (("membership", "back-from-the-dead"),), "kill, partition",
             client_symptom=False),
         Bug("silent-accusers", 25,

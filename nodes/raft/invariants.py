@@ -570,7 +570,7 @@ class RaftState:
         latest = next(filter(None, logged), None) or core.configurations.at(log.start)[1]
         if _names(members) != _names(latest):
             why = (
-                f"{core.id} uses the configuration {_names(members)} of voters and learners, but the latest "
+                f"{core.id} uses the configuration (voters, learners) = {_names(members)}, but the latest "
                 f"one in its log is {_names(latest)}"
             )
             raise ViolationError("LatestMembers", why)
@@ -608,7 +608,7 @@ class RaftState:
         members = _names(core.configurations.at(at)[1])
         if members[0] and (known := _remember(self._configurations, at, members)) != members:
             why = (
-                f"{core.id} has the configuration {members} of voters and learners at index {at}, but "
+                f"{core.id} has the configuration (voters, learners) = {members} at index {at}, but "
                 f"another node had {known} at that index"
             )
             raise ViolationError("LatestMembers", why)
