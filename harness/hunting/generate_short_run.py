@@ -243,6 +243,8 @@ class _Schedule:
         draws = self._draws
         families = [name for name in ("kill", "partition") if name in self._shapes]
         start, target = draws.below(self._limit_ms // 3 + 1), (draws.choice(self._nodes),)
+        if not draws.below(3):
+            start = 0  # it also misses what a new cluster settles first, such as its protocol version
         # It returns within the main phase, while Byzantine nodes still lie.
         stop = self._limit_ms - self._recovery_ms // 2
         return [

@@ -20,7 +20,7 @@ from harness.planning.spec import MS, RunSpec
 from harness.planning.subject import MEMBERSHIP
 from nemeses import registry as nemeses
 from nemeses import request, step
-from nemeses.disk import DAMAGES
+from nemeses.disk import DAMAGES, LOST
 from nemeses.draws import weighted
 from nemeses.family import Slot
 from nemeses.fault import Fault
@@ -38,10 +38,17 @@ def derived_run(space: SearchSpace, start: Start, draws: Stream) -> RunSpec | No
     """Return the run of ``start`` with more faults from its moment on, or None if none fits."""
     if start.unsynced:
         return _challenged(space, start, draws)
-    calm = draws.chance(CALM_PPM)
+    calm = not start.restored and draws.chance(CALM_PPM)
     start = _calm(start, draws) if calm else start
     at = _At(space, start, draws)
-    spec, added = at.spec, (at.supported(at.crash_unsynced()) if calm and draws.below(2) else []) or at.act()
+    if start.restored:
+        # Damage hits the largest file. With a small state that is the snapshot only now, before the log grows again.
+        spec, added = at.spec, at.damage(("truncated",))
+    else:
+        spec, added = (
+            at.spec,
+            (at.supported(at.crash_unsynced()) if calm and draws.below(2) else []) or at.act(),
+        )
     if not added:
         return None
     if draws.chance(SECOND_PPM):
@@ -125,7 +132,7 @@ class _At:
             (self.crash_on_write, 2),
             (self.stall, 1),
             (self.pause, 1),
-            (self.damage, 1),
+            (self.damage, 2),
             (self.cut, 6),
             (self.hold_back, 2),
             (self.unreliable, 2),
@@ -205,12 +212,14 @@ class _At:
     def pause(self) -> list[Fault]:
         return [self._lasting("pause", (self._node,))]
 
-    def damage(self) -> list[Fault]:
+    def damage(self, shapes: tuple[str, ...] = DAMAGES) -> list[Fault]:
         """Damage the node's data. Only one node of a run is damaged, so that an intact copy remains."""
-        names = [name for name in self._space.faults.get("disk", ()) if name.partition(":")[2] in DAMAGES]
+        if len(self._members) < 3 or self.spec.spares:  # the node may come to hold the only copy of a write
+            shapes = tuple(shape for shape in shapes if shape != LOST)
+        names = [name for name in self._space.faults.get("disk", ()) if name.partition(":")[2] in shapes]
         earlier = [fault for fault in self.spec.faults if fault.family == "disk"]
         alone = all(fault.target == (self._node,) and fault.stop_ms < self.ms for fault in earlier)
-        if not names or not alone or len(self._members) < 3 or self.spec.spares:
+        if not names or not alone or len(self._members) < 2:
             return []
         [fault] = self._drawn(self._draws.choice(names), self.ms + 1)
         return [replace(fault, target=(self._node,), stop_ms=fault.start_ms + self._span(6))]

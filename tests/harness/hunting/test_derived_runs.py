@@ -85,7 +85,7 @@ def test_a_derived_run_repeats_its_parent_up_to_a_moment_and_its_fault_meets_tha
 
 def test_some_derived_runs_crash_a_healthy_majority_during_stalled_syncs():
     frontier, draws = batch(SPACE, NOTHING, range(5)).frontier, Streams(1).stream("test")
-    runs = [derived_run(SPACE, frontier.choose(draws), draws) for _ in range(300)]
+    runs = [derived_run(SPACE, frontier.choose(draws), draws) for _ in range(1500)]
     kinds = [[(f.family, f.shape) for f in run.faults if f.family != "request"] for run in runs]
     stall = ("step", "stall")
     assert [stall, stall, ("power-loss", "explicit"), ("partition", "explicit")] in kinds
@@ -120,3 +120,34 @@ def test_an_acknowledgement_is_early_if_a_needed_majority_synced_nothing(system,
     history = [Op(0, 10, 0, "invoke", function), Op(1, 20, 0, "ok", function)]
     planned = make_plan(RunSpec(system=system, nodes=3, workload="lww-register"))
     assert [nodes for _, nodes in _early_acknowledgements(planned, history, situations)] == found
+
+
+def test_a_snapshot_is_a_nodes_only_state_from_its_sync_until_the_next_entry():
+    situations = Situations(RAFT)
+    for time, kind in enumerate(("synced", "snapshot", "synced", "synced", "append", "synced", "snapshot")):
+        situations.observe(time, time, "n1", kind, {})
+    assert situations.restorations() == [(3, "n1")]
+
+
+def test_a_series_reaches_nodes_that_have_lost_all_their_snapshots(monkeypatch):
+    damaged, observe = [], Situations.observe
+
+    def watching(self, index, time, node, kind, data):
+        if kind == "started" and data.get("damaged"):
+            damaged.append(node)
+        observe(self, index, time, node, kind, data)
+
+    monkeypatch.setattr(Situations, "observe", watching)
+    space, frontier = search_space(RunSpec(options={"config": {"log_entries_max": 2}})), Frontier()
+    for seed in range(500):
+        assert not batch(space, NOTHING, range(seed, seed + 1), frontier).failed
+        if damaged:
+            return
+    pytest.fail("no node started without a state")
+
+
+@pytest.mark.parametrize(("nodes", "spares", "damaged"), [(3, 1, True), (2, 2, True), (1, 2, False)])
+def test_a_node_is_damaged_if_another_member_has_a_copy(nodes, spares, damaged):
+    run = msgspec.structs.replace(short_run(SPACE, 1), faults=[], nodes=nodes, spares=spares)
+    start = Start(msgspec.msgpack.encode(run), 100, 500, "n0", "", (), restored=True)
+    assert (derived_run(SPACE, start, Streams(1).stream("test")) is not None) == damaged
