@@ -7,11 +7,13 @@ Each check looks only at what the step logged, sent or traced.
 | updates | an id has one content, and an update overwrites exactly what its writer has seen |
 | data | memory and reads match the CRDT's specification, also after a restart or a compaction |
 | durability | no response, own update, version vector or checksum is sent before its updates are durable |
-| deletion | a value is absent only if an update overwrites it; a full list of replaced updates is complete |
-| collection | a remove is collected only once all other live members have stored it, and its writer has synced it |
-| initial sync | it ends with a peer's data or an empty majority; no read, remove or write is served before |
-| membership | views never go back, and only a member itself raises its incarnation |
-| failure detection | a suspicion follows an unanswered probe, and a death follows a full suspicion timeout |
+| timestamps | a node that knows the time stamps no update earlier than every clock that counts |
+| deletion | a value is absent or reported as replaced only if an update overwrites it; a full report is complete |
+| collection | all other live members have stored a collected remove, or the successor of a collected value |
+| initial sync | it ends with all live peers' data or an empty majority; no read, remove or write is served before |
+| membership | views never go back, only a member itself raises its incarnation, and no accusation undoes a removal |
+| refutation | a node overrides every claim against it, and tells an accuser that gossip cannot reach |
+| failure detection | a suspicion follows an unanswered probe; a death follows a timeout or a second accuser |
 | timers | probes, reconnects and full exchanges contact a peer if there is one, and are scheduled again |
 """
 
@@ -21,12 +23,28 @@ from collections import deque
 from collections.abc import Iterable, Sequence
 from typing import Any
 
+from nodes.gossip import clocks
 from nodes.gossip.core import NEED_DATA, PUSH_PULL, RECONNECT, Gossip
 from nodes.gossip.detector import PROBE
 from nodes.gossip.log import covers, merge
 from nodes.gossip.members import GONE, RANK
-from nodes.gossip.messages import Ack, Born, Compare, Dot, Have, Missing, News, Ping, State, Update, text
+from nodes.gossip.messages import (
+    Ack,
+    Born,
+    Claim,
+    Compare,
+    Dot,
+    Have,
+    Missing,
+    News,
+    Ping,
+    PushPull,
+    State,
+    Update,
+    text,
+)
 from nodes.gossip.outbox import MS
+from nodes.gossip.overlay import neighbours
 from nodes.gossip.replica import WAITING_MAX
 from nodes.gossip.specification import Logged, Made, Place, canonical, place
 from nodes.gossip.youth import ASKED_MAX
@@ -50,6 +68,7 @@ OF_DATA = ("read", "add", "remove", "write", "broadcast")
 READ_FIRST = ("lww-register", "mv-register", "or-set", "pn-counter", "messages")
 """a read that names no type returns the first of these that its key holds"""
 PERIODIC = (PROBE, RECONNECT, PUSH_PULL)
+WITH_CLAIMS = (Ping, Ack, News, PushPull)
 
 
 def _require(holds: object, why: str, *dots: Dot) -> None:
@@ -99,8 +118,10 @@ class _Node:
         """updates that the node has passed without their values, and whose successors it has yet to show"""
         self._touched: dict[Place, Update] = {}
         self._standing = -1
-        self._offers: dict[str, Have | None] = {}
-        """while the node is young: peer -> its version vector, or None if it is young too"""
+        self._overwritten: list[Dot] = []
+        """updates that have lost their values to a successor, and that the node may still keep as tombstones"""
+        self._sync = _InitialSync(core)
+        self._time = _Time(core)
         for record in _applied(recovered):
             self._add(record)
         cluster.made.forget(self._logged.origin, self._logged.have.get(self._logged.origin, 0))
@@ -108,11 +129,15 @@ class _Node:
 
     def step(self, event: Any, effects: Sequence[Effect], now: Now) -> None:
         kind, wrote = type(event), False
+        self._time.now = now
+        if self._logged.young or kind is Start:
+            self._sync.step(event, effects, now)
         if kind is Receive:
             if type(event.message) is Ack:
                 self._view.unanswered.pop(event.message.seq, None)
-            elif self._logged.young and type(event.message) is Compare:
-                self._offered(event.src, event.message)
+                self._time.answered(event.message)
+            if type(event.message) in WITH_CLAIMS and event.message.claims:
+                self._view.heard(event.src, event.message, effects)
         elif kind is Stored:
             while self._unstored and self._unstored[0][0] <= event.token:
                 self._now_stored(self._unstored.popleft()[1])
@@ -122,8 +147,12 @@ class _Node:
                 message = effect.message
                 if self._unstored:
                     self._check_durable(message, effect.after or 0)
-                if type(message) is Missing and message.replaced:
+                if type(message) is Ping and message.seq:
+                    self._time.probes.append(message.seq)
+                elif type(message) is Missing and message.replaced:
                     reports.append(message)
+                if self._absent and isinstance(message, Compare | Missing):
+                    self._check_replaced(message)
             elif type(effect) is Persist:
                 self._wrote(effect, event.body if kind is Request else None)
                 wrote = True
@@ -137,6 +166,10 @@ class _Node:
             self._check_reports(reports)
         if kind is Timer and event.name in PERIODIC:
             self._view.check_period(event.name, effects)
+            if event.name == PROBE and self._overwritten:
+                self._check_collected()
+            elif event.name == PUSH_PULL and self._logged.young:
+                self._sync.check_pending()
 
     # --- the log ------------------------------------------------------------------------------------------
 
@@ -162,7 +195,7 @@ class _Node:
         if new:
             self._unstored.append((write.token, new))
         if was_young and not logged.young:
-            self._check_initial_sync()
+            self._sync.check_ended(logged.have)
 
     def _add(self, record: Any) -> None:
         logged, cluster = self._logged, self._cluster
@@ -185,18 +218,21 @@ class _Node:
         self._touched[at] = record
         for deleted in logged.add(record):
             self._check_obsolete(deleted, logged.have if cluster.intact else None)
+            if not record.gone:
+                self._overwritten.append(deleted)
         self._absent += ((record.origin, seq) for seq in range(before + 1, record.seq))
         if record.seq > before and dot not in logged.live:
             self._absent.append(dot)
 
     def _check_obsolete(self, dot: Dot, have: Have | None) -> None:
-        holds = self._cluster.made.is_obsolete(dot, have)
+        holds = self._cluster.made.may_be_absent(dot, have)
         _require(holds, "the node has neither the value of update {} nor an update that overwrites it", dot)
 
     def _check_new(self, update: Update, request: dict[str, Any]) -> None:
         """Check an update that the node has made for a client."""
         dot, seen = update.dot, self._logged.slot(place(update)).values()
         _require(dot not in self._cluster.made.updates, "the node reuses update ID {}", dot)
+        self._time.check(update, max((old.stamp for old in seen), default=0))
         over: Have = {}
         for old in seen:
             merge(over, (*old.over, old.dot))
@@ -326,6 +362,29 @@ class _Node:
 
     # --- repair and garbage collection --------------------------------------------------------------------
 
+    def _check_replaced(self, report: Compare | Missing) -> None:
+        """Check that a node which has skipped updates reports none as replaced without having its successor."""
+        for dot in self._absent if self._cluster.intact else ():
+            if any(dot[0] == origin and first <= dot[1] <= last for origin, first, last in report.replaced):
+                holds = self._cluster.made.may_be_absent(dot, report.have)
+                _require(holds, "the node reports update {} as replaced, but lacks its successor", dot)
+
+    def _check_collected(self) -> None:
+        """Check that no live member can get the gap of a collected value without its successor."""
+        cluster, kept = self._cluster, []
+        for dot in self._overwritten:
+            if self._replica.log.is_tombstone(dot):
+                kept.append(dot)
+            # A successor by the same writer travels with the gap.
+            elif not cluster.made.is_obsolete(dot, {dot[0]: self._logged.have[dot[0]]}):
+                for member in self._view.living():
+                    stored = cluster.stored.get(member, {})
+                    if member != self._core.id and not cluster.made.is_obsolete(dot, stored):
+                        raise AssertionError(
+                            f"the node garbage-collects {text(dot)}, whose successor {member} has not stored"
+                        )
+        self._overwritten = kept
+
     def _check_reports(self, reports: list[Missing]) -> None:
         """Check the full list of replaced updates. That it names no live one is checked where it is applied."""
         logged = self._logged
@@ -350,25 +409,117 @@ class _Node:
                         f"the node garbage-collects {trace.data['id']}, which {member} has not stored"
                     )
 
-    # --- initial sync -------------------------------------------------------------------------------------
 
-    def _offered(self, peer: str, message: Compare) -> None:
-        for name in message.also_young:
-            self._offers.setdefault(name, None)
-        self._offers[peer] = None if message.young else message.have
+class _InitialSync:
+    """The checks of when a node that has started empty begins to serve."""
 
-    def _check_initial_sync(self) -> None:
-        members, offers = self._core.members, self._offers
-        if any(have is not None and covers(self._logged.have, have.items()) for have in offers.values()):
-            return
-        young = {members.me, *offers}
-        silent = sum(name not in young and not members.has_left(name) for name in members.names)
-        is_new = len(young) > min(silent, ASKED_MAX)
+    def __init__(self, core: Gossip) -> None:
+        self._core = core
+        self._offers: dict[str, Have] = {}
+        """peer that has data -> the version vector that it last showed"""
+        self._said_ms: dict[str, int] = {}
+        """node -> when it last said itself that it is empty"""
+        self._reported_ms: dict[str, int] = {}
+        """node -> when it was last empty according to anybody"""
+        self._asked: set[str] = set()
+        self._rounds = self._now_ms = 0
+
+    def step(self, event: Any, effects: Sequence[Effect], now: Now) -> None:
+        self._now_ms = now_ms = now.monotonic_ns // MS
+        if type(event) is Start or (type(event) is Timer and event.name == PUSH_PULL):
+            self._rounds += 1
+            self._asked.update(effect.to for effect in effects if type(effect) is Send)
+        elif type(event) is Receive and type(message := event.message) is Compare:
+            if not message.young:
+                self._offers[event.src] = message.have
+                return
+            self._offers.pop(event.src, None)
+            if self._core.members.is_listed(event.src):
+                self._said_ms[event.src] = self._reported_ms[event.src] = now_ms
+            for name, age_ms in zip(message.also_young, message.ages_ms, strict=True):
+                self._reported_ms[name] = max(now_ms - age_ms, self._reported_ms.get(name, now_ms - age_ms))
+
+    def _has_waited(self) -> bool:
+        """Return whether the node has asked for data throughout a probe interval."""
+        return self._rounds * self._core.config.gossip_interval_ms > self._core.config.probe_interval_ms
+
+    def _empty(self, when_ms: dict[str, int]) -> set[str]:
+        """Return this node and those that were empty so recently that they still count."""
+        config = self._core.config
+        oldest_ms = self._now_ms - ASKED_MAX * (config.probe_timeout_ms + 2 * config.gossip_interval_ms)
+        return {self._core.id, *(name for name, ms in when_ms.items() if ms >= oldest_ms)}
+
+    def _are_most(self, empty: set[str]) -> bool:
+        """Return whether these are a majority of all nodes, or of both the current members and their founders."""
+        members = self._core.members
+
+        def most_of(group: Sequence[str]) -> bool:
+            return not group or len(empty.intersection(group)) > min(len(group) // 2, ASKED_MAX)
+
+        current = [name for name in members.names if name in empty or not members.has_left(name)]
+        return most_of(members.names) or (
+            most_of(current) and most_of([*filter(members.is_founder, current)])
+        )
+
+    def check_ended(self, have: Have) -> None:
+        members, empty = self._core.members, self._empty(self._reported_ms)
+        ahead = [peer for peer, offer in self._offers.items() if not covers(have, offer.items())]
+        for peer in ahead:
+            if members.of(peer)[1] not in GONE:
+                raise AssertionError(f"the node ends its initial sync without the data that {peer} has shown")
+        has_data = len(ahead) < len(self._offers)
         _require(
-            is_new,
+            has_data or self._are_most(empty),
             "the node ends its initial sync, although it has neither copied a peer's data nor found that a "
             "majority of nodes is empty",
         )
+        silent = {*members.names} - empty - self._offers.keys()
+        if has_data:
+            silent = {name for name in silent.intersection(members.near) if members.of(name)[1] not in GONE}
+        if silent and not self._has_waited():
+            raise AssertionError(f"the node ends its initial sync before {min(silent)} had time to respond")
+        if not has_data and members.is_founder(members.me) and len(self._asked) < ASKED_MAX:
+            for name in neighbours(self._core.config.overlay, members.names, members.me):
+                is_spare = not members.is_founder(name) and members.of(name) == (0, "left")
+                if is_spare and name in silent and name not in self._asked:
+                    raise AssertionError(
+                        f"the node starts a new cluster without asking {name}, which may have joined"
+                    )
+
+    def check_pending(self) -> None:
+        if self._has_waited() and not self._offers and not self._core.membership.left:
+            is_new = self._are_most(self._empty(self._said_ms))
+            _require(not is_new, "the node still waits for data, although most nodes are empty")
+
+
+class _Time:
+    """The checks of the timestamps of one node's updates."""
+
+    def __init__(self, core: Gossip) -> None:
+        self._core = core
+        self.now = Now(0, 0)
+        self.probes: deque[int] = deque(maxlen=clocks.ASKED_MAX)
+        self._is_known = False
+        self._earliest_ns: int | None = None
+        """the least offset of any peer's wall clock from this node's monotonic clock"""
+
+    def answered(self, ack: Ack) -> None:
+        if ack.wall_ns:
+            offset_ns = ack.wall_ns - self.now.monotonic_ns
+            self._earliest_ns = offset_ns if self._earliest_ns is None else min(offset_ns, self._earliest_ns)
+        if not self._is_known and ack.seq in self.probes:
+            self._is_known = bool(ack.wall_ns)
+            self.probes[self.probes.index(ack.seq)] = -1  # only the first response counts
+
+    def check(self, update: Update, seen_ns: int) -> None:
+        """Check a new update. ``seen_ns`` is the latest timestamp that it overwrites."""
+        now, slack_ns = self.now, self._core.config.clock_off_max_ms * MS
+        if self._core.members.alone:
+            is_own = abs(update.stamp - max(now.wall_ns, seen_ns)) <= slack_ns
+            _require(is_own, "the sole member does not stamp update {} with its own time", update.dot)
+        elif self._is_known and self._earliest_ns is not None:
+            is_timely = update.stamp + slack_ns >= min(now.wall_ns, now.monotonic_ns + self._earliest_ns)
+            _require(is_timely, "the timestamp of update {} is earlier than every known clock", update.dot)
 
 
 class _View:
@@ -380,10 +531,48 @@ class _View:
         """member -> its incarnation and state, and since when the node believes that"""
         self.unanswered: dict[int, str] = {}
         """the number and target of the node's last probe, until it is acknowledged"""
+        self._accusers: dict[str, set[tuple[int, str]]] = {}
+        """member -> (incarnation, accuser) of the suspicions and deaths that the node has seen"""
+        self._removed: set[str] = set()
+        """the members whose latest claim is their removal by this node"""
 
     def living(self) -> Iterable[str]:
         members = self._core.members
         return (name for name in members.names if members.of(name)[1] not in GONE)
+
+    def heard(self, src: str, message: Ping | Ack | News | PushPull, effects: Sequence[Effect]) -> None:
+        """Check a step that has received claims, before ``changed`` is called for it."""
+        core = self._core
+        for claim in message.claims:
+            if claim.member != core.id:
+                if claim.state in ("suspect", "dead"):
+                    self._accusers.setdefault(claim.member, set()).add((claim.incarnation, claim.by))
+            elif core.membership.left:
+                if claim.state != "left":
+                    self._check_refuted(claim, src, {core.id}, effects)
+            elif claim.state == "alive":
+                if claim.tags != core.members.claim(core.id).tags:
+                    self._check_refuted(claim, src, set(), effects)
+            elif claim.incarnation >= self._held[core.id][0]:
+                is_cut_off = type(message) is PushPull and core.members.of(src)[1] in GONE
+                self._check_refuted(claim, src, {core.id, src} if is_cut_off else set(), effects)
+                if claim.state in GONE and not core.given_up:
+                    raise AssertionError(
+                        "the node was given up, but will not ask which updates were replaced"
+                    )
+
+    def _check_refuted(self, claim: Claim, src: str, owed: set[str], effects: Sequence[Effect]) -> None:
+        """Check the reaction to a claim against the node. ``src`` must be told at once about the members ``owed``."""
+        incarnation, state = self._core.members.of(claim.member)
+        if (incarnation, RANK[state]) <= (claim.incarnation, RANK[claim.state]):
+            raise AssertionError(
+                f"the node does not override an outdated or false `{claim.state}` claim about itself"
+            )
+        for effect in effects if owed else ():
+            if type(effect) is Send and effect.to == src and isinstance(effect.message, WITH_CLAIMS):
+                owed -= {told.member for told in effect.message.claims}
+        if owed:
+            raise AssertionError(f"the node does not tell its accuser {src} the state of {min(owed)}")
 
     def changed(self, claim: dict[str, Any], event: Any, now: Now) -> None:
         member, state, incarnation = claim["member"], claim["state"], claim["incarnation"]
@@ -396,6 +585,10 @@ class _View:
                 f"the node considers {member} {state} in incarnation {incarnation}, but {member} never "
                 "announced that incarnation"
             )
+        was_removed = member in self._removed
+        self._removed.discard(member)
+        if state == "left" and claim["from"] == self._core.id:
+            self._removed.add(member)
         if type(event) is Start:
             return
         if before is not None and (incarnation, RANK[state]) < (before[0], RANK[before[1]]):
@@ -403,12 +596,28 @@ class _View:
                 f"the node's view of {member} goes back from {before[1]} (incarnation {before[0]}) to "
                 f"{state} (incarnation {incarnation})"
             )
-        if type(event) is Timer and state == "suspect":
+        if state in ("suspect", "dead"):
+            _require(not was_removed, f"the node considers {member} {state} after removing it")
+            self._check_accusation(claim, before, event, now)
+
+    def _check_accusation(
+        self, claim: dict[str, Any], before: tuple[int, State, int] | None, event: Any, now: Now
+    ) -> None:
+        member, incarnation = claim["member"], claim["incarnation"]
+        accusers = {one for one in self._accusers.get(member, ()) if one[0] >= incarnation}
+        self._accusers[member] = accusers | {(incarnation, claim["from"])}
+        if type(event) is not Timer:
+            if claim["state"] == "dead" and (
+                before[1] not in GONE if before else self._core.members.is_founder(member)
+            ):
+                is_shared = any(by != claim["from"] for _, by in accusers)
+                _require(is_shared, f"the node believes a single accuser that {member} is dead")
+        elif claim["state"] == "suspect":
             _require(
                 member in self.unanswered.values(),
                 f"the node suspects {member}, although no probe of {member} has gone unanswered",
             )
-        elif type(event) is Timer and state == "dead":
+        else:
             config = self._core.config
             due = now.monotonic_ns - config.suspicion_mult * config.probe_interval_ms * MS
             is_due = before is not None and before[:2] == (incarnation, "suspect") and before[2] <= due

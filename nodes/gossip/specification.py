@@ -41,6 +41,8 @@ class Made:
         self.updates: dict[Dot, tuple[Update, Place]] = {}
         self._overwriters: dict[tuple[Place, str], dict[str, list[tuple[int, int]]]] = {}
         """(place, origin) -> writer -> (number overwritten, number of the update that first did so), ascending"""
+        self._removed: dict[tuple[Place, str], int] = {}
+        """(place, origin) -> the highest number that a remove has overwritten"""
 
     def add(self, update: Update) -> None:
         at = place(update)
@@ -49,6 +51,8 @@ class Made:
             steps = self._overwriters.setdefault((at, origin), {}).setdefault(update.origin, [])
             if not steps or steps[-1][0] < seq:
                 steps.append((seq, update.seq))
+            if update.f == "remove":
+                self._removed[at, origin] = max(seq, self._removed.get((at, origin), 0))
 
     def forget(self, origin: str, kept: int) -> None:
         """Forget the updates of ``origin`` after number ``kept``, which a crash has undone."""
@@ -60,6 +64,14 @@ class Made:
                 while steps and steps[-1][1] > kept:
                     steps.pop()
             seq += 1
+
+    def may_be_absent(self, dot: Dot, have: Have | None) -> bool:
+        """Return whether a node with the version vector ``have`` may lack the value of an update.
+
+        It needs the successor, unless the element was removed: that leaves no value to wait for.
+        """
+        is_removed = dot[1] <= self._removed.get((self.updates[dot][1], dot[0]), 0)
+        return self.is_obsolete(dot, None if is_removed else have)
 
     def is_obsolete(self, dot: Dot, have: Have | None = None) -> bool:
         """Return whether an update is a remove or is overwritten; with ``have``, by an update that it covers."""

@@ -3,17 +3,24 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
+from nodes.gossip import log
+from nodes.gossip.clocks import Clocks
 from nodes.gossip.core import Gossip
 from nodes.gossip.crdt import Data
 from nodes.gossip.invariants import Steps
-from nodes.gossip.messages import Born, Compare
+from nodes.gossip.members import Members
+from nodes.gossip.membership import Membership
+from nodes.gossip.messages import Ack, Born, Claim, Compare, Missing, News, Ping, PushPull
 from nodes.gossip.outbox import Outbox
 from nodes.gossip.replica import Replica
-from tests.nodes.gossip.one import One, news
+from nodes.gossip.youth import Youth
+from tests.nodes.gossip.one import MS, Few, One, messages, news, sent
 
 
-def scenario():
+def checked():
+    """Return a core class whose instances form one checked cluster."""
     steps = Steps()
 
     class Checked(Gossip):
@@ -22,7 +29,11 @@ def scenario():
             steps(self.id, self, event, effects, now)
             return effects
 
-    one = One(core=Checked, slow=True, idle_records_max=0)
+    return Checked
+
+
+def scenario():
+    one = One(core=checked(), slow=True, idle_records_max=0)
     for peer in ("n1", "n2"):
         one.receive(peer, Compare({}, answer=False))
     one.ask(type="add", element="x")
@@ -52,3 +63,133 @@ def test_a_broken_rule_is_reported(monkeypatch, owner, name, broken, why):
     monkeypatch.setattr(owner, name, broken)
     with pytest.raises(AssertionError, match=why):
         scenario()
+
+
+def test_a_node_may_learn_that_an_element_is_gone_before_it_has_the_remove():
+    core = checked()
+    writer, reader = (One(name, core=core, records=[Born(name)]) for name in ("n0", "n1"))
+    writer.ask(type="add", element="x")
+    added = writer.disk[-1]
+    writer.ask(type="remove", element="x")
+    reader.receive("n2", Missing((replace(added, over=(added.dot,)),)))
+    assert reader.ask(type="read")["value"] == []
+
+
+def ask_for_data(one):
+    for _ in range(6):
+        one.timer("push_pull", 200)
+
+
+def a_peer_has_more():
+    one = One(core=checked())
+    one.receive("n1", Compare({"w": 1}, answer=False))
+    one.receive("n2", Compare({}, answer=False))
+
+
+def a_peer_is_silent():
+    One(core=checked()).receive("n1", Compare({}, answer=False))
+
+
+def a_sole_founder_starts():
+    ask_for_data(One(core=checked(), members=["n0"]))
+
+
+def an_empty_peer_falls_silent():
+    one = One(core=checked(), n=5)
+    one.receive("n1", Compare({}, answer=False, young=True))
+    ask_for_data(one)
+    one.ms += 60_000
+    one.receive("n2", Compare({}, answer=False, young=True))
+
+
+def a_node_writes_before_and_after_it_is_alone():
+    one = One(core=checked(), n=2, records=[Born("n0")])
+    [probe] = sent(one.timer("probe", 5000), Ping)
+    one.receive("n1", Ack(probe.message.seq, wall_ns=3000 * MS))
+    one.ask(type="write", key="a", value=1)
+    one.ask(type="force_leave", member="n1")
+    one.ask(type="write", key="b", value=1)
+
+
+def a_node_misses_a_successor():
+    few = Few(3, core=checked())
+    for key in ("k", "other"):
+        few.ask("n1", type="write", key=key, value="old")
+    few.timer("gossip")
+    few.part("n2")
+    few.ask("n0", type="write", key="k", value="new")
+    few.timer("gossip")
+    one = few.members["n0"]
+    for peer in ("n1", "n2"):
+        one.receive(peer, Compare(dict(few.members[peer].core.replica.log.have), answer=False))
+    for _ in range(2):
+        one.timer("probe")
+
+
+def a_repair_is_interrupted():
+    core = checked()
+    holder, skipper, source = (One(name, core=core, records=[Born(name)]) for name in ("n0", "n1", "n2"))
+
+    def everything(one):
+        return messages(one.receive("n1", Compare({}, answer=False)), Missing)[0]
+
+    for key in ("k", "other"):
+        holder.ask(type="write", key=key, value="old")
+    source.receive("n0", everything(holder))
+    source.ask(type="write", key="k", value="new")
+    for member in ("n0", "n1"):
+        source.receive("n0", news(member, "dead", 0, "n0"))
+    for _ in range(2):
+        source.timer("probe")
+    skipper.receive("n2", Missing(everything(source).updates[:1]))
+    skipper.timer("push_pull")
+
+
+def two_nodes_accuse_each_other():
+    one = One(core=checked())
+    one.receive("n2", news("n1", "dead", 0, "n2"))
+    one.receive("n1", PushPull((Claim("n0", "dead", 0, "n1"),), answer=False))
+
+
+def a_node_hears_of_its_old_tags():
+    one = One(core=checked(), tags={"version": "new"})
+    one.receive("n1", News((Claim("n0", "alive", 1, "n0", (("version", "old"),)),)))
+
+
+def one_node_declares_a_death():
+    One(core=checked()).receive("n1", News((Claim("n2", "dead", 0, "n1"),)))
+
+
+def a_removed_member_is_accused():
+    core = checked()
+    One("n2", core=core).receive("n1", news("n2", "suspect", 2, "n1"))
+    one = One(core=core)
+    one.ask(type="force_leave", member="n2")
+    one.receive("n1", news("n2", "suspect", 3, "n1"))
+
+
+@pytest.mark.parametrize(
+    ("steps", "owner", "name", "broken", "why"),
+    [
+        (a_peer_has_more, Youth, "awaited", lambda *_: [], "without the data that n1 has shown"),
+        (a_peer_is_silent, Youth, "_all_responded", lambda _: True, "before n2 had time to respond"),
+        (a_sole_founder_starts, Members, "outsiders", lambda *_: [], "without asking n1"),
+        (a_sole_founder_starts, Youth, "_is_new", lambda _: False, "still waits for data"),
+        (an_empty_peer_falls_silent, Youth, "advance", lambda *_: None, "majority of nodes is"),
+        (a_node_writes_before_and_after_it_is_alone, Gossip, "_time", lambda _: 0, "every known clock"),
+        (a_node_writes_before_and_after_it_is_alone, Clocks, "forget", lambda *_, **__: None, "its own time"),
+        (a_node_misses_a_successor, log, "covers", lambda *_: True, "whose successor n2 has not stored"),
+        (a_repair_is_interrupted, log.Log, "_gaps", lambda _, span: [span], "but lacks its successor"),
+        (two_nodes_accuse_each_other, Membership, "_refuting", lambda _, old: old, "does not override"),
+        (two_nodes_accuse_each_other, Outbox, "send", lambda *_: None, "does not tell its accuser"),
+        (two_nodes_accuse_each_other, Gossip, "_given_up", lambda _: None, "will not ask"),
+        (a_node_hears_of_its_old_tags, Membership, "_hear_of_itself", lambda *_: None, "false `alive` claim"),
+        (one_node_declares_a_death, Membership, "_is_lone_verdict", lambda *_: False, "a single accuser"),
+        (a_removed_member_is_accused, Membership, "_predates_removal", lambda *_: False, "after removing it"),
+    ],
+)
+def test_a_situation_passes_until_its_rule_is_broken(monkeypatch, steps, owner, name, broken, why):
+    steps()
+    monkeypatch.setattr(owner, name, broken)
+    with pytest.raises(AssertionError, match=why):
+        steps()
