@@ -129,11 +129,13 @@ class Disturbances:
         return list(self._injected[1])
 
     def spans(self, end: int) -> list[tuple[int, int]]:
-        """Return the sorted, merged (start, stop) intervals, in ns, during which any fault was active. A fault that
-        was never healed lasts until ``end``.
+        """Return the sorted, merged (start, stop) intervals, in ns, during which any fault was active.
+
+        A fault counts from when its injection began, because it may act before it is recorded. A fault that was
+        never healed lasts until ``end``.
         """
         merged: list[tuple[int, int]] = []
-        for first, last in sorted(span(fault, end) for fault in self.faults()):
+        for first, last in sorted((fault.since, span(fault, end)[1]) for fault in self.faults()):
             if merged and first <= merged[-1][1]:
                 merged[-1] = (merged[-1][0], max(merged[-1][1], last))
             else:

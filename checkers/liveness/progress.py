@@ -378,7 +378,8 @@ class Progress(Running):
 
     def _slow(self) -> list[Anomaly]:
         applied = self._nemesis.faults()
-        spans = self._nemesis.spans(self._end)
+        # Only the recorded times count here, so that a later op cannot take back what ``violated`` has reported.
+        spans = [span(fault, self._end) for fault in applied]
         return [a for fault in applied if (a := self._recovery(fault, spans)) is not None]
 
     def _recovery(self, fault: Fault, spans: list[tuple[int, int]]) -> Anomaly | None:

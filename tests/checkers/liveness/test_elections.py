@@ -34,6 +34,16 @@ def ops(*faults: tuple[int, int | None], end: int = 10_000) -> list[Op]:
 RESTLESS = [lead(f"n{i % 2}", i + 1, 3000 + 500 * i) for i in range(5)]
 
 
+@pytest.mark.parametrize(("since_ms", "found"), [(2900, []), (5400, ["unsettled"])])
+def test_a_fault_counts_from_when_its_injection_began(since_ms: int, found: list[str]) -> None:
+    h = History()
+    start = {"fault": 0, "phase": "start", "targets": [], "since": since_ms * 10**6}
+    h.nemesis("membership", start, at_ms=5500)
+    h.nemesis("membership", {"fault": 0, "phase": "stop", "targets": []}, at_ms=6000)
+    h.invoke(0, "read", at_ms=10_000)
+    assert types(judge(Elections(), *RESTLESS, ops=h.ops)) == found
+
+
 def test_leaders_may_change_under_faults_and_a_while_after() -> None:
     assert types(judge(Elections(), *RESTLESS, ops=ops())) == ["unsettled"]
     assert types(judge(Elections(), *RESTLESS, ops=ops((2900, 5500)))) == []
