@@ -25,7 +25,9 @@ class Witnesses:
     def believes(self, node: str, kind: str) -> bool:
         """Process the next trace event, and return False if its node turned Byzantine before it."""
         if node in self._liars:
-            return False
+            return (
+                kind == "invariants"
+            )  # the simulator's count for the whole run, which it files under any node
         if kind == LYING:
             self._liars.add(node)
         return True

@@ -60,6 +60,11 @@ def test_one_liar_of_four_does_no_harm_and_is_named(tmp_path):
     assert guilty == results["accountability"].coverage["told_to_lie"]
 
 
+def test_the_invariants_count_as_checked_when_the_first_node_is_the_liar(tmp_path):
+    results, guilty = attack(tmp_path, 4, liars=1)
+    assert (guilty, results["invariants"].verdict) == (["n0"], "valid")
+
+
 def test_two_liars_of_four_make_a_fork_and_are_proved_guilty(tmp_path):
     for seed in range(2, 12):
         results, guilty = attack(tmp_path, seed, liars=2)
