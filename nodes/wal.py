@@ -452,7 +452,7 @@ class Wal:
                 break
             try:
                 decoded = self._decoder.decode(data[at + 8 : end])
-            except (msgspec.MsgspecError, UnicodeDecodeError) as e:
+            except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as e:
                 raise WalCorruptError(
                     name, at, f"a record cannot be decoded and may belong to another system: {e}"
                 ) from e

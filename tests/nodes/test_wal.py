@@ -7,6 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+import msgspec
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -14,7 +15,7 @@ from hypothesis import strategies as st
 from nodes.files import DirectoryInUseError, RealFiles
 from nodes.kernel import Record
 from nodes.wal import SECTOR, Wal, WalCorruptError
-from nodes.wal_files import header, marker
+from nodes.wal_files import frame, header, marker
 
 
 class Term(Record, frozen=True):
@@ -216,6 +217,13 @@ def test_records_of_another_system_are_refused() -> None:
     content, _ = image(SYNCED, [])
     with pytest.raises(WalCorruptError, match="may belong to another system"):
         Wal(Memory({"wal": content}), Term).recover()
+
+
+def test_a_record_that_is_nested_too_deeply_is_reported_as_corrupt() -> None:
+    content, _ = image(SYNCED, [])
+    deep = b"\x94\xa4Term\x01\xc0" + b"\x91" * 100_000 + b"\xc0"
+    with pytest.raises(WalCorruptError, match="cannot be decoded"):
+        recover(content + frame([msgspec.Raw(deep)]))
 
 
 @settings(max_examples=60, deadline=None)
