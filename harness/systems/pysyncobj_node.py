@@ -65,6 +65,7 @@ class Node:
         self.data = Dict()
         self.local_reads = settings["local_reads"]
         conf = SyncObjConf(
+            bindAddress=settings["self"],  # without network namespaces, all nodes share the wildcard address
             journalFile=settings["journal"],
             # Without this file a snapshot stays in memory, and a restart after a compaction loses the state.
             fullDumpFile=settings["journal"] + ".dump",
