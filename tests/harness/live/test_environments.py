@@ -23,8 +23,10 @@ ENVIRONMENTS = ("sim", "process", "docker", "ssh")
 FAULTS = [
     # whose names are in the file, and who is drawn by the seed: the same everywhere; who leads, each finds out
     fault(400, 1100, "partition:explicit", ("n0",)),
-    fault(1500, 2100, "kill:explicit", ("n1",)),
-    fault(3600, 4200, "pause:one", "one"),
+    fault(
+        1500, 2100, "pause:one", "one"
+    ),  # before any kill: a node that is still restarting would not be drawn
+    fault(2500, 3100, "kill:explicit", ("n1",)),
     fault(4600, 5300, "link:loss", "all", loss_ppm=300_000),
     fault(5700, 6300, "clock:jump", ("n2", "n0"), offset_ms=60_000),
     fault(6700, 7400, "disk:slow", ("n1", "n2"), delay_us=50_000),

@@ -38,7 +38,7 @@ def _clone(core: Raft) -> Raft:
     """Return a copy that shares no mutable data."""
     new = copy.copy(core)
     new.log = Log()
-    new.log.extend(core.log[i] for i in range(1, core.log.last_index + 1))
+    new.log.extend(core.log.slice(1))
     new.votes = set(core.votes)
     for part in ("followers", "own", "hand_over", "rounds", "reads", "sessions", "pending", "forwarded"):
         setattr(new, part, copy.deepcopy(getattr(core, part)))

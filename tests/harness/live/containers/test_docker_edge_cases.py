@@ -17,7 +17,7 @@ from harness.live.containers.engine import LABEL, sweep
 from harness.live.containers.image import BASE, DOCKERFILE
 from harness.live.leftovers import owner
 from harness.planning.spec import RunSpec
-from tests.harness.live.clusters import Client, run, until
+from tests.harness.live.clusters import Client, run
 from tests.harness.live.engines import held_engine
 from tests.harness.live.played import RULES, bites, fault, link_faults, valid
 
@@ -55,21 +55,22 @@ def test_where_namespaces_cannot_be_entered_proxies_on_this_machine_do_it_all(
 
 @pytest.mark.nightly
 @pytest.mark.needs("docker")
-def test_a_node_without_memory_dies_of_it_and_a_lifted_limit_lets_it_live(
-    engine: Any, tmp_path: Path
-) -> None:
+def test_a_node_without_memory_fails_writes_until_the_limit_is_lifted(engine: Any, tmp_path: Path) -> None:
     async def main(cluster: LiveCluster) -> None:
         await cluster.start_all()
         client = Client(cluster)
         await client.patient("n0", type="write", key=0, value="small")
         await cluster.limit_memory("n0", 256)
         for key in range(LARGE_VALUES):
-            await client.once("n0", 2, type="write", key=key, value=str(key) * 200_000)
-            if not cluster._states["n0"].member.up:
+            # The node dies or only drops the connection, depending on which allocation fails.
+            reply = await client.once("n0", 5, type="write", key=key, value=str(key) * 200_000)
+            if reply is None or reply["type"] != "write_ok":
                 break
-        await until(lambda: not cluster._states["n0"].member.up)
+        else:
+            pytest.fail("the limit had no effect")
         [contained] = labelled(engine)
         assert contained.attrs["HostConfig"]["Memory"] < 1 << 30
+        await cluster.kill("n0")
         await cluster.limit_memory("n0", None)
         await cluster.start("n0")
         for key in range(LARGE_VALUES):
