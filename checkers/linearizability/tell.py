@@ -166,8 +166,8 @@ class Describer:
             done = operation.completion
             if done is not None and done.type == "ok":
                 return (
-                    f"{who} sent a request{where} to {self.deed(operation)} at {start}, which was still "
-                    "pending at that point."
+                    f"{who} sent a request{where} to {self.deed(operation)} at {start} and had not received "
+                    "a response yet."
                 )
             return (
                 f"{who} sent a request{where} to {self.deed(operation)} at {start} and never learned the "

@@ -102,16 +102,10 @@ class CoreChanges:
         due_ns = now_ns - core.config.replace_after_ms * MS
         state, since_ns = seen.states.get(voter, ("gone", seen.started_ns))
         if state != "gone" or since_ns > due_ns:
-            why = (
-                f"{core.id} removes {voter}, although gossip has not considered that voter dead for the whole "
-                "waiting time"
-            )
+            why = f"{core.id} removes {voter} before it has been marked dead for the full replace_after_ms"
             raise ViolationError("VoterLost", why)
         if max(seen.elected_ns, seen.answered_ns.get(voter, LONG_AGO)) > due_ns:
-            why = (
-                f"{core.id} removes {voter} although that voter has not been unreachable for the whole waiting "
-                "time"
-            )
+            why = f"{core.id} removes {voter} before it has been unreachable for the full replace_after_ms"
             raise ViolationError("VoterLost", why)
 
     def _added(self, core: Hybrid, seen: _Seen, node: str, now_ns: int) -> None:
