@@ -13,13 +13,22 @@ Section numbers refer to the thesis.
 | VoteKept, LogKept | term and vote never go back; a restart finds the term, vote and log that were durable |
 | VoteDeserved | only an up-to-date log gets a vote or pre-vote, and a node without a leader does not withhold it |
 | VotesGiven | a candidate needs a majority of the pre-votes and of the votes that were given for its term |
-| TimerRuns | a leader has a heartbeat timer, and a node that may campaign has an election timer |
+| TimerRuns | a leader has a heartbeat timer, and a member an election timer, which no rejected candidate resets |
+| Reachable | a node knows the address of each candidate and leader that it responds to |
 | DurableFirst | a vote, a candidacy or an acknowledgement waits for the writes that it depends on |
 | MatchIsTrue | a follower acknowledges only its leader's entries; a leader counts only copies made in its term |
+| RepairAdvances | a leader goes back to where a follower's log differs; a follower keeps the chunks that it has |
 | CommitIsMatched | a follower commits, and is told to commit, only what it has matched with its leader |
 | LatestMembers, OneChange | a node uses the last configuration in its log; a leader changes one voter at a time |
+| QuorumKept | a successor, and a majority of the voters after a removal, have responded recently and have a state |
+| VersionAgreed | a leader uses the protocol version of its followers, and upgrades a new cluster |
+| LogBounded | a follower keeps no more applied entries than its limits allow |
 | SameState | data, sessions and time at an index are equal on all nodes, before and after a snapshot |
 | SessionKept | an applied write has a session, which holds the response |
+| TimeFlows | the log's time never goes back, and runs no faster than the leader's clock |
+| CopiesExpire | a forwarded request carries the time of its arrival, and is executed only in that term and in time |
+| RefusalIsFinal | error 11 is never the response to a write or transfer of which a copy may still take effect |
+| RoutesAnswered | the response to a write goes to every node at which a copy waits |
 | ReadConfirmed | a read sees all that was committed when it arrived, and has a lease or a later heartbeat round |
 | LeaseGranted | a lease expires in time after the last confirmed round, and ends with a leadership transfer |
 | LeaseRespected | after a heartbeat, a node supports no candidate for ``election_ms_min``, except in a transfer |
@@ -38,6 +47,7 @@ import msgspec
 
 from nodes import kernel
 from nodes.kernel import CancelTimer, Persist, Receive, Reply, Request, Send, SetTimer, Stored, Timer, Trace
+from nodes.raft import changes
 from nodes.raft.config import LONG_AGO, MS
 from nodes.raft.configurations import Configuration
 from nodes.raft.core import CANDIDATE, LEADER, Raft
@@ -45,6 +55,7 @@ from nodes.raft.messages import (
     Append,
     Appended,
     Entries,
+    Entry,
     Forward,
     Forwarded,
     HardState,
@@ -54,6 +65,7 @@ from nodes.raft.messages import (
     PreVote,
     RequestPreVote,
     RequestVote,
+    SnapshotArrived,
     TakeOver,
     Vote,
 )
@@ -92,6 +104,24 @@ class Reign:
         self.handed_over = False
         self.requests: dict[tuple[str, int], list[tuple[dict[str, Any], int, int]]] = {}
         """(client, msg_id) -> (body, ``round``, the cluster's commit index) at the arrival of each waiting copy"""
+        self.routes: dict[tuple[str, int], set[str | None]] = {}
+        """(client, msg_id) -> the peers that wait for the response, and None for the client itself"""
+        self.served: list[tuple[str, int]] = []
+        """the writes that were responded to in this step"""
+        self.since_ns = core.now_ns
+        self.active_ns = dict.fromkeys(core.votes, core.now_ns)
+        self.damaged_ns: dict[str, int] = {}
+        """peer -> when it last voted or responded to a heartbeat, and when it last reported that it has no state"""
+        self.versions: dict[str, HeartbeatReply] = {}
+        """peer -> its first response, while the cluster is at version 0"""
+        self.successor = ""
+        self.stamp = max(core.log[core.term_start - 1].time, core.sessions.now), core.now_ns
+        """the time in the last entry, and the leader's clock at that entry"""
+
+    def is_healthy(self, core: Raft, name: str) -> bool:
+        recently_ns = core.now_ns - core.config.election_ms_max * MS
+        active_ns, damaged_ns = self.active_ns.get(name, LONG_AGO), self.damaged_ns.get(name, LONG_AGO)
+        return name == core.id or damaged_ns < recently_ns <= active_ns
 
     def confirm(self, core: Raft, members: Configuration) -> None:
         """Note the last round that a majority of ``members`` has responded to."""
@@ -132,6 +162,27 @@ class Node:
         self.bound_ns = LONG_AGO
         """until when it has promised a leader to support no other"""
         self.reign: Reign | None = None
+        self.edition = core.edition
+        self.beat = (0, 0)
+        """the term and the cluster's time in the last heartbeat"""
+        self.arrivals: dict[tuple[str, int], set[tuple[int, int]]] = {}
+        """(client, msg_id) -> ``beat`` at the arrival of each copy"""
+        self.started: set[tuple[str, int]] = set()
+        """the writes and transfers that it has appended or forwarded, and not responded to"""
+        self.chunk = (0, 0, 0)
+        """(term, index, number) of the last chunk of a snapshot that it acknowledged"""
+
+
+def _must_stand(core: Raft) -> bool:
+    """Return whether elections may depend on this node: at least while its removal may be undone (4.2.2)."""
+    at = core.configurations.latest[0]
+    belongs = core.id in core.members or (at > core.commit and core.id in core.configurations.at(at - 1)[1])
+    return (belongs and not core.removed) or core._may_stand()
+
+
+def _has_effect(core: Raft, body: dict[str, Any]) -> bool:
+    """Return whether a request is a write or a transfer. A membership change is neither: it can commit an error."""
+    return body["type"] == TRANSFER or not (body["type"] in changes.FIELDS or core._is_read(body))
 
 
 def _may_change_members(core: Raft, effects: Sequence[Any]) -> bool:
@@ -172,6 +223,8 @@ class RaftState:
         self._matched: dict[tuple[str, int], int] = {}
         """(follower, term) -> the last index that it acknowledged"""
         self._commit = 0
+        self._left: set[str] = set()
+        """the nodes that have seen their own removal"""
         self._summaries: dict[int, object] = {}
         self._states: dict[int, object] = {}
         self._configurations: dict[int, object] = {}
@@ -187,7 +240,7 @@ class RaftState:
                 return
             node = self._nodes[name] = self._started(core, node)
         events = given if type(given) is list else (given,)
-        reign = node.reign
+        alone, reign = len(events) == 1, node.reign
         if core.role is not LEADER:
             reign = node.reign = None
         elif reign is None or reign.term != core.term:
@@ -196,13 +249,17 @@ class RaftState:
         for event in events:
             kind = type(event)
             if kind is Receive:
-                self._received(node, event.src, event.message, effects, len(events) == 1)
+                self._received(node, event.src, event.message, effects, alone)
             elif kind is Stored:
                 self._stored(node, event.token)
             elif kind is Timer:
                 node.timers.discard(event.name)
-            elif kind is Request and reign is not None:
-                self._arrived(reign, event.client, event.msg_id, event.body)
+                if reign is not None and not core.edition and event.name == "heartbeat":
+                    self._stays_at_first_version(core, reign)
+            elif kind is Request:
+                _remember(node.arrivals, (event.client, event.msg_id), set()).add(node.beat)
+                if reign is not None:
+                    self._arrived(reign, event.client, event.msg_id, event.body, None)
 
         for effect in effects:
             kind = type(effect)
@@ -215,25 +272,36 @@ class RaftState:
             elif kind is Persist:
                 self._written(node, effect)
             elif kind is Reply:
-                if reign is not None:
-                    self._answered(node, reign, effect.client, effect.msg_id, effect.body)
+                self._answered(node, effect.client, effect.msg_id, effect.body, None)
             elif kind is CancelTimer:
                 node.timers.discard(effect.name)
 
+        while reign is not None and reign.served:
+            client, msg_id = reign.served.pop()
+            if reign.routes.pop((client, msg_id), None):
+                why = f"{name} responds to {client}:{msg_id}, but not on every route on which it arrived"
+                raise ViolationError("RoutesAnswered", why)
         if core.commit != node.commit or core.machine is not node.machine:
             self._committed(node, events)
         if core.members is not node.members:
-            self._reconfigured(node)
+            self._reconfigured(node, alone)
         if core.term != node.term or core.vote != node.vote:
             self._voted(node)
         if reign is None:
             if core.role is CANDIDATE or core.pre_votes is not None:
                 self._counted_votes(core)
-            if "election" not in node.timers and not core.lacks_state and core._may_stand():
+            if "election" not in node.timers and not core.lacks_state and _must_stand(core):
                 raise ViolationError("TimerRuns", f"{name} may stand for election, but has no election timer")
         elif "heartbeat" not in node.timers:
             raise ViolationError("TimerRuns", f"{name} is the leader, but has no heartbeat timer")
-        node.role, node.last_index = core.role, core.log.last_index
+        elif core.pre_votes is not None:
+            raise ViolationError("VotesGiven", f"{name} is the leader, but collects pre-votes")
+        elif core.successor != reign.successor:
+            reign.successor = core.successor
+            if alone and core.successor and not reign.is_healthy(core, core.successor):
+                why = f"{name} transfers leadership to {core.successor}, which is silent or has no state"
+                raise ViolationError("QuorumKept", why)
+        node.role, node.last_index, node.edition = core.role, core.log.last_index, core.edition
 
     # --- 3.3 terms ------------------------------------------------------------------------------------------
 
@@ -244,9 +312,11 @@ class RaftState:
             node.heard_ns = core.now_ns
             if m.term < node.term:
                 self._rejected(node, src, m, effects, alone)
+            elif kind is Heartbeat and m.term >= node.beat[0]:
+                node.beat = m.term, m.time
         elif kind is HeartbeatReply:
-            if reign is not None and m.term == reign.term and m.round > reign.answered.get(src, 0):
-                reign.answered[src] = m.round
+            if reign is not None and m.term == reign.term:
+                self._responded(core, reign, src, m, alone)
             if reign is not None and alone and (core.config.reads == "lease" or len(reign.began) > KEPT_MAX):
                 self._confirmed(node, reign)
         elif kind is Appended:
@@ -255,9 +325,16 @@ class RaftState:
                     reign.acknowledged[src] = m.index
                 if alone:
                     self._counted_copies(core, reign)
+                    if not m.ok and m.term == reign.term and src in node.members:
+                        self._repairs(core, src, m, effects)
         elif kind is not Vote and kind is not PreVote:
             if kind is Forward and reign is not None:
-                self._arrived(reign, m.client, m.client_msg_id, m.body)
+                self._arrived(reign, m.client, m.client_msg_id, m.body, src)
+                if alone and core.log.last_index > node.last_index:
+                    self._accepted_copy(core, m)
+            elif kind is SnapshotArrived:
+                if alone and reign and m.term == reign.term and not m.index and src in node.members:
+                    reign.damaged_ns[src] = core.now_ns
             elif alone and (kind is RequestPreVote or kind is RequestVote):
                 self._asked(node, src, m, effects)
             return
@@ -335,11 +412,17 @@ class RaftState:
                 "TermAdopted",
                 f"{core.id} denies {what}, but stays in term {core.term} instead of adopting the higher term",
             )
+        resets = any(type(e) is SetTimer and e.name == "election" for e in effects)
+        if resets and not (granted and kind is Vote) and node.role is not LEADER and not core.lacks_state:
+            raise ViolationError(
+                "TimerRuns", f"{core.id} postpones its own election when asked to grant {what}"
+            )
         if kind is PreVote and (core.term, core.vote) != (node.term, node.vote):
             raise ViolationError("VoteKept", f"{core.id} changes its term or vote when asked to grant {what}")
 
     def _sent_vote(self, node: Node, send: Send, events: Sequence[Any]) -> None:
         m: Any = send.message
+        self._reaches(node.core, send.to)
         if not m.granted:
             return
         term = m.term if type(m) is Vote else m.asked
@@ -370,6 +453,13 @@ class RaftState:
         self._unbound(node, "stands for election")
         if len(events) == 1 and core.edition >= 1:
             self._has_majority(core, PreVote, m.term)
+
+    def _reaches(self, core: Raft, peer: str) -> None:
+        """Check that a response can be delivered, whatever this node's log lists (4.1). Removed nodes are exempt."""
+        if not core.configurations.book or core.address(peer) or peer in self._left:
+            return
+        if peer in self._nodes and peer in self._nodes[peer].members:
+            raise ViolationError("Reachable", f"{core.id} responds to {peer}, but does not know its address")
 
     def _given(self, core: Raft, kind: type, term: int) -> set[str]:
         return {core.id, *self._votes.get((kind, core.id, term), ())}
@@ -433,6 +523,15 @@ class RaftState:
                 )
                 raise ViolationError("MatchIsTrue", why)
 
+    def _repairs(self, core: Raft, peer: str, m: Appended, effects: Sequence[Any]) -> None:
+        """Check that a leader goes back after a rejection, unless the follower has acknowledged that entry since."""
+        progress = core.followers[peer]
+        sent = [e.message for e in effects if type(e) is Send and e.to == peer and type(e.message) is Append]
+        resumes = min([progress.next - 1, *(append.prev_index for append in sent)])
+        if m.rejected > progress.match and resumes > max(m.index, progress.match):
+            why = f"{core.id} goes on after entry {resumes}, although {peer} has rejected entry {m.rejected}"
+            raise ViolationError("RepairAdvances", why)
+
     def _counted_copies(self, core: Raft, reign: Reign) -> None:
         """Check that a leader counts only the copies that were reported to it in its own term."""
         for peer, progress in core.followers.items():
@@ -470,6 +569,8 @@ class RaftState:
             ):
                 why = f"{core.id} applied entry {commit}, but has no session for {entry.identity}"
                 raise ViolationError("SessionKept", why)
+            if node.edition and node.role is not LEADER and node.reign is None:
+                self._bounded(core)
         summary = core.machine.figures, core.sessions.now
         if _remember(self._summaries, commit, summary) != summary:
             raise ViolationError(
@@ -483,8 +584,13 @@ class RaftState:
     def _written(self, node: Node, write: Persist) -> None:
         core = node.core
         if write.compacts:
+            for record in write.records:
+                if (members := getattr(record, "members", None)) is not None and not members.voters:
+                    raise ViolationError("LatestMembers", f"{core.id} stores a configuration without voters")
             if write.compacts == "begins":
                 self._same_state(core)
+                if core.snapshots.incoming is None:  # its own snapshot replaces the one that it was receiving
+                    node.chunk = 0, 0, 0
             elif write.compacts == "ends" and write.records:  # a leader's snapshot replaces the log
                 node.log_writes.append((write.token, 0, 0, 0))
             return
@@ -494,6 +600,8 @@ class RaftState:
                 node.log_writes.append((write.token, first, first + len(entries) - 1, core.term))
                 if first <= node.last_index or [entry for entry in entries if entry.members]:
                     self._latest_members(core)
+                if node.reign is not None and entries[0].term == node.reign.term:
+                    self._appended(node, node.reign, entries)
             elif type(record) is HardState:
                 node.hard, node.hard_token = (record.term, record.vote), write.token
                 node.hard_writes.append((write.token, node.hard))
@@ -549,7 +657,7 @@ class RaftState:
 
     # --- 4.1 membership -------------------------------------------------------------------------------------
 
-    def _reconfigured(self, node: Node) -> None:
+    def _reconfigured(self, node: Node, alone: bool) -> None:
         core, reign = node.core, node.reign
         self._latest_members(core)
         if reign is not None and node.role is LEADER:
@@ -561,7 +669,13 @@ class RaftState:
                     f"{uncommitted}), but may change only one voter at a time"
                 )
                 raise ViolationError("OneChange", why)
+            healthy = [name for name in after if reign.is_healthy(core, name)]
+            if alone and len(after) < len(before) and 2 * len(healthy) <= len(after):
+                why = f"{core.id} reduces the voters to {after}, of which only {healthy} respond and have a state"
+                raise ViolationError("QuorumKept", why)
             reign.confirm(core, node.members)
+        if core.id in node.members and core.id not in core.members:
+            self._left.add(core.id)
         node.members = core.members
 
     def _latest_members(self, core: Raft) -> None:
@@ -592,6 +706,22 @@ class RaftState:
         if m.piece.number == 1:
             self._same_state(core)
 
+    def _sent_snapshot_arrived(self, node: Node, send: Send, _: Sequence[Any]) -> None:
+        m: Any = send.message
+        if not m.number:
+            return
+        if (m.term, m.index) == node.chunk[:2] and m.number < node.chunk[2]:
+            why = f"{node.core.id} goes back from chunk {node.chunk[2]} to {m.number} of the snapshot at {m.index}"
+            raise ViolationError("RepairAdvances", why)
+        node.chunk = m.term, m.index, m.number
+
+    def _bounded(self, core: Raft) -> None:
+        """Check the applied entries in memory. They are dropped in batches, so they may exceed a limit somewhat."""
+        log, config = core.log, core.config
+        entries, size = core.commit - log.start, log.bytes_between(log.start, core.commit)
+        if entries > 2 * config.log_entries_max or size > 2 * config.log_bytes_max:
+            raise ViolationError("LogBounded", f"{core.id} keeps {entries} applied entries of {size} bytes")
+
     def _same_state(self, core: Raft) -> None:
         """Compare the whole state with any earlier one at this index. Called where a snapshot is made or loaded."""
         if core.lacks_state or not core.commit:
@@ -612,6 +742,61 @@ class RaftState:
                 f"another node had {known} at that index"
             )
             raise ViolationError("LatestMembers", why)
+
+    # --- protocol versions ----------------------------------------------------------------------------------
+
+    def _responded(self, core: Raft, reign: Reign, peer: str, m: HeartbeatReply, alone: bool) -> None:
+        reign.answered[peer], reign.active_ns[peer] = max(m.round, reign.answered.get(peer, 0)), core.now_ns
+        if not core.edition and peer in core.peers:
+            reign.versions.setdefault(peer, m)
+        if alone and core.edition < min(m.agreed, core.last_edition) and peer in core.peers:
+            why = f"{core.id} stays at version {core.edition}, although {peer} uses version {m.agreed}"
+            raise ViolationError("VersionAgreed", why)
+
+    def _stays_at_first_version(self, core: Raft, reign: Reign) -> None:
+        """Check that a leader has a reason not to upgrade: some member may run the first release."""
+        voters, versions = core.members.voters, reign.versions
+        fresh = sum(core.fresh if n == core.id else n in versions and versions[n].fresh for n in voters)
+        waited = core.now_ns - reign.since_ns > core.config.election_ms_max * MS
+        if (
+            waited
+            and core.last_edition
+            and 2 * fresh > len(voters)
+            and all(m.edition for m in versions.values())
+        ):
+            raise ViolationError("VersionAgreed", f"{core.id} leaves a new cluster at version 0")
+
+    # --- 6.2 and 6.3 forwarded requests, and the time by which they and sessions expire ---------------------
+
+    def _appended(self, node: Node, reign: Reign, entries: Sequence[Entry]) -> None:
+        core = node.core
+        for entry in entries:
+            time, at_ns = reign.stamp
+            passed = (core.now_ns - at_ns) // MS
+            if not time <= entry.time <= time + passed + 1:
+                why = f"{core.id} moves the log's time from {time} to {entry.time} ms while {passed} ms pass"
+                raise ViolationError("TimeFlows", why)
+            reign.stamp = entry.time, core.now_ns
+            if entry.body is not None:
+                node.started.add((entry.client, entry.msg_id))
+
+    def _sent_forward(self, node: Node, send: Send, _: Sequence[Any]) -> None:
+        m: Any = send.message
+        core, key = node.core, (m.client, m.client_msg_id)
+        if not m.since or (key in node.arrivals and (m.term, m.since) not in node.arrivals[key]):
+            why = f"{core.id} forwards {m.client}:{m.client_msg_id} without the leader's time at its arrival"
+            raise ViolationError("CopiesExpire", why)
+        if _has_effect(core, m.body):
+            node.started.add(key)
+
+    def _accepted_copy(self, core: Raft, m: Forward) -> None:
+        entry = core.log[core.log.last_index]
+        late = m.term < core.term or entry.time - m.since > core.config.forward_ms
+        if late and m.term and m.since and (entry.client, entry.msg_id) == (m.client, m.client_msg_id):
+            why = f"{core.id} appends {entry.identity} in term {core.term} at {entry.time} ms"
+            raise ViolationError(
+                "CopiesExpire", f"{why}, but it was forwarded in term {m.term} at {m.since} ms"
+            )
 
     # --- 6.3 and 6.4 responses, reads and leases ------------------------------------------------------------
 
@@ -634,6 +819,8 @@ class RaftState:
         if not m.round:
             return
         core = node.core
+        if m.term == core.term:
+            self._reaches(core, send.to)
         for event in events:
             beat = event.message if type(event) is Receive else None
             if type(beat) is Heartbeat and beat.round == m.round and beat.term == m.term:
@@ -680,19 +867,32 @@ class RaftState:
             )
             raise ViolationError("LeaseGranted", f"{core.id} would serve reads under a lease {why}")
 
-    def _arrived(self, reign: Reign, client: str, msg_id: int, body: dict[str, Any]) -> None:
+    def _arrived(
+        self, reign: Reign, client: str, msg_id: int, body: dict[str, Any], origin: str | None
+    ) -> None:
+        _remember(reign.routes, (client, msg_id), set()).add(origin)
         _remember(reign.requests, (client, msg_id), []).append((body, reign.round, self._commit))
 
     def _sent_forwarded(self, node: Node, send: Send, _: Sequence[Any]) -> None:
         m: Any = send.message
-        if node.reign is not None:
-            self._answered(node, node.reign, m.client, m.client_msg_id, m.reply)
+        self._answered(node, m.client, m.client_msg_id, m.reply, send.to)
 
-    def _answered(self, node: Node, reign: Reign, client: str, msg_id: int, reply: dict[str, Any]) -> None:
-        copies = reign.requests.get((client, msg_id))
-        if not copies:
+    def _answered(
+        self, node: Node, client: str, msg_id: int, reply: dict[str, Any], origin: str | None
+    ) -> None:
+        core, reign, key = node.core, node.reign, (client, msg_id)
+        copies = reign.requests.get(key) if reign is not None else None
+        if reply.get("code") == kernel.TEMPORARILY_UNAVAILABLE and (
+            key in node.started or (origin and copies and _has_effect(core, copies[0][0]))
+        ):
+            why = f"{core.id} rejects {client}:{msg_id} definitely, although a copy may take effect"
+            raise ViolationError("RefusalIsFinal", why)
+        node.started.discard(key)
+        if reign is not None and key in reign.routes:
+            reign.routes[key].discard(origin)
+        if reign is None or not copies:
             return
-        core, (body, last_round, commit) = node.core, copies[0]
+        body, last_round, commit = copies[0]
         copies.pop()  # copies can be served in any order, so each counts from the first arrival
         if not copies:
             del reign.requests[client, msg_id]
@@ -703,6 +903,7 @@ class RaftState:
             if session is None or session[0] < msg_id or (session[0] == msg_id and session[1] != reply):
                 why = f"{core.id} gives {client}:{msg_id} a response that is not recorded in the client's session"
                 raise ViolationError("SessionKept", why)
+            reign.served.append(key)
             return
         what = f"{core.id} serves the read {client}:{msg_id}"
         if core.commit < commit:
@@ -736,5 +937,7 @@ _SENT: dict[type, Callable[[RaftState, Node, Send, Sequence[Any]], None]] = {
     Heartbeat: RaftState._sent_heartbeat,
     HeartbeatReply: RaftState._sent_heartbeat_reply,
     TakeOver: RaftState._sent_take_over,
+    SnapshotArrived: RaftState._sent_snapshot_arrived,
+    Forward: RaftState._sent_forward,
     Forwarded: RaftState._sent_forwarded,
 }

@@ -17,8 +17,10 @@ from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording
 from nodes.description import builder
+from nodes.kernel import Send
 from nodes.raft import bugs
 from nodes.raft.core import Raft, RaftConfig
+from nodes.raft.messages import SnapshotArrived
 from nodes.systems import SYSTEMS
 
 SEEDS_MAX = 100
@@ -109,6 +111,81 @@ class HearsNoLeader(Raft):
         return False
 
 
+class YieldsToAnyCandidate(Raft):
+    def _on_request_pre_vote(self, src, m):
+        super()._on_request_pre_vote(src, m)
+        self._reset_election_timer()
+
+
+class StandsOnlyOnce(Raft):
+    def _may_stand(self):
+        return not self.term
+
+
+class KnowsNoAddresses(Raft):
+    def address(self, _name):
+        return ""
+
+
+class IgnoresRejections(Raft):
+    def _on_appended(self, src, m):
+        if m.ok or m.term > self.term:
+            super()._on_appended(src, m)
+
+
+class ReportsFewerChunks(Raft):
+    def _on_install_snapshot(self, src, m):
+        super()._on_install_snapshot(src, m)
+        if type(self._out[-1].message) is SnapshotArrived:
+            self._out.append(Send(src, SnapshotArrived(m.term, m.piece.index, 1)))
+
+
+class TrustsEveryPeer(Raft):
+    def _can_take_over(self, _peer):
+        return True
+
+
+class NeverUpgrades(Raft):
+    def _upgrade_protocol(self, edition):
+        pass
+
+
+class NeverCompacts(Raft):
+    def _compact(self):
+        pass
+
+
+class StoresNoVoters(Raft):
+    def _members_at(self, _index):
+        return replace(self.members, voters={})
+
+
+class FastTime(Raft):
+    def _cluster_ms(self):
+        return 2 * super()._cluster_ms()
+
+
+class ForwardsWithoutTime(Raft):
+    def _forward(self, client, msg_id, body):
+        self.leader_ms = 0
+        super()._forward(client, msg_id, body)
+
+
+class AcceptsOldCopies(Raft):
+    def _on_forward(self, src, m):
+        self._on_request(m.client, m.client_msg_id, m.body, src)
+
+
+class FailsDefinitely(Raft):
+    def _answer(self, client, msg_id, reply, origin):
+        super()._answer(client, msg_id, reply | {"code": 11} if reply.get("code") == 0 else reply, origin)
+
+
+class AnswersTheFirstCopy(Raft):
+    def _await_commit(self, client, msg_id, origin):
+        pass
+
+
 class UnindexedLeases(Claims):
     def _extend(self, leases, name, claim, lease_ms):
         leases[name] = replace(claim, until=self.now + lease_ms)
@@ -138,6 +215,20 @@ NeverExpires = with_claims(UnindexedLeases)
         ("ReadConfirmed", bugs.EarlierRound),
         ("LeaseGranted", LongLease),
         ("LeaseRespected", HearsNoLeader),
+        ("TimerRuns", YieldsToAnyCandidate),
+        ("TimerRuns", StandsOnlyOnce),
+        ("Reachable", KnowsNoAddresses),
+        ("RepairAdvances", IgnoresRejections),
+        ("RepairAdvances", ReportsFewerChunks),
+        ("QuorumKept", TrustsEveryPeer),
+        ("VersionAgreed", NeverUpgrades),
+        ("LogBounded", NeverCompacts),
+        ("LatestMembers", StoresNoVoters),
+        ("TimeFlows", FastTime),
+        ("CopiesExpire", ForwardsWithoutTime),
+        ("CopiesExpire", AcceptsOldCopies),
+        ("RefusalIsFinal", FailsDefinitely),
+        ("RoutesAnswered", AnswersTheFirstCopy),
         ("BoardConsistent", NeverExpires),
     ],
 )
