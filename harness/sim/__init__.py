@@ -9,6 +9,7 @@
 | `node` | runs one protocol state machine and applies faults to it |
 | `timers` | a node's timers |
 | `node_log` | a node's write-ahead log: one fsync at a time |
+| `log_audit` | checks what a log recovers against a model of its writes |
 | `processor` | CPU throttling |
 | `clock_skew` | a node's clocks, which may jump or run at a wrong rate |
 | `step_faults`, `timed_requests` | faults at single steps; requests at critical moments |

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import errno
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 from harness.planning.random_streams import Stream
 from nemeses.disk import LOST
@@ -40,6 +40,12 @@ class SimFile:
         self.pending_length = 0
         self.pending_undo = 0
 
+    def copy(self) -> SimFile:
+        copy = SimFile()
+        copy.data, copy.durable_length = self.data.copy(), self.durable_length
+        copy.undo, copy.unwritten = self.undo.copy(), self.unwritten.copy()
+        return copy
+
     def begin_sync(self) -> None:
         self.pending_length, self.pending_undo = len(self.data), len(self.undo)
 
@@ -49,12 +55,16 @@ class SimFile:
         del self.undo[: self.pending_undo]
         self.pending_undo = 0
 
+    def durable(self) -> bytearray:
+        """Return what is left if a power loss takes all that it can."""
+        stored = self.data.copy()
+        for offset, before in (*reversed(self.undo), *self.unwritten.items()):
+            stored[offset : offset + len(before)] = before
+        return stored[: self.durable_length]
+
     def fail_sync(self) -> None:
         """Mark the dirty sectors clean without writing them."""
-        stored = self.data.copy()
-        for offset, before in reversed(self.undo):
-            stored[offset : offset + len(before)] = before
-        stored[self.durable_length :] = bytes(len(self.data) - self.durable_length)
+        stored = self.durable().ljust(len(self.data), b"\0")
         for start in range(0, len(self.data), SECTOR):
             if stored[start : start + SECTOR] != self.data[start : start + SECTOR]:
                 self.unwritten.setdefault(start, bytes(stored[start : start + SECTOR]))
@@ -129,6 +139,8 @@ class SimFiles:
         self.refuses = ""
         """how the disk fails at present (a key of ``REFUSALS``); empty if it works"""
         self.refused = 0
+        self.appended = 0
+        """bytes appended to all files so far"""
         self.damaged = 0
         """bytes that ``damage`` changed"""
         self._backup: tuple[str, bytes, bytes] | None = None
@@ -154,6 +166,7 @@ class SimFiles:
         if file.unwritten:
             file.dirty(len(file.data), len(file.data) + len(data))
         file.data += data
+        self.appended += len(data)
 
     def pwrite(self, name: str, offset: int, data: bytes) -> None:
         self._check_allowed("pwrite")
@@ -219,6 +232,22 @@ class SimFiles:
         vanished = sum(len(file.data) for file in self._names.values() if file not in kept)
         self._names = dict(self._durable_names)
         return vanished + sum(self._names[name].lose_power(stream) for name in sorted(self._names))
+
+    def copy(self) -> SimFiles:
+        """Return a copy of the directory as a killed process would leave it."""
+        copy, twins = (
+            SimFiles(),
+            {f: f.copy() for f in (*self._names.values(), *self._durable_names.values())},
+        )
+        copy._names = {name: twins[file] for name, file in self._names.items()}
+        copy._durable_names = {name: twins[file] for name, file in self._durable_names.items()}
+        return copy
+
+    def volatile(self, offset: int) -> Iterator[str]:
+        """Yield the files that a power loss could remove, or change from ``offset`` on."""
+        for name, file in self._names.items():
+            if self._durable_names.get(name) is not file or file.durable()[offset:] != file.data[offset:]:
+                yield name
 
     def damage(self, damage: Damage) -> int:
         """Corrupt or wipe the files of a stopped node. Return the number of bytes changed or removed."""

@@ -16,8 +16,9 @@ import msgspec
 from harness.errors import HarnessError
 from harness.sim.clock_skew import WALL_EPOCH_NS, SimClock
 from harness.sim.event_loop import World
+from harness.sim.log_audit import MakeWal
 from harness.sim.network import ActiveFaults, SimLink
-from harness.sim.node_log import DiskLatency, MakeWal, Storage
+from harness.sim.node_log import DiskLatency, Storage
 from harness.sim.processor import Processor
 from harness.sim.step_faults import Crash, Traps, tag_of
 from harness.sim.storm_limit import Pace

@@ -9,16 +9,12 @@ import msgspec
 
 from harness.sim.disk import SimFiles
 from harness.sim.event_loop import World
+from harness.sim.log_audit import LogAudit, MakeWal
 from harness.sim.step_faults import Crash, Traps
 from nemeses.port import DiskTrouble
 from nemeses.step import ANY, RECOVERY, SNAPSHOT
 from nodes.kernel import Compaction
 from nodes.wal import Wal
-
-WAL = "wal"
-_encode = msgspec.msgpack.Encoder().encode
-
-MakeWal = Callable[[SimFiles, Any, str], Wal]
 
 
 class DiskLatency(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -49,7 +45,7 @@ class Storage:
         name: str,
         latency: DiskLatency,
         stored: Callable[[int], None],
-        failed: Callable[[OSError | Crash], None],
+        failed: Callable[[Exception | Crash], None],
         traps: Traps,
     ) -> None:
         self.files = SimFiles()
@@ -75,8 +71,7 @@ class Storage:
         """the number (token) under which the node last asked for a sync; ``stored`` gets it when the sync is done"""
         self._syncing = False
         self._syncs = self._sync_ns = self._sync_begun = 0
-        self._last_written = self._last_syncing = self._last_durable = b""
-        """the last record that was written, that a sync covers, and that is durable; empty if it may be gone"""
+        self._audit = LogAudit(world.streams.stream("rehearsal", name))
 
     @property
     def syncs(self) -> int:
@@ -98,25 +93,21 @@ class Storage:
     def open(self, make_wal: MakeWal, records: Any) -> tuple[Any, ...]:
         """Open the write-ahead log and return its records. Raises WalCorruptError or OSError.
 
-        Raises AssertionError if the log silently lacks the last record that was synced.
+        Raises AssertionError if recovery breaks one of the log's guarantees.
         """
         self._syncs = self._sync_ns = self._token = 0
         self.files.deferred = False
         self._during = RECOVERY
-        self._wal = make_wal(self.files, records, WAL)
-        self._last_written = self._last_syncing = b""
-        recovered = tuple(self._wal.recover())
-        if self._last_durable:
-            durable = _encode(msgspec.msgpack.decode(self._last_durable, type=records))
-            if durable not in map(_encode, reversed(recovered)):
-                raise AssertionError("the log has lost a record that was synced")
+        self._audit.make_wal, self._audit.records = make_wal, records
+        self._wal = self._audit.open(self.files)
+        recovered = self._audit.recover(self._wal, self.files)
         self._during = ANY
         self.files.deferred = True
         return recovered
 
     def forget(self) -> None:
-        """Stop expecting the records so far at the next start: a snapshot replaces them, or the disk is damaged."""
-        self._last_written = self._last_syncing = self._last_durable = b""
+        """Stop expecting the records so far at the next start, because the disk is damaged."""
+        self._audit.forget()
 
     def close(self) -> None:
         """Abandon the fsync in progress because the node has died. The files are left unchanged."""
@@ -138,9 +129,7 @@ class Storage:
         size = self._wal.size
         if compaction:
             self._during, self._snapshot_written = SNAPSHOT, compaction in ("ends", "whole")
-            self.forget()
-        elif records:
-            self._last_written = _encode(records[-1])
+        self._audit.write(records, compaction)
         self._wal.write(records, compaction)
         return self._wal.size - size
 
@@ -151,12 +140,15 @@ class Storage:
             self._begin_sync()
 
     def _operating(self, operation: str) -> None:
+        if self._during == RECOVERY:
+            self._audit.rehearse(self.files)
         if self._traps.on_write:
             self._traps.writing(self._name, self._during, operation)
 
     def _begin_sync(self) -> None:
         self._wal.sync()
-        self._syncing, self._last_syncing = True, self._last_written
+        self._audit.begin_sync()
+        self._syncing = True
         self._sync_begun = self._world.time
         draw, latency = self._sync_stream, self._latency
         delay = draw.between(latency.min_us, latency.max_us)
@@ -171,8 +163,14 @@ class Storage:
     def _synced(self, opening: int, token: int) -> None:
         if opening != self._openings:
             return
+        if self._during == SNAPSHOT:
+            try:
+                self._audit.rehearse(self.files)
+            except AssertionError as e:
+                self._failed(e)
+                return
         self.files.finish_syncs()
-        self._last_durable = self._last_syncing or self._last_durable
+        self._audit.finish_sync()
         self._syncing = False
         self._syncs += 1
         self._sync_ns += self._world.time - self._sync_begun

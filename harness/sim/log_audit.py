@@ -1,0 +1,114 @@
+"""Checks each recovery of a simulated node's log against the guarantees in nodes/wal.py.
+
+A log that breaks one of them seldom harms clients unless further faults follow, so the node fails at once instead.
+Few injected crashes hit a snapshot or a recovery, so more are rehearsed there, without any effect on the run.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Sequence
+from copy import copy
+from typing import Any
+
+import msgspec
+
+from harness.planning.random_streams import Stream
+from harness.sim.disk import SimFiles
+from nodes.kernel import Compaction
+from nodes.wal import Wal, WalCorruptError
+from nodes.wal_files import MORE_AT
+
+WAL = "wal"
+REHEARSAL_PPM, REHEARSAL_RECORDS = 50_000, 200
+"""the share of those moments at which a crash is rehearsed, and the longest log for which that is done"""
+
+MakeWal = Callable[[SimFiles, Any, str], Wal]
+
+_encode = msgspec.msgpack.Encoder().encode
+
+
+class LogAudit:
+    """A model of one node's log, kept from its writes and syncs alone. It holds encoded records."""
+
+    def __init__(self, draws: Stream) -> None:
+        self.make_wal: MakeWal = Wal
+        self.records: Any = None
+        self._draws = draws
+        self._damaged = self._ever_damaged = False
+        """whether a fault has changed the files since the last recovery, and whether one ever has"""
+        self._log: list[bytes] = []
+        """what recovery returns if only the synced writes survive"""
+        self._summary: list[bytes] = []
+        self._began = 0
+        """the length of ``_log`` when the snapshot in ``_summary`` began"""
+        self._unsynced: deque[tuple[list[bytes], Compaction]] = deque()
+        self._syncing = 0
+
+    def open(self, files: SimFiles) -> Wal:
+        return self.make_wal(files, self.records, WAL)
+
+    def forget(self) -> None:
+        """Accept any records at the next recovery, because the disk is damaged."""
+        self._damaged = self._ever_damaged = True
+
+    def write(self, records: Sequence[Any], compaction: Compaction) -> None:
+        self._unsynced.append(([*map(_encode, records)], compaction))
+
+    def begin_sync(self) -> None:
+        self._syncing = len(self._unsynced)
+
+    def finish_sync(self) -> None:
+        for _ in range(self._syncing):
+            self._keep(*self._unsynced.popleft())
+
+    def recover(self, wal: Wal, files: SimFiles) -> tuple[Any, ...]:
+        """Recover ``wal``, which is on ``files``. Raises WalCorruptError or OSError as the log does.
+
+        Raises AssertionError unless the result is durable, and is a prefix of the writes with all synced ones.
+        """
+        existed, appended = files.exists(WAL), files.appended
+        recovered = tuple(wal.recover())
+        if existed and files.appended > appended:
+            raise AssertionError("recovery needs free space, which a full disk lacks")
+        found = [*map(_encode, recovered)]
+        while not self._damaged and not self._holds(found):
+            if not self._unsynced:
+                raise AssertionError(
+                    "the log has lost a record that was synced, or one before a surviving one"
+                )
+            self._keep(*self._unsynced.popleft())
+        self._damaged, self._log = False, found
+        self._unsynced.clear()
+        if name := next(
+            files.volatile(MORE_AT), None
+        ):  # a header's marker becomes durable with the next sync
+            raise AssertionError(f"recovery has not made {name} durable")
+        return recovered
+
+    def rehearse(self, files: SimFiles) -> None:
+        """Now and then, check recovery from a kill or a power loss at this moment, on a copy of the disk."""
+        if self._ever_damaged or not self._draws.chance(REHEARSAL_PPM) or len(self._log) > REHEARSAL_RECORDS:
+            return
+        audit, files, crash = copy(self), files.copy(), self._draws.choice(("kill", "power loss"))
+        vars(audit).update(_log=[*self._log], _summary=[*self._summary], _unsynced=deque(self._unsynced))
+        if crash != "kill":
+            files.lose_power(self._draws)
+        try:
+            audit.recover(self.open(files), files)
+        except (AssertionError, WalCorruptError) as e:
+            raise AssertionError(f"after a {crash} at this moment, recovery would fail: {e}") from None
+
+    def _keep(self, records: list[bytes], compaction: Compaction) -> None:
+        if compaction in ("begins", "whole"):
+            self._summary, self._began = [], len(self._log)
+        (self._summary if compaction in ("goes on", "whole") else self._log).extend(records)
+        if compaction in ("ends", "whole"):
+            self._log[: self._began], self._summary = self._summary, []
+
+    def _holds(self, found: list[bytes]) -> bool:
+        """Compare with the model. Decoding may change a record's encoding, as when an int becomes a float."""
+        return len(found) == len(self._log) and all(
+            mine == theirs or _encode(msgspec.msgpack.decode(mine, type=self.records)) == theirs
+            for mine, theirs in zip(self._log, found, strict=True)
+        )
