@@ -6,10 +6,11 @@ It chooses a tactic for each height:
 |---|---|
 | ``FOLLOW`` | votes honestly, so that the cluster advances while an honest node is away |
 | ``DIVIDE`` | completes each round's prevote quorum for one peer only, so that peers lock on different values |
-| ``BABBLE`` | sends arbitrary votes, proposals and certificates for nearby heights and rounds |
+| ``BABBLE`` | sends arbitrary votes, proposals, certificates and requests for nearby heights and rounds |
 
 With any tactic it makes up its proposals, and offers its snapshot to peers that lag. It also edits the lists in
-some of its messages: it duplicates, drops or swaps elements, or inserts one that it saw earlier.
+some of its messages: it duplicates, drops or swaps elements, or inserts one that it saw earlier. A client
+colludes with it, and signs requests that every honest host would reject.
 """
 
 from __future__ import annotations
@@ -29,6 +30,7 @@ from nodes.bft.messages import (
     PROPOSAL,
     Batch,
     Certificate,
+    ChunkRequest,
     Command,
     Kind,
     Offer,
@@ -36,9 +38,10 @@ from nodes.bft.messages import (
     Requests,
     Statement,
     Status,
+    command_bytes,
     value_of,
 )
-from nodes.kernel import Effect, Receive, Send
+from nodes.kernel import Effect, Message, Receive, Send
 from nodes.liar import Liar
 
 FOLLOW, DIVIDE, BABBLE = "follow", "divide", "babble"
@@ -48,6 +51,14 @@ ROUNDS = (0, 0, 0, 0, 1, 1, 2, -1, -2)
 WRONG_STATE = "5" * 64
 REMEMBERED = 32
 """the number of proposed requests that it keeps for replays"""
+MALFORMED: tuple[tuple[int, dict[str, Any]], ...] = (
+    (1 << 63, {}),
+    (1, {"msg_id": 2}),
+    (1, {"signature": ""}),
+    (1, {"type": "unknown"}),
+    (1, {"type": "cas"}),
+)
+"""(``msg_id``, fields) that make a read malformed: a huge number, a reserved or missing field, a wrong type"""
 
 T = TypeVar("T")
 
@@ -140,6 +151,18 @@ class Improviser:
         known.values[str(said.value)] = proposal.batch, proposal.state
         self._requests += [command for command in proposal.batch if command not in self._requests]
 
+    def _extras(self) -> Sequence[Command]:
+        """Return requests to slip into a batch: earlier ones, or a malformed one that the colluding client signs."""
+        if not self._one_in(3):
+            return self._requests
+        from nodes.bft import ed25519, keys  # noqa: PLC0415  need a package that not every machine has
+
+        chain, client = self._core.config.chain, f"client of {self._liar.name}"
+        msg_id, fields = self._liar.pick(MALFORMED)
+        body = {"type": "read", "key": client, **fields}
+        key = keys.derived_key(chain, keys.CLIENTS)
+        return [Command(client, msg_id, body, ed25519.sign(key, command_bytes(chain, client, msg_id, body)))]
+
     def _edited(self, items: Sequence[T], old: Sequence[T] = ()) -> tuple[T, ...]:
         """Return ``items`` with one element duplicated, dropped or swapped, or with one of ``old`` inserted."""
         below, edited = self._liar.choices.below, list(items)
@@ -157,7 +180,7 @@ class Improviser:
         """Edit the list in a message that carries no signature of its sender."""
         match message:
             case Requests():
-                return Requests(self._edited(message.batch, self._requests))
+                return Requests(self._edited(message.batch, self._extras()))
             case Offer():
                 return replace(message, chunks=self._edited(message.chunks))
             case Certificate() if self._one_in(2):
@@ -203,7 +226,7 @@ class Improviser:
             batch, state = pick([fresh, *self._at(height).values.values()])
             valid_round = pick(range(NO_ROUND, round_))
             if self._one_in(3):
-                batch, valid_round = self._edited(batch or requests, self._requests), NO_ROUND
+                batch, valid_round = self._edited(batch or requests, self._extras()), NO_ROUND
         said = Statement(self._liar.name, PROPOSAL, height, round_, value_of(batch, state), valid_round)
         return Proposal(said, batch, state)
 
@@ -217,13 +240,19 @@ class Improviser:
         return [replace(word, message=vote), *self._sign(vote)]
 
     def _babble(self) -> list[Effect]:
-        """Send an arbitrary vote, proposal or certificate to an arbitrary subset of the peers."""
+        """Send an arbitrary vote, proposal, certificate or request to an arbitrary subset of the peers."""
         pick, core = self._liar.pick, self._core
         height, round_ = max(1, core.height + pick(HEIGHTS)), max(0, core.round + pick(ROUNDS))
         known, certificates = self._at(height), self._certificates(height)
         sent: list[Effect] = []
-        message: Statement | Proposal | Certificate
-        if certificates and self._one_in(3):
+        message: Message
+        if self._one_in(4):
+            status, chunk = (
+                Status(height, round_, NO_ROUND),
+                ChunkRequest(height - pick((1, 2, 3)), pick((0, 1))),
+            )
+            message = pick((status, chunk, Requests(self._edited((), self._extras()))))
+        elif certificates and self._one_in(3):
             message = pick(certificates)
         elif self._proposes(height, round_) and self._one_in(2):
             requests, _ = pick([((), ""), *known.values.values()])

@@ -3,6 +3,9 @@
 The proofs of the paper rest on each vote following its rule. A wrong vote seldom does visible harm, because the other
 nodes outvote it, so these checks look at the vote itself. They keep their own account of what a node has heard and
 logged, from its events and effects, and share no logic with the rules.
+
+Progress rests on single steps too. A node that omits one is usually rescued by a retry or by another peer, and stalls
+only against a persistent adversary. ``CatchUp`` and ``Timeouts`` therefore check those steps.
 """
 
 # ruff: noqa: PT018  each assertion is one rule with one message
@@ -15,6 +18,7 @@ from zlib import crc32
 import msgspec
 
 from nodes import kernel
+from nodes.bft.allowance import REPEAT_BYTES
 from nodes.bft.messages import (
     NO_ROUND,
     PRECOMMIT,
@@ -24,15 +28,21 @@ from nodes.bft.messages import (
     Certificate,
     Checkpoint,
     Chunk,
+    ChunkRequest,
     Decided,
     Locked,
     Offer,
     Proposal,
+    Requests,
     Spoke,
     Statement,
+    Status,
     value_of,
 )
-from nodes.kernel import Effect, Now, Persist, Reply, Send, Start, Stored, Timer, Trace
+from nodes.bft.pool import BACKOFF_MAX
+from nodes.bft.rules import MS, PROPOSE
+from nodes.kernel import Effect, Now, Persist, Receive, Reply, Send, SetTimer, Start, Stored, Timer, Trace
+from nodes.request_limits import rejection
 
 ORDER = {PROPOSAL: 0, PREVOTE: 1, PRECOMMIT: 2}
 UNSYNCED = 1 << 62
@@ -67,6 +77,8 @@ class _Height(msgspec.Struct):
     """the round and the ``ORDER`` of its latest statement"""
     lock: Certificate | None = None
     """the latest lock in its log"""
+    shared: set[tuple[str, int]] = set()
+    """(peer, round) of each quorum of prevotes that it has sent"""
 
     @property
     def locked_round(self) -> int:
@@ -86,6 +98,8 @@ class _Process:
         self.state: tuple[int, int, int, int] = (0, 0, NO_ROUND, NO_ROUND)
         """height, round, locked round and valid round after the last step"""
         self.sent: Any = None
+        self.snapshots: dict[int, int] = {}
+        """height -> the token of the write that first held that snapshot, for the latest one"""
         for record in recovered:
             if type(record) is Spoke:
                 said, at = record.statement, self.at(record.statement.height)
@@ -100,6 +114,8 @@ class _Process:
     def write(self, effect: Persist) -> None:
         if effect.compacts:
             self._compact(effect.records)
+            height = effect.records[0].height
+            self.snapshots = {height: self.snapshots.get(height, effect.token)}
         for record in () if effect.compacts else effect.records:
             if type(record) is Spoke:
                 self._speak(record.statement)
@@ -197,8 +213,18 @@ class _Process:
         ), f"the node enters round {round_} of height {height}, but no quorum has finished the previous round"
 
     def send(self, effect: Send) -> None:
-        """A statement leaves only once it is durable, and a certificate only if it is whole."""
+        """A statement or an offer leaves only once it is durable, and a batch only if it is valid and whole."""
         message = effect.message
+        if type(message) is Offer:
+            assert self.snapshots.get(message.height, 0) <= max(self.stored, effect.after or 0), (
+                f"the node offers the snapshot of height {message.height} before logging it durably"
+            )
+        elif type(message) is Certificate and message.kind == PREVOTE:
+            self.at(message.height).shared.add((effect.to, message.round))
+        elif type(message) is Proposal and message.statement.by != self.core.id:
+            assert (
+                message.statement.height < self.core.height or message.statement.value in self.core.values
+            ), f"the node passes on an invalid {_name(message.statement)}"
         said = message.statement if type(message) is Proposal else message
         if type(said) is Statement and said.by == self.core.id:
             token = self.at(said.height).logged.get(_claim(said), UNSYNCED)
@@ -229,6 +255,12 @@ class _Process:
         for (round_, kind), said in core.tally.agreed.items():
             assert said.value not in core.values or (kind == PREVOTE and round_ <= state[3]), (
                 f"the node has received a {_name(said)} from a quorum, but does not act on it"
+            )
+        if valid is not None and len(ended := core.tally.said(core.round, PRECOMMIT)) >= self.quorum:
+            to = self.members[(core.height + core.round + 1) % len(self.members)]  # Lemma 6
+            knows = to == core.id or any((said.by, said.value) == (to, valid.value) for said in ended)
+            assert knows or (to, valid.round) in at.shared, (
+                f"the node ends round {core.round} without sending the next proposer the quorum's {_name(valid)}"
             )
         if state == before:
             return
@@ -366,9 +398,12 @@ class Execution:
                 f"{what}, although the batch puts request {command.identity} after that client's request "
                 f"{before}"
             )
-            assert core.ledger.machine.refuse(command.body) is None, (
-                f"{what}, although the batch contains the malformed request {command.identity}"
-            )
+            assert (
+                core.ledger.machine.refuse(command.body) is None
+                and rejection(command.client, command.body) is None
+                and kernel.is_msg_id(command.msg_id)
+                and command.body.keys().isdisjoint(("msg_id", "signature"))
+            ), f"{what}, although the batch contains the malformed request {command.identity}"
             last[command.client] = command.msg_id
         executed, most = sum(not command.refused for command in batch), core.config.batch_max
         assert executed <= most, f"{what}, although the batch has too many requests ({executed})"
@@ -444,3 +479,149 @@ class Responses:
                     f"the node sends {effect.to} the same {what} of height {m.height} twice in one tick"
                 )
                 self._sent[node].add(response)
+
+
+class _Lag(msgspec.Struct):
+    """What one process has received and has asked for."""
+
+    height: int
+    decided: set[int] = set()
+    """the heights within a page of its own whose decisions it has received"""
+    fetching: int = 0
+    """the height of the snapshot whose chunks it last requested"""
+    owing: set[str] = set()
+    """the peers that have yet to respond to such a request"""
+    asked: set[str] = set()
+    served: set[str] = set()
+    """the peers that have got its status, and those that have got a decision or a chunk, since the last tick"""
+
+
+class CatchUp:
+    """A lagging node uses what it receives and never depends on f peers alone. Its peers serve what they have."""
+
+    tolerates_byzantine = True
+
+    def __init__(self) -> None:
+        self._lags: dict[str, _Lag] = {}
+
+    def __call__(self, node: str, member: Any, event: object, effects: Sequence[Effect], _now: Now) -> None:
+        core, ticks = member.core, type(event) is Timer and event.name == "status"
+        if type(event) is Start:
+            self._lags[node] = _Lag(core.height)
+        lag, f = self._lags[node], core.liars_max
+        if ticks:
+            lag.asked, lag.served = set(), set()
+        for one in event if type(event) is list else (event,):
+            if type(one) is Receive and type(one.message) in (Certificate, Chunk):
+                self._receive(lag, member, one.src, one.message)
+        for effect in effects:
+            if type(effect) is Send and (kind := type(m := effect.message)) is not Statement:
+                if kind is Status:
+                    lag.asked.add(effect.to)
+                elif kind in (Certificate, Chunk):
+                    lag.served.add(effect.to)
+                elif kind is ChunkRequest:
+                    assert not ticks or m.height >= lag.height, (
+                        "the node fetches a snapshot that it has passed"
+                    )
+                    if m.height != lag.fetching:
+                        lag.fetching, lag.owing = m.height, set()
+                    lag.owing.add(effect.to)
+        if type(event) is Receive and type(m := event.message) is Status and m.height > core.height:
+            assert event.src in lag.asked or len(lag.asked) > f, "the node asks too few peers for decisions"
+        elif type(event) is Receive and type(m) is ChunkRequest and event.src not in lag.served:
+            held = filter(None, (*core.ledger.certified, core.ledger.pending))
+            assert not any(s.height == m.height and 0 <= m.number < len(s.chunks) for s in held), (
+                f"the node withholds a chunk of its snapshot of height {m.height}"
+            )
+        elif ticks and lag.fetching >= core.height:
+            assert len(lag.owing) > f, "the node's download waits only for peers that may all be Byzantine"
+        if lag.decided:
+            assert core.height not in lag.decided, f"the node ignores the decision of height {core.height}"
+            lag.decided = {height for height in lag.decided if height > core.height}
+        lag.height = core.height
+
+    @staticmethod
+    def _receive(lag: _Lag, member: Any, src: str, m: Certificate | Chunk) -> None:
+        if isinstance(m, Chunk):
+            lag.owing.discard(src)
+        elif (
+            m.kind == PRECOMMIT
+            and 0 <= m.height - lag.height <= member.core.config.page_heights
+            and 3 * len(m.signatures) > 2 * len(member.core.members)
+            and member._verified(m) is not None  # noqa: SLF001  the signatures are not what is checked here
+        ):
+            lag.decided.add(m.height)
+
+
+class _Wait(msgspec.Struct):
+    """What has happened at one process since its oldest waiting request became the oldest."""
+
+    place: tuple[int, int]
+    """its height and round after the last step"""
+    request: tuple[str, int] | None = None
+    expired: set[tuple[int, int]] = set()
+    """(height, round) of each timeout that it acted on while f+1 others were active"""
+    missed: int = 0
+    """the last height at which such a timeout made it vote nil"""
+    must_grow: bool = False
+    """whether such a height was decided after its first round, and without the request"""
+    ticks: int = 0
+    """the ticks since it last forwarded that request"""
+
+
+class Timeouts:
+    """While a request waits, it is forwarded regularly, and timeouts grow only with the rounds that time out."""
+
+    tolerates_byzantine = True
+
+    def __init__(self) -> None:
+        self._waits: dict[str, _Wait] = {}
+
+    def __call__(self, node: str, member: Any, event: object, effects: Sequence[Effect], _now: Now) -> None:
+        core = member.core
+        if type(event) is Start:
+            self._waits[node] = _Wait((core.height, core.round))
+        wait = self._waits[node]
+        moved = core.height != wait.place[0]
+        if type(event) is Timer and event.name == "status":
+            self._tick(wait, core, effects)
+        elif (
+            type(event) is Timer
+            and (moved or len(core.speakers - {node}) > core.liars_max)
+            and any(type(effect) is not Trace for effect in effects)
+        ):
+            wait.expired.add(wait.place)
+            wait.missed = wait.missed if moved or event.name == PRECOMMIT else core.height
+        if moved:
+            oldest = core.pool.oldest()
+            if oldest is None or wait.request not in (None, oldest):
+                wait = self._waits[node] = _Wait(wait.place)
+            self._enter(wait, core, effects)
+        wait.place, wait.request = (core.height, core.round), wait.request or core.pool.oldest()
+
+    @staticmethod
+    def _tick(wait: _Wait, core: Any, effects: Sequence[Effect]) -> None:
+        forwards = any(type(effect) is Send and type(effect.message) is Requests for effect in effects)
+        wait.ticks = 0 if forwards or wait.request is None or len(core.members) == 1 else wait.ticks + 1
+        assert wait.ticks <= BACKOFF_MAX or len(_encode(core.pool.next(1))) >= REPEAT_BYTES, (
+            f"the node has forwarded no waiting request for {wait.ticks} ticks"
+        )
+
+    @staticmethod
+    def _enter(wait: _Wait, core: Any, effects: Sequence[Effect]) -> None:
+        """Check the timeout with which the node begins a height."""
+        config, delay_ns = core.config, None
+        for effect in effects:
+            if type(effect) is SetTimer and effect.name == PROPOSE:
+                delay_ns = effect.delay_ns_min
+            elif type(effect) is Trace and effect.kind == "restored":
+                wait.must_grow = False
+            elif type(effect) is Trace and effect.kind == "decide" and effect.data["height"] == wait.missed:
+                wait.must_grow |= wait.request is not None and effect.data["round"] > 0
+        if delay_ns is not None and core.step == PROPOSE:
+            grown = (delay_ns // MS - config.propose_ms) // config.growth_ms - core.round
+            assert wait.must_grow <= grown <= len(wait.expired), (
+                f"the node begins height {core.height} with timeouts that have grown by {grown} rounds, but "
+                f"{len(wait.expired)} rounds timed out while its oldest request waited"
+            )

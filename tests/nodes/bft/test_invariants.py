@@ -8,17 +8,30 @@ from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording
 from nodes.bft.allowance import Allowance
-from nodes.bft.invariants import Execution, Responses, Voting
+from nodes.bft.core import RECEIVERS, Tendermint
+from nodes.bft.invariants import Execution, Voting
 from nodes.bft.ledger import Ledger
 from nodes.bft.member import Member
-from nodes.bft.messages import Status
-from nodes.bft.rules import Rules
-from nodes.kernel import Receive
-from tests.nodes.bft.chain import Chain, write
+from nodes.bft.messages import (
+    PRECOMMIT,
+    PREVOTE,
+    PROPOSAL,
+    ChunkRequest,
+    Command,
+    Proposal,
+    Statement,
+    Status,
+    value_of,
+)
+from nodes.bft.rules import RULES, Rules
+from nodes.bft.state_sync import StateSync
+from nodes.bft.system import SYSTEM, sign
+from nodes.kernel import Receive, Send
+from tests.nodes.bft.chain import NOW, Chain, nothing, write
 
 
-def scenario():
-    invariants = Voting(), Execution(), Responses()
+def checked_chain(**config):
+    invariants = [make() for make in SYSTEM.step_invariants]
 
     class Checked(Member):
         def handle(self, event, now):
@@ -27,7 +40,11 @@ def scenario():
                 invariant(self._id, self, event, effects, now)
             return effects
 
-    chain = Chain(member=Checked, snapshot_heights=2)
+    return Chain(member=Checked, **config)
+
+
+def scenario():
+    chain = checked_chain(snapshot_heights=2)
     for number in range(1, 4):
         assert len(chain.ask("c", number, write(number))) == 4
     chain.start("n0")
@@ -61,6 +78,152 @@ def test_a_broken_rule_is_reported(monkeypatch, owner, name, broken, why):
     monkeypatch.setattr(owner, name, broken)
     with pytest.raises(AssertionError, match=why):
         scenario()
+
+
+def lagging(heights, **config):
+    """Return a chain whose node n0 has missed all heights, and gets only the messages that a test gives it."""
+    chain = checked_chain(lost=lambda _src, dst, _: dst == "n0", **config)
+    grow(chain, heights)
+    return chain
+
+
+def grow(chain, heights):
+    for _ in range(heights):
+        number = chain.heights()["n1"]
+        chain.ask("c", number, write(number), "n1", "n2", "n3")
+        for timer in ("propose", PRECOMMIT):
+            chain.pass_time(timer, "n1", "n2", "n3")
+
+
+def reordered_decisions():
+    chain = lagging(3)
+    first, *later = chain.members["n1"].core.ledger.decisions
+    chain.give("n0", Receive("n1", first))
+    chain.pass_time("status", "n0")
+    for peer in ("n1", "n2"):
+        chain.give("n0", Receive(peer, Status(4, 0, -1)))
+    for decided in reversed(later):
+        chain.give("n0", Receive("n1", decided))
+
+
+def download():
+    chain = lagging(5, snapshot_heights=1)
+    chain.lost = nothing
+    chain.pass_time("status", "n0")
+    assert chain.told("n0", "restored")
+
+
+def stalled_download():
+    chain = lagging(3, snapshot_heights=1)
+    chain.give("n0", Receive("n1", chain.members["n1"].core.ledger.offer()))
+    chain.pass_time("status", "n0")
+
+
+def overtaken_download():
+    chain = lagging(3, snapshot_heights=1)
+    ledger = chain.members["n1"].core.ledger
+    for message in (ledger.offer(), *ledger.decisions):
+        chain.give("n0", Receive("n1", message))
+    chain.pass_time("status", "n0")
+
+
+def early_offer():
+    chain = checked_chain(snapshot_heights=1)
+    chain.ask("c", 1, write(1))
+    chain.away.add("n0")
+    chain.ask("c", 2, write(2))
+    member = chain.members["n0"]
+    member.handle(Receive("n1", chain.members["n1"].core.ledger.decisions[-1]), NOW)
+    member.handle(Receive("n3", ChunkRequest(9, 0)), NOW)
+
+
+def split_lock():
+    def lost(_src, dst, message):
+        return (
+            dst != "n0" and isinstance(message, Statement) and (message.kind, message.by) == (PREVOTE, "n1")
+        )
+
+    chain = checked_chain(lost=lambda src, dst, m: lost(src, dst, m) or (dst == "n2" and type(m) is Proposal))
+    chain.ask("c", 1, write(1))
+    for timer in ("propose", PREVOTE):
+        chain.pass_time(timer)
+
+
+def malformed_proposal():
+    chain, body = checked_chain(), {**write(1), "msg_id": 2}
+    batch = (Command("c", 1, body, sign({}, "c", 1, body)["signature"]),)
+    said = chain.members["n1"]._sign_statement(Statement("n1", PROPOSAL, 1, 0, value_of(batch)))
+    chain.give("n0", Receive("n1", Proposal(said, batch)))
+    chain.give("n0", Receive("n2", Status(1, 0, -1)))
+
+
+def unheard_request():
+    chain = checked_chain(
+        lost=lambda src, dst, m: (type(m) is Proposal and src == "n1") or src == "n0" != dst
+    )
+    chain.ask("unheard", 1, write(0), "n0")
+    chain.ask("c", 1, write(1))
+    chain.pass_time("propose", "n2", "n3")
+    for timer in ("propose", PREVOTE, PRECOMMIT):
+        chain.pass_time(timer)
+    assert chain.heights()["n0"] == 2
+    for _ in range(70):
+        chain.pass_time("status", "n0")
+
+
+def ask_one(core, src, ask=Tendermint._ask):
+    if not core.asked:
+        ask(core, src)
+
+
+def drop_early(core, reset=Rules._reset):
+    core.early = {}
+    reset(core)
+
+
+def ask_first(sync, peers, request=StateSync._request):
+    return request(sync, [peer for peer in peers if peer == "n1"])
+
+
+def offer_at_once(core, src):
+    core._respond(src, "offer", core.ledger.offer())
+
+
+def relay(core, src, _status):
+    core._out += [Send(src, proposal) for proposal in core.proposals.values()]
+    return False
+
+
+def carrying(rounds, time=Rules._time):
+    def carry(core, name, base_ms):
+        core.carried = rounds * (core.height - 1)
+        return time(core, name, base_ms)
+
+    return carry
+
+
+@pytest.mark.parametrize(
+    ("steps", "target", "broken", "why"),
+    [
+        (reordered_decisions, "core.Tendermint._ask", ask_one, "asks too few peers"),
+        (reordered_decisions, "core.Tendermint._reset", drop_early, "ignores the decision"),
+        (download, "ledger.Ledger.chunk", lambda *_: None, "withholds a chunk"),
+        (stalled_download, "state_sync.StateSync._request", ask_first, "may all be Byzantine"),
+        (overtaken_download, "state_sync.StateSync._stop", lambda _: None, "that it has passed"),
+        (early_offer, "core.Tendermint._offer", offer_at_once, "before logging it durably"),
+        (split_lock, "core.RULES", [rule for rule in RULES if rule is not Rules._shares], "next proposer"),
+        (malformed_proposal, "pool.is_admissible", lambda _: True, "malformed request"),
+        (malformed_proposal, "core.RECEIVERS", {**RECEIVERS, Status: relay}, "passes on an invalid"),
+        (unheard_request, "rules.Rules._time", carrying(0), "grown by 0 rounds"),
+        (unheard_request, "rules.Rules._time", carrying(2), "grown by 2 rounds"),
+        (unheard_request, "pool.BACKOFF_MAX", 1000, "forwarded no waiting request"),
+    ],
+)
+def test_a_step_that_endangers_progress_is_reported(monkeypatch, steps, target, broken, why):
+    steps()
+    monkeypatch.setattr(f"nodes.bft.{target}", broken)
+    with pytest.raises(AssertionError, match=why):
+        steps()
 
 
 def test_honest_nodes_are_still_checked_after_another_became_byzantine(monkeypatch):

@@ -63,3 +63,9 @@ def test_short_runs_catch_a_request_that_is_accepted_twice_in_one_batch(monkeypa
 
     monkeypatch.setattr(Ledger, "is_valid", is_valid)
     assert any(made.failed for made in islice(improvised(), 100))
+
+
+def test_short_runs_catch_a_request_that_hosts_would_reject(monkeypatch):
+    for module in ("core", "pool"):
+        monkeypatch.setattr(f"nodes.bft.{module}.is_admissible", lambda _: True)
+    assert any(made.failed for made in islice(improvised(), 100))
