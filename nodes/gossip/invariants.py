@@ -628,6 +628,9 @@ class _View:
         core, again, sent = self._core, False, None
         if core.membership.left:
             return
+        for member in self.unanswered.values() if timer == PROBE else ():
+            # The node's own failed probe confirms a suspicion, which leaves no event in the trace.
+            self._accusers.setdefault(member, set()).add((core.members.of(member)[0], core.id))
         for effect in effects:
             if type(effect) is SetTimer:
                 again = again or effect.name == timer
