@@ -6,6 +6,7 @@
 | full, read-only, failed-sync | I/O fails with ENOSPC, EROFS or EIO | the failed calls |
 | bit-flip, lost-sector, truncated | flips a bit, zeroes 512 bytes, or truncates a file | the bytes changed |
 | lost | all data is erased | the bytes lost |
+| lost-snapshots | the snapshots of a protocol's write-ahead log are erased | the bytes lost |
 
 Nodes that exit on an I/O error are restarted when the fault ends.
 
@@ -43,14 +44,17 @@ from nemeses.words import Phrase, count, duration, listing, number, of_nodes
 DELAY_US_MAX = 10_000_000
 PPM = 1_000_000
 LOST = "lost"
+LOST_SNAPSHOTS = "lost-snapshots"
 DAMAGES = ("bit-flip", "lost-sector", "truncated", LOST)
+"""the variants that change the stored data of any system"""
+_RESTARTING = (*DAMAGES, LOST_SNAPSHOTS)
 
 
 @asynccontextmanager
 async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator[Effect]:
     chosen = await resolve(fault.target, port, stream)
     before = chosen.states
-    spared = _last_copies(port, chosen.nodes) if fault.shape in DAMAGES else []
+    spared = _last_copies(port, chosen.nodes) if fault.shape in _RESTARTING else []
     struck = [node for node in chosen.nodes if node not in spared]
     record = {
         "shape": fault.shape,
@@ -63,7 +67,7 @@ async def applied(fault: Fault, port: FaultPort, stream: Draws) -> AsyncIterator
     damaged: dict[str, int] = {}
 
     async def begin(node: str) -> None:
-        if fault.shape in DAMAGES:
+        if fault.shape in _RESTARTING:
             damage = Damage(fault.shape, int(fault.parameters.get("position_ppm", 0)))
             damaged[node] = await port.damage(node, damage)
             await port.start(node)
@@ -94,7 +98,7 @@ def _last_copies(port: FaultPort, nodes: Sequence[str]) -> list[str]:
 
 
 async def _heal(fault: Fault, port: FaultPort, node: str) -> None:
-    if fault.shape in DAMAGES:
+    if fault.shape in _RESTARTING:
         await port.mend(node)
     else:
         await port.set_disk(node, DiskTrouble())
@@ -164,6 +168,7 @@ _DATA = {
     "lost-sector": "a zeroed disk sector",
     "truncated": "a truncated data file",
     LOST: "an empty data directory",
+    LOST_SNAPSHOTS: "no snapshots",
 }
 
 
@@ -227,6 +232,7 @@ FAMILY = Family(
             percent=(20, 70),
             borne=True,
         ),
+        Shape(LOST_SNAPSHOTS, "all snapshots are lost, but the log is intact", 0, nodes_min=2),
     ),
     applied,
     takes=(PERHAPS_LIFE,),

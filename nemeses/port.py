@@ -47,14 +47,14 @@ class DiskTrouble(msgspec.Struct, frozen=True):
 
 
 class Damage(msgspec.Struct, frozen=True):
-    """A corruption of a node's disk: either total data loss, or damage to its largest file.
+    """A corruption of a node's disk: lost files, or damage to its largest file.
 
     ``position_ppm`` is the offset of the damage, in millionths of the file's length.
     """
 
     how: str
     """``bit-flip``: one bit is changed; ``lost-sector``: 512 bytes are zero; ``truncated``: the file ends at
-    ``position_ppm``; ``lost``: all files are gone
+    ``position_ppm``; ``lost``: all files are gone; ``lost-snapshots``: the write-ahead log's snapshots are gone
     """
     position_ppm: int = 0
 

@@ -273,6 +273,8 @@ class System(msgspec.Struct, frozen=True):
     """kinds of trace events that a node also writes to its log, for operators"""
     sessionless: frozenset[str] = frozenset()
     """request types that ``sessions`` do not cover, so that clients must not repeat them"""
+    session_s: Callable[[Mapping[str, Any]], float] | None = None
+    """``(config)``: how long an idle session lasts; None: for ever. Short runs do not retry if that is brief"""
     nodes_min: int = 1
     """the fewest nodes with which the whole protocol is in use; hunts draw no smaller clusters"""
     judging: Callable[[int, Mapping[str, Any]], dict[str, Any]] = lambda _n, _config: {}

@@ -11,9 +11,11 @@ and that lacks at most ``may_fail`` voters of the configuration in effect. The o
 | one is degraded and leads | nothing: a slow or lossy leader may keep its office |
 
 *Degraded* means any fault other than a crash, a pause or a partition, including those of unknown families. A fault
-without targets disturbs all nodes. A node that has started with a damaged state must catch up, but the others
-must be a quorum without it. An interval has no healthy quorum if the configuration changed in it, or if a new
+without targets disturbs all nodes. An interval has no healthy quorum if the configuration changed in it, or if a new
 fault struck while an outsider led, because the system then needs time to recover again.
+
+A node that has started with a damaged state must catch up. It counts toward a quorum only if that has an intact
+voter which needs no snapshot from it.
 """
 
 from __future__ import annotations
@@ -103,6 +105,7 @@ class Health:
         """node -> the intervals in which it claimed to lead"""
         self._damages: dict[str, list[list[int]]] = {}
         """node -> the intervals in which it waited for a snapshot in place of its damaged state"""
+        self._starts: dict[str, list[TraceEvent]] = {}
         self._epoch = str(options.get("epoch", "term"))
         self._term = 0
         self._elections: list[int] = []
@@ -121,6 +124,7 @@ class Health:
             if kind == "started":
                 _set(self._lives, node, event.time, on=True)
                 _set(self._damages, node, event.time, on=bool(event.data.get("damaged")))
+                self._starts.setdefault(node, []).append(event)
                 self.positions.start(event)
         elif kind == "snapshot":
             _set(self._damages, node, event.time, on=False)
@@ -182,7 +186,9 @@ class Health:
         found = []
         for nodes in candidates:
             half = not all(_is_clean(fault, nodes) for fault in partitions)
-            if not self._suffices(nodes - damaged, electorates):
+            intact = (nodes - damaged).intersection(frozenset().union(*electorates))
+            repairable = any(all(self._can_follow(n, d, first) for d in nodes & damaged) for n in intact)
+            if not self._suffices(nodes if repairable else nodes - damaged, electorates):
                 continue
             if (half or degraded) and not self.options.get("half_connected"):
                 continue
@@ -194,6 +200,18 @@ class Health:
             majority = all(2 * len(nodes & voters) > len(voters) for voters in electorates)
             found.append(Quorum(nodes, nodes.intersection(*electorates), not (half and leading), majority))
         return found
+
+    def _can_follow(self, node: str, damaged: str, time: int) -> bool:
+        """Return whether ``node`` is known at ``time`` to have the entry just before the log of ``damaged``."""
+        own, other = (
+            next((e.data for e in reversed(self._starts.get(name, ())) if e.time <= time), {})
+            for name in (node, damaged)
+        )
+        match other.get("log_after"), own.get("last_index"):
+            case [int(index), term], int(last_index):
+                applied = self.positions.at("apply", node, time)[1] if "apply" in self.positions.scales else 0
+                return applied >= index or (last_index >= index and own.get("last_term") == term)
+        return False
 
     def _suffices(self, nodes: frozenset[str], electorates: Sequence[frozenset[str]]) -> bool:
         """Return whether ``nodes`` lacks no more voters of each configuration than may fail."""

@@ -101,6 +101,7 @@ def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
 def small(draws: Draws, config: Mapping[str, Any]) -> dict[str, Any]:
     """Choose both protocols' smallest limits, and waiting times that fit into a short run."""
     drawn = {**raft.small(draws, config), **gossip.small(draws, config)}
+    del drawn["session_ms"]  # nodes outside the core repeat requests for as long as their clients wait
     del drawn["overlay"]
     del drawn["waiting_bytes_max"]  # it suits three clients; with more, one of them may never get its turn
     election_ms = config["election_ms_max"]

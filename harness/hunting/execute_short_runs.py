@@ -113,18 +113,15 @@ def _explored(spec: RunSpec, new_ms: int, made: Made, draws: Stream) -> str | No
     sign = _counted(planned, recording, situations, made.totals)
     if sign is None and sum(fault.family != request.FAMILY.name for fault in spec.faults) <= FAULTS_MAX:
         origin_ns = next((op.time for op in recording.history if op.f == PHASE), 0)
-        moments = range(new_ms, RECOVERIES_MAX * spec.short_ns // MS)
-        made.frontier.add(spec, situations, origin_ns, moments, draws)
+        made.frontier.add(
+            spec, situations, origin_ns, range(new_ms, RECOVERIES_MAX * spec.short_ns // MS), draws
+        )
         if early := next(_early_acknowledgements(planned, recording.history, situations), None):
             op, unsynced = early
             run, ms = msgspec.msgpack.encode(spec), (op.time - origin_ns) // MS
             made.frontier.challenge(
                 op.f, spec.seed, Start(run, len(situations), ms, unsynced[0], "", (), unsynced)
             )
-        for time_ns, node in situations.restorations():
-            if (ms := (time_ns - origin_ns) // MS) in moments:
-                start = Start(msgspec.msgpack.encode(spec), len(situations), ms, node, "", (), restored=True)
-                made.frontier.challenge(f"snapshot of {spec.workload}", spec.seed, start)
     return sign
 
 

@@ -20,7 +20,7 @@ SITUATIONS_MAX = 4_000
 RIVALS = (1, 4, 16, 64)
 """A choice takes the least tried of this many situations, so most choices go to rare ones, but not all."""
 CHALLENGES_MAX = 24
-"""how often a series tests early acknowledgements of one operation, or snapshots of one workload"""
+"""how often a series tests early acknowledgements of one operation; some operations need no sync"""
 
 
 class Start(msgspec.Struct, array_like=True, gc=False):
@@ -34,8 +34,6 @@ class Start(msgspec.Struct, array_like=True, gc=False):
     members: tuple[str, ...]
     unsynced: tuple[str, ...] = ()
     """if the moment is an early acknowledgement: the nodes that have synced nothing since the request"""
-    restored: bool = False
-    """whether the node has just stored a peer's snapshot"""
 
     def spec(self) -> RunSpec:
         return msgspec.msgpack.decode(self.run, type=RunSpec)
@@ -108,7 +106,7 @@ class Frontier:
         self.tables = (Table(), Table())
         self._challenges: list[Start] = []
         self._challenged: dict[str, set[int]] = {}
-        """subject -> the seeds of the runs in which it was challenged"""
+        """operation -> the seeds of the runs in which its early acknowledgement was tested"""
 
     def add(
         self, spec: RunSpec, situations: Situations, origin_ns: int, within: range, draws: Stream
@@ -119,13 +117,12 @@ class Frontier:
         for table, of_table in zip(self.tables, found, strict=True):
             table.add(of_table, run, len(situations), origin_ns, draws)
 
-    def challenge(self, subject: str, seed: int, start: Start) -> None:
-        """Go on next from ``start``, where the cluster relies on storage that a fault can take away.
+    def challenge(self, function: str, seed: int, start: Start) -> None:
+        """Go on next from ``start``, where a write was acknowledged that a majority of the nodes had not synced.
 
-        That is a write that was acknowledged before a majority had synced it, or a snapshot that a node just stored.
         Each seed gets one try, because it also decides which unsynced writes survive a power loss.
         """
-        seeds = self._challenged.setdefault(subject, set())
+        seeds = self._challenged.setdefault(function, set())
         if seed not in seeds and len(seeds) < CHALLENGES_MAX:
             seeds.add(seed)
             self._challenges.append(start)

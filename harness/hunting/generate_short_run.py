@@ -20,6 +20,7 @@ from harness.planning.subject import MEMBERSHIP
 from harness.planning.system_registry import described
 from nemeses import registry as nemeses
 from nemeses import request, step
+from nemeses.disk import LOST_SNAPSHOTS
 from nemeses.draws import weighted
 from nemeses.family import MESSAGES, TIMELY_MESSAGES, Shape, Slot
 from nemeses.fault import Fault
@@ -35,6 +36,8 @@ LENGTHS = ((2, 12), (3, 5), (5, 1))
 """pairs: the length of the main phase in recovery times, and its weight"""
 OPERATIONS = ((18, 4), (30, 4), (72, 1))
 """pairs: the number of requests times the number of nodes, as a request costs more in a larger cluster; its weight"""
+OPERATIONS_CONCURRENT = (*OPERATIONS, (200, 1))
+"""the same if nodes accept conflicting updates, whose histories differ in many more ways than one log does"""
 LASTING = ((0, 1), (1, 8), (2, 6), (3, 2), (5, 1))
 """pairs: the number of faults that last a while, such as partitions and crashes, and its weight"""
 TRAPS = ((0, 4), (1, 2), (3, 2))
@@ -57,6 +60,10 @@ of ``OPERATIONS``
 """
 LOST_DISK, LOST_DISK_PPM = "disk:lost", 120_000
 """the share of the runs in which a node loses its disk late in the run, if the system tolerates that"""
+LOST_SNAPSHOTS_PPM, SNAPSHOT_ENTRIES_MAX, OPERATIONS_SNAPSHOTS = 400_000, 4, 90
+"""Of the runs with a snapshot after at most this many entries: the share in which a node loses its snapshots, if the
+system tolerates that, and their least value of ``OPERATIONS``.
+"""
 SLOW_DISK, SLOW_DISK_PPM = "disk:slow", 250_000
 """the share of the runs with slow syncs throughout, if the system's timeouts cannot be tuned to slow disks"""
 UNRELIABLE_PPM = 250_000
@@ -64,6 +71,7 @@ UNRELIABLE_PPM = 250_000
 DELAY_US_MAX = 1_000_000
 """the longest delay of a reordered message or a slow sync"""
 PERMANENT_PPM = 300_000
+SESSION_S_MIN = 600
 KEY_OPTIONS = ("keys", "key_count")
 """workload options that count keys"""
 
@@ -84,7 +92,13 @@ def short_run(space: SearchSpace, seed: int, stated: Container[str] = ()) -> Run
     faults = _Schedule(draws, space, system, options["config"], nodes, recovery_ms, limit_ms).drawn(
         spares=spares, lagging=lagging
     )
-    operations = max(weighted(draws, OPERATIONS), OPERATIONS_LAGGING * lagging) / max(NODES_MIN, nodes)
+    least = (
+        OPERATIONS_SNAPSHOTS
+        if any(f.shape == LOST_SNAPSHOTS for f in faults)
+        else OPERATIONS_LAGGING * lagging
+    )
+    counts = OPERATIONS_CONCURRENT if "linearizability" in system.unpromised else OPERATIONS
+    operations = max(weighted(draws, counts), least) / max(NODES_MIN, nodes)
     return replace(
         spec,
         faults=faults,
@@ -144,12 +158,18 @@ def _settings(draws: Stream, spec: RunSpec, system: System) -> tuple[dict[str, A
     # Linearizability holds if it holds for each key. Weaker systems can go wrong between keys.
     count = draws.between(1, 3) if "linearizability" in system.unpromised else 1
     keys = {o.name: count for o in workloads.get(spec.workload).options if o.name in KEY_OPTIONS}
+    options["retries"] &= _keeps_sessions(system, config)
     options |= {**spec.options, "config": config, "workload": keys | spec.options.get("workload", {})}
     usual_s = system.recovery_s(config) if system.recovery_s is not None else 0.0
     # A client that retries gives each attempt a quarter of its timeout, and a request may be forwarded.
     answer_s = (14 if options["retries"] else 8) * (trip_us * slower + sync_us) / 1e6
     recovery_s = max(usual_s, spec.recovery_s or 0.0) * slower or 1.0
     return options, recovery_s, max(answer_s, ROUNDS * recovery_s if system.timeouts_grow else 0.0)
+
+
+def _keeps_sessions(system: System, config: dict[str, Any]) -> bool:
+    """Return whether sessions outlast a short run by far, so that its clients may retry at any time."""
+    return system.session_s is None or system.session_s(config) >= SESSION_S_MIN
 
 
 def span_ms(draws: Stream, recovery_ms: int) -> int:
@@ -201,6 +221,13 @@ class _Schedule:
         self._limit_ms = limit_ms
         self._shapes = _shapes(tuple(name for names in space.faults.values() for name in names), nodes)
         self._loses_disks = LOST_DISK in space.faults.get("disk", ()) and nodes >= NODES_MIN
+        self._loses_snapshots = (
+            f"disk:{LOST_SNAPSHOTS}" in system.bears
+            and "disk" in self._shapes
+            and nodes > 1
+            and system.snapshot_entries is not None
+            and system.snapshot_entries(config) <= SNAPSHOT_ENTRIES_MAX
+        )
         self._slows_disks = SLOW_DISK in space.faults.get("disk", ()) and system.tuned is no_tuning
         self._liars = tuple(sorted(draws.shuffle(self._nodes)[: system.may_lie(nodes)]))
 
@@ -216,9 +243,12 @@ class _Schedule:
         ]
         if self._slows_disks and self._draws.chance(SLOW_DISK_PPM):
             faults = [self._slow_disks(), *(fault for fault in faults if fault.family != "disk")]
+        if self._loses_snapshots and self._draws.chance(LOST_SNAPSHOTS_PPM):
+            faults = [*(fault for fault in faults if fault.family != "disk"), *self._lost_snapshots()]
         faults += [*self._traps(), *self._requests()]
         # With a change of the members and a lost disk, a permanent fault could take the last copy of the data.
-        if not (spares and any(f"{fault.family}:{fault.shape}" == LOST_DISK for fault in faults)):
+        risky = spares and any(f"{fault.family}:{fault.shape}" == LOST_DISK for fault in faults)
+        if not risky and not any(fault.permanent for fault in faults):
             faults += self._permanent(faults)
         return sorted(faults, key=lambda fault: fault.start_ms)
 
@@ -262,6 +292,24 @@ class _Schedule:
         return list(
             shape.bout(family.name, shape, Slot(start, self._limit_ms - start, self._nodes, self._draws))
         )
+
+    def _lost_snapshots(self) -> list[Fault]:
+        """Draw a restart without snapshots, late enough for the log to depend on them.
+
+        The node is often cut off just before, so that its log differs from the others'. Another node often dies then,
+        so that the cluster needs the damaged one.
+        """
+        draws, limit_ms = self._draws, self._limit_ms
+        start = draws.between(limit_ms * 2 // 3, limit_ms - 1)
+        target = draws.choice(("leader", "leader", "one"))
+        lost = Fault(start_ms=start, stop_ms=start + 1, family="disk", shape=LOST_SNAPSHOTS, target=target)
+        before = replace(lost, start_ms=max(0, start - self._recovery_ms // draws.choice((4, 8))))
+        faults = [lost]
+        if "partition" in self._shapes and target == "leader" and draws.below(3):
+            faults.append(replace(before, family="partition", shape="isolated-leader"))
+        if "kill" in self._shapes and self._system.may_fail(len(self._nodes)) and draws.below(2):
+            faults.append(replace(before, family="kill", shape="one", target="follower", permanent=True))
+        return faults
 
     def _slow_disks(self) -> Fault:
         """Draw syncs that take longer than messages and some timers, on all nodes or on all but one."""
@@ -372,6 +420,8 @@ class _Schedule:
     def _requests(self) -> Iterator[Fault]:
         draws = self._draws
         for shape, _ in self._shapes.get(request.FAMILY.name, ()):
+            if shape.name == request.RETRY and not _keeps_sessions(self._system, self._config):
+                continue
             once = shape.name == request.HAND_OVER
             if draws.chance(150_000 if once else 500_000):
                 start = draws.below(self._limit_ms) if once else 0

@@ -38,17 +38,10 @@ def derived_run(space: SearchSpace, start: Start, draws: Stream) -> RunSpec | No
     """Return the run of ``start`` with more faults from its moment on, or None if none fits."""
     if start.unsynced:
         return _challenged(space, start, draws)
-    calm = not start.restored and draws.chance(CALM_PPM)
+    calm = draws.chance(CALM_PPM)
     start = _calm(start, draws) if calm else start
     at = _At(space, start, draws)
-    if start.restored:
-        # Damage hits the largest file. With a small state that is the snapshot only now, before the log grows again.
-        spec, added = at.spec, at.damage(("truncated",))
-    else:
-        spec, added = (
-            at.spec,
-            (at.supported(at.crash_unsynced()) if calm and draws.below(2) else []) or at.act(),
-        )
+    spec, added = at.spec, (at.supported(at.crash_unsynced()) if calm and draws.below(2) else []) or at.act()
     if not added:
         return None
     if draws.chance(SECOND_PPM):
@@ -212,10 +205,11 @@ class _At:
     def pause(self) -> list[Fault]:
         return [self._lasting("pause", (self._node,))]
 
-    def damage(self, shapes: tuple[str, ...] = DAMAGES) -> list[Fault]:
+    def damage(self) -> list[Fault]:
         """Damage the node's data. Only one node of a run is damaged, so that an intact copy remains."""
+        shapes = set(DAMAGES)
         if len(self._members) < 3 or self.spec.spares:  # the node may come to hold the only copy of a write
-            shapes = tuple(shape for shape in shapes if shape != LOST)
+            shapes.remove(LOST)
         names = [name for name in self._space.faults.get("disk", ()) if name.partition(":")[2] in shapes]
         earlier = [fault for fault in self.spec.faults if fault.family == "disk"]
         alone = all(fault.target == (self._node,) and fault.stop_ms < self.ms for fault in earlier)

@@ -84,20 +84,6 @@ class Situations:
         """Return the time and the node of each completed sync."""
         return [(time, node) for time, node, kind, _ in self._steps if kind == "synced"]
 
-    def restorations(self) -> list[tuple[int, str]]:
-        """Return the time and the node of each snapshot from a peer, once it was synced and before the next entry."""
-        found: dict[tuple[str, int], int] = {}
-        installed: dict[str, int] = {}
-        for time, node, kind, _ in self._steps:
-            if kind == "snapshot":
-                installed[node] = time
-            elif node in installed:
-                if kind == "synced":
-                    found[node, installed[node]] = time
-                elif kind == "append" or kind in STOPS:
-                    del installed[node]
-        return [(time, node) for (node, _), time in found.items()]
-
     def between(self, first: int, last: int) -> tuple[dict[Situation, list[Moment]], ...]:
         """Return the steps and the states that occurred in an interval, each with its moments."""
         steps: dict[Situation, list[Moment]] = {}

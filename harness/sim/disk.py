@@ -17,8 +17,9 @@ import os
 from collections.abc import Callable, Iterator
 
 from harness.planning.random_streams import Stream
-from nemeses.disk import LOST
+from nemeses.disk import LOST, LOST_SNAPSHOTS
 from nemeses.port import Damage
+from nodes.wal import SUMMARY
 
 SECTOR = 512
 
@@ -144,6 +145,8 @@ class SimFiles:
         self.damaged = 0
         """bytes that ``damage`` changed"""
         self._backup: tuple[str, bytes, bytes] | None = None
+        self._aside: dict[str, SimFile] = {}
+        """the snapshots that a fault has removed"""
         """name of the damaged file, and its content before and after the damage"""
         self._names: dict[str, SimFile] = {}
         self._durable_names: dict[str, SimFile] = {}
@@ -255,6 +258,11 @@ class SimFiles:
             self.damaged = sum(len(file.data) for file in self._names.values())
             self._names, self._durable_names = {}, {}
             return self.damaged
+        if damage.how == LOST_SNAPSHOTS:
+            self._aside = {name: self._names.pop(name) for name in self.list() if name.startswith(SUMMARY)}
+            self._durable_names = {n: file for n, file in self._durable_names.items() if n not in self._aside}
+            self.damaged = sum(len(file.data) for file in self._aside.values())
+            return self.damaged
         name = max(self.list(), key=lambda n: (len(self._names[n].data), n), default=None)
         if name is None or not self._names[name].data:
             return 0
@@ -278,6 +286,9 @@ class SimFiles:
     def mend(self, *, down: bool) -> None:
         """Revert injected file corruption, provided that the node is ``down`` and has not modified the file since."""
         backup, self._backup, self.damaged = self._backup, None, 0
+        aside, self._aside = self._aside, {}
+        if down:
+            self._names, self._durable_names = aside | self._names, aside | self._durable_names
         if backup is None or not down:
             return
         name, before, after = backup

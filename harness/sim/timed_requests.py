@@ -44,10 +44,9 @@ class Prompts:
     def arm(self, armed: Armed) -> None:
         self.armed.append(armed)
         if armed.trap.shape == HAND_OVER and self._system.hand_over and self._leaders:
-            strike, msg_id = (
-                Strike(self._world.time, self._leaders[-1], self._system.hand_over),
-                self._world.steps,
-            )
+            draws = self._world.streams.stream("hand-over")
+            node = self._leaders[-1] if draws.below(3) else draws.choice(self._nodes)
+            strike, msg_id = Strike(self._world.time, node, self._system.hand_over), self._world.steps
             self._world.at(
                 strike.time_ns, self._deliver, strike.node, (OPERATOR, msg_id, {"type": strike.step})
             )

@@ -62,8 +62,11 @@ class RaftConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def forward_ms(self) -> int:
-        """How long a forwarded request stays valid. A later copy could outlive its session, and be executed again."""
-        return max(self.session_ms // 4, 2 * self.election_ms_max)
+        """How long a forwarded request stays valid. A later copy could outlive its session, and be executed again.
+
+        The other half of a session is for the client's own retries.
+        """
+        return min(max(self.session_ms // 4, 2 * self.election_ms_max), self.session_ms // 2)
 
     def __post_init__(self) -> None:
         if self.election_ms_min > self.election_ms_max:
@@ -95,6 +98,7 @@ def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
 
 def small(draws: Draws, config: Mapping[str, Any]) -> dict[str, Any]:
     """Choose limits that a dozen requests reach, and few heartbeats."""
+    timeout_ms = config["election_ms_max"]
     return {
         "heartbeat_ms": max(1, config["election_ms_min"] * 2 // 5),
         "append_entries_max": draws.choice((1, 2, 64)),
@@ -104,6 +108,7 @@ def small(draws: Draws, config: Mapping[str, Any]) -> dict[str, Any]:
         "snapshot_piece_bytes": draws.choice((60, 150, 1_000_000)),
         "inflight_bytes_max": draws.choice((100, 8_000_000, 8_000_000)),
         "waiting_bytes_max": draws.choice((150, 64_000_000, 64_000_000, 64_000_000)),
+        "session_ms": draws.choice((2 * timeout_ms, 4 * timeout_ms, *[LASTS_MS] * 8)),
     }
 
 

@@ -225,6 +225,7 @@ class Raft:
         if led:
             self._out.append(CancelTimer("heartbeat"))
             self.followers.stop_transfers()
+            self._set_members(self.members)
         if leader != self.leader or term > self.term:
             self._forget_leader()
         changed = self.role is not FOLLOWER or term > self.term
@@ -263,6 +264,8 @@ class Raft:
         self._trace("role", {"role": LEADER, "term": self.term})
         self._out.append(CancelTimer("election"))
         self.term_start = self.log.last_index + 1
+        if self.lacks_state:
+            self.peers += self._leaving()
         self.followers = Followers(self.peers, self.term_start, self.now_ns)
         self.hand_over = HandOver()
         self.catch_up = None
@@ -544,12 +547,18 @@ class Raft:
             for _ in range(2):
                 if progress.next <= self.log.last_index and self._may_send(src):
                     self._replicate(src)
-        elif progress.reject(m.rejected, m.index):
+        elif progress.reject(m.rejected, self._retry_after(m)):
             self._replicate(src)
         if self.lacks_state:
             self._pass_on_to(src)
         else:
             self._send_take_over()
+
+    def _retry_after(self, m: Appended) -> int:
+        """Return the index after which to resend. A hint skips a whole term, which may begin before the log does."""
+        if self.lacks_state and m.rejected > self.log.start:
+            return max(m.index, self.log.start)  # this leader has no snapshot to send
+        return m.index
 
     def _count_stored(self, token: int) -> None:
         self.own.stored(token)
@@ -697,7 +706,8 @@ class Raft:
         self.fresh = found.fresh and self.edition < self.last_edition
         self.lacks_state = self.log.start > (found.state.index if found.state is not None else 0)
         last = {"last_index": self.log.last_index, "last_term": self.log.last_term}
-        damaged = {"damaged": True} if self.lacks_state else {}
+        needs = [self.log.start, self.log.term_at(self.log.start)]
+        damaged = {"damaged": True, "log_after": needs} if self.lacks_state else {}
         self._trace("started", {"term": self.term, "vote": self.vote, **last, **damaged})
         self.configurations.book = event.addresses
         self.configurations.rebuild(*found.members, self.log)
@@ -936,11 +946,11 @@ class Raft:
         A learner campaigns too, without a vote of its own. Another node's log may have promoted it already, and that
         node cannot win without the learner's vote, which a better log denies it.
 
-        A leader that has committed its own removal campaigns until it hears of a later term or of that commit. The
+        A node that has committed its own removal campaigns until another node reports that commit. The
         remaining voters may be unable to lead until it has sent them a snapshot.
         """
         change = self.members.change
-        retiring = self.vote == self.id and change is not None and change.leaves == self.id
+        retiring = change is not None and change.leaves == self.id
         return self._belongs() or (retiring and not self.removed)
 
     def _belongs(self) -> bool:
@@ -1144,9 +1154,13 @@ class Raft:
         As leader it appends, commits and serves nothing. It replicates its log and transfers leadership.
         """
         behind = m.last_index >= self.log.start and not self._is_up_to_date(m.last_index, m.last_term)
-        return (
-            behind and candidate in self.members.voters and self._may_stand() and not self._hears_a_leader()
-        )
+        votes = candidate in self.members.voters or candidate in self._leaving()
+        return behind and votes and self._may_stand() and not self._hears_a_leader()
+
+    def _leaving(self) -> tuple[str, ...]:
+        """Return the other voter whose removal may be uncommitted, if any. It may have the only state."""
+        before = self.configurations.at(max(self.commit, self.configurations.latest[0] - 1))[1]
+        return tuple(name for name in before.voters if name != self.id and name not in self.members)
 
     def _pass_on_to(self, peer: str) -> None:
         """Transfer leadership, or repeat the order, if this voter has the whole log."""

@@ -405,6 +405,8 @@ class RaftState:
                 f"{core.id} denies {what}, although the candidate is eligible and no active leader "
                 "prevents the vote",
             )
+        if core.lacks_state and core.role is CANDIDATE and _is_alone(core, core.members):
+            return  # it campaigns in the same step, to share its log
         if free and m.term <= node.term and (answer is None or answer.term != core.term):
             raise ViolationError("StaleRejected", f"{core.id} denies {what} without reporting its own term")
         if free and kind is Vote and m.term > core.term:
@@ -528,7 +530,8 @@ class RaftState:
         progress = core.followers[peer]
         sent = [e.message for e in effects if type(e) is Send and e.to == peer and type(e.message) is Append]
         resumes = min([progress.next - 1, *(append.prev_index for append in sent)])
-        if m.rejected > progress.match and resumes > max(m.index, progress.match):
+        earliest = core.log.start if core.lacks_state else 0  # it has no snapshot to send for earlier entries
+        if m.rejected > progress.match and resumes > max(m.index, progress.match, earliest):
             why = f"{core.id} goes on after entry {resumes}, although {peer} has rejected entry {m.rejected}"
             raise ViolationError("RepairAdvances", why)
 
@@ -791,7 +794,8 @@ class RaftState:
 
     def _accepted_copy(self, core: Raft, m: Forward) -> None:
         entry = core.log[core.log.last_index]
-        late = m.term < core.term or entry.time - m.since > core.config.forward_ms
+        # The client may retry for half of a session, and each of its attempts may be forwarded.
+        late = m.term < core.term or entry.time - m.since > core.config.session_ms // 2
         if late and m.term and m.since and (entry.client, entry.msg_id) == (m.client, m.client_msg_id):
             why = f"{core.id} appends {entry.identity} in term {core.term} at {entry.time} ms"
             raise ViolationError(

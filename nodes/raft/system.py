@@ -11,6 +11,7 @@ from nodes.raft.core import CANDIDATE, FOLLOWER, LEADER, Raft
 from nodes.raft.invariants import RaftState
 from nodes.raft.messages import RaftMessage, RaftRecord
 from nodes.raft.service import MEMBERS, TRANSFER
+from nodes.sessions import LASTS_MS
 
 build_raft = builder("raft", Raft, RaftConfig, BUGS)
 
@@ -21,6 +22,8 @@ SYSTEM = System(
     records=RaftRecord,
     requests=frozenset({*FIELDS, *changes.FIELDS, MEMBERS}),
     sessions=True,
+    session_s=lambda given: int(given.get("session_ms", LASTS_MS)) / 1000,
+    bears=frozenset({"disk:lost-snapshots"}),
     monitors=(
         "raft-invariants",
         "leadership",

@@ -3,7 +3,7 @@
 Corruption alters the largest file in the data folder and saves copies of the original and the corrupted version. The
 original is restored only if the node has not modified the corrupted file since.
 
-A wipe moves the whole folder aside. The folder is restored if the node refuses to start without its data.
+A wipe moves all files, or only the snapshots, aside. They are restored if the node refuses to start without them.
 """
 
 from __future__ import annotations
@@ -11,8 +11,9 @@ from __future__ import annotations
 import shlex
 
 from harness.live.remote.port import Remote, RemoteError, checked
-from nemeses.disk import LOST
+from nemeses.disk import LOST, LOST_SNAPSHOTS
 from nemeses.port import Damage
+from nodes.wal import SUMMARY
 
 SECTOR = 512
 
@@ -36,8 +37,8 @@ def damage(remote: Remote, folder: str, damage: Damage) -> int:
     Raises RemoteError.
     """
     place, aside = shlex.quote(folder), shlex.quote(f"{folder}.before")
-    script = _loss(place, aside) if damage.how == LOST else _change(place, aside, damage)
-    answer = checked(remote, script)
+    wipe = {LOST: _loss, LOST_SNAPSHOTS: _snapshot_loss}.get(damage.how)
+    answer = checked(remote, wipe(place, aside) if wipe else _change(place, aside, damage))
     try:
         return int(answer.text.split()[-1])
     except (ValueError, IndexError) as e:
@@ -50,6 +51,14 @@ def _loss(place: str, aside: str) -> str:
         f"set -e; rm -rf {aside}; mkdir -p {aside}/lost; cd {place}; had={count}; "
         f"find . -mindepth 1 -maxdepth 1 -exec mv {{}} {aside}/lost/ ';'; "
         f"has={count}; echo $((had - has))"
+    )
+
+
+def _snapshot_loss(place: str, aside: str) -> str:
+    return (
+        f"set -e; rm -rf {aside}; mkdir -p {aside}/snapshots; "
+        f"find {place} -maxdepth 1 -name '{SUMMARY}.*' -exec mv {{}} {aside}/snapshots/ ';'; "
+        f"find {aside}/snapshots -type f ! -name '*.synced' -exec cat {{}} + | wc -c"
     )
 
 
@@ -77,6 +86,7 @@ def mend(remote: Remote, folder: str) -> None:
         f"if [ -d {aside}/lost ]; then cd {place}; "
         f"[ -f {aside}/cleared ] || find . -mindepth 1 -maxdepth 1 -exec rm -rf {{}} +; touch {aside}/cleared; "
         f"find {aside}/lost -mindepth 1 -maxdepth 1 -exec mv {{}} . ';'; rm -rf {aside}; fi; "
+        f"if [ -d {aside}/snapshots ]; then cp -Rn {aside}/snapshots/. {place}; rm -rf {aside}; fi; "
         f"[ -f {aside}/name ] || exit 0; f={place}/$(cat {aside}/name); "
         f'if cmp -s "$f" {aside}/after; then cp {aside}/before "$f"; fi; rm -rf {aside}',
         repeatable=True,

@@ -172,3 +172,14 @@ def test_a_node_with_a_damaged_state_must_catch_up_but_makes_no_quorum() -> None
     assert found(*stuck, **options) == ["left-behind"]
     assert found(*stuck, history=one_down, **options) == []
     assert found(*stuck, ("n2", "snapshot", {}, 850), history=one_down, **options) == ["left-behind"]
+
+
+@pytest.mark.parametrize(("log_after", "expected"), [(900, ["left-behind"]), (901, [])])
+def test_a_damaged_node_makes_a_quorum_with_one_that_needs_no_snapshot(log_after, expected) -> None:
+    started = [
+        ("n0", "started", {"last_index": 0, "last_term": 0}, 700),
+        ("n2", "started", {"damaged": True, "log_after": [log_after, 1]}, 800),
+    ]
+    one_down = ops(("kill", ["n1"], 6000, 59_000))
+    options = {"nodes": ("n0", "n1", "n2"), "may_fail": 1}
+    assert found(*started, at("n2", 54, 900), *AHEAD, history=one_down, **options) == expected

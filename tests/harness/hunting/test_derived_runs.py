@@ -20,6 +20,7 @@ from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams
 from harness.planning.spec import MS, RunSpec
 from harness.running.run import Recording
+from nodes.raft.core import Raft
 from nodes.systems import RAFT
 
 NOTHING = frozenset()
@@ -122,32 +123,16 @@ def test_an_acknowledgement_is_early_if_a_needed_majority_synced_nothing(system,
     assert [nodes for _, nodes in _early_acknowledgements(planned, history, situations)] == found
 
 
-def test_a_snapshot_is_a_nodes_only_state_from_its_sync_until_the_next_entry():
-    situations = Situations(RAFT)
-    for time, kind in enumerate(("synced", "snapshot", "synced", "synced", "append", "synced", "snapshot")):
-        situations.observe(time, time, "n1", kind, {})
-    assert situations.restorations() == [(3, "n1")]
-
-
-def test_a_series_reaches_nodes_that_have_lost_all_their_snapshots(monkeypatch):
-    damaged, observe = [], Situations.observe
-
-    def watching(self, index, time, node, kind, data):
-        if kind == "started" and data.get("damaged"):
-            damaged.append(node)
-        observe(self, index, time, node, kind, data)
-
-    monkeypatch.setattr(Situations, "observe", watching)
-    space, frontier = search_space(RunSpec(options={"config": {"log_entries_max": 2}})), Frontier()
-    for seed in range(500):
-        assert not batch(space, NOTHING, range(seed, seed + 1), frontier).failed
-        if damaged:
-            return
-    pytest.fail("no node started without a state")
-
-
 @pytest.mark.parametrize(("nodes", "spares", "damaged"), [(3, 1, True), (2, 2, True), (1, 2, False)])
 def test_a_node_is_damaged_if_another_member_has_a_copy(nodes, spares, damaged):
     run = msgspec.structs.replace(short_run(SPACE, 1), faults=[], nodes=nodes, spares=spares)
-    start = Start(msgspec.msgpack.encode(run), 100, 500, "n0", "", (), restored=True)
-    assert (derived_run(SPACE, start, Streams(1).stream("test")) is not None) == damaged
+    start = Start(msgspec.msgpack.encode(run), 100, 500, "n0", "", ())
+    derived = (derived_run(SPACE, start, Streams(seed).stream("test")) for seed in range(200))
+    assert any(fault.family == "disk" for one in derived if one for fault in one.faults) == damaged
+
+
+def test_a_series_finds_a_cluster_that_stalls_around_a_node_without_snapshots(monkeypatch):
+    monkeypatch.setattr(Raft, "_must_share_log", lambda *_: False)
+    space = search_space(RunSpec(options={"config": {"log_entries_max": 2}}))
+    [(_, sign)] = batch(space, NOTHING, range(1500), Frontier(), first=True).failed
+    assert sign == "progress:quorum-unavailable"

@@ -95,6 +95,16 @@ def test_damage_is_refused_and_once_mended_it_is_forgotten(damage, words):
     assert stage.of("started", "n0")[1][3]["notes"] == [f"{i}" * 30 for i in range(20)]
 
 
+@pytest.mark.parametrize(("down", "names"), [(True, ["summary.1", "wal.1"]), (False, ["wal.1"])])
+def test_lost_snapshots_come_back_only_for_a_node_that_cannot_start(down, names):
+    files = SimFiles()
+    files.append("wal.1", bytes(10))
+    files.append("summary.1", bytes(20))
+    assert files.damage(Damage("lost-snapshots")) == 20
+    files.mend(down=down)
+    assert sorted(files.list()) == names
+
+
 def test_what_a_node_went_on_with_stays_as_it_is():
     files = SimFiles()
     files.append("wal", bytes(2_000))

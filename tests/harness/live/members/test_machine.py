@@ -20,6 +20,21 @@ from nodes.clock import moment
 from tests.harness.live.clusters import ECHO, Client, live, script, until
 
 
+def test_lost_snapshots_leave_the_log_and_can_be_restored(tmp_path: Path) -> None:
+    folder, remote = tmp_path / "the data", LocalRemote("here")
+    folder.mkdir()
+    names = {"wal.1", "summary.1", "summary.1.synced", "summary.2"}
+    for name in names:
+        (folder / name).write_bytes(bytes(100))
+    try:
+        assert disk.damage(remote, str(folder), Damage("lost-snapshots")) == 200
+        assert [path.name for path in folder.iterdir()] == ["wal.1"]
+        disk.mend(remote, str(folder))
+        assert {path.name for path in folder.iterdir()} == names
+    finally:
+        remote.close()
+
+
 @pytest.mark.parametrize(("how", "changed"), [("bit-flip", 1), ("lost-sector", 512), ("truncated", 1_250)])
 def test_damage_on_a_machine_is_what_it_says(tmp_path: Path, how: str, changed: int) -> None:
     folder, remote = tmp_path / "the data", LocalRemote("here")

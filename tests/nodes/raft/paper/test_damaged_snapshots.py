@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from nodes.host import Draws
 from nodes.raft.invariants import RaftState
-from nodes.raft.messages import Append, Appended, Heartbeat, RequestPreVote, TakeOver
+from nodes.raft.messages import Append, Appended, Forwarded, Heartbeat, RequestPreVote, TakeOver
 from tests.nodes.raft.paper.members import Timed
 
 SMALL = {"log_entries_max": 10, "snapshot_piece_bytes": 100}
@@ -212,3 +212,85 @@ def test_the_invariants_let_a_leader_continue_a_membership_change_after_a_stale_
     c.do_pass(10_000)  # the learner's time runs out between two events
     c.arrive("n1", "n0", Append(0, 0, 0, (), 0))
     assert not c.core("n0").members.learners
+
+
+def describe(c):
+    return "; ".join(
+        f"{k.id}: term {k.term}, log {k.log.start}..{k.log.last_index}, commit {k.commit}, "
+        f"voters {list(k.members.voters)}{', damaged' * k.lacks_state}"
+        for k in (c.core(name) for name in c.members)
+        if k
+    )
+
+
+def recovers(c):
+    assert c.go(30_000, c.serving) is not None, describe(c)
+    c.go(1000)
+    [leader] = c.serving()
+    c.do(f"request {leader} z:1 write key=k value=9")
+    c.go(100)
+    assert c.answers("z") == ["write_ok"]
+    assert not any(c.core(name).lacks_state for name in c.core(leader).members.voters if c.core(name))
+
+
+@pytest.mark.parametrize("third", ["down", "damaged"])
+def test_a_damaged_leader_replaces_a_tail_whose_term_began_before_its_log(third):
+    c = Net(3, **SMALL).boot("n1")
+    c.write(8, to="n1")
+    c.script("request n1 a:1 write key=k value=1", "stored n1", "deliver n1>*")  # entry 10
+    c.script("request n1 b:1 write key=k value=2", "stored n1", "drop n1>*")  # entry 11 reaches nobody
+    c.script("stored n0", "stored n2", "deliver *>n1", "timer n1 heartbeat", "deliver n1>*")
+    c.script("kill n1", "settle n0 n2", "pass 300")  # n0 and n2 finish their snapshots at 10, n1 does not
+    c.elect("n0", "n0", "n2")
+    damage(c, "n0")
+    c.do("kill n2") if third == "down" else damage(c, "n2")
+    c.do("restart n1")
+    log = c.core("n0").log
+    assert c.core("n1").log.has(log.start, log.term_at(log.start))  # so n1 needs no snapshot
+    recovers(c)
+
+
+def test_a_damaged_node_shares_a_removal_that_the_removed_leader_has_lost():
+    c = Net(2, **SMALL).boot()
+    c.write(25)
+    c.script("request n0 c9:1 remove_member member=n0", "deliver n0>n1", "stored n1", "drop *>*")
+    c.script("power-loss n0", "restart n0")  # the leader writes in parallel with replication
+    damage(c, "n1")
+    assert list(c.core("n0").members.voters) == ["n0", "n1"]
+    recovers(c)
+
+
+@pytest.mark.parametrize("lost_messages", [0, 1])
+def test_a_removed_leader_repairs_a_successor_that_was_damaged_as_a_candidate(lost_messages):
+    c = Net(2, **SMALL).boot()
+    c.write(25)
+    c.do("request n0 c9:1 remove_member member=n0")
+    c.go(100, lambda: c.core("n1").role == "candidate")
+    assert c.answers("c9") == ["remove_member_ok"]
+    damage(c, "n1")
+    lost = []
+    c.lose = lambda _, __, m: (
+        type(m) is RequestPreVote and m.term == 3 and len(lost) < lost_messages and not lost.append(m)
+    )
+    recovers(c)
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [{"session_ms": 250}, {"session_ms": 3000, "election_ms_min": 2000, "election_ms_max": 4000}],
+    ids=["short sessions", "long time-outs"],
+)
+def test_a_write_that_the_client_sends_once_executes_once(settings):
+    c = Net(3, **settings).boot()
+    lost = []
+    c.lose = lambda _, __, m: type(m) is Forwarded and not lost and not lost.append(m)
+    c.do("request n1 a:1 write key=k value=old")
+    c.go(settings["session_ms"] + 20)
+    c.do("request n0 r:1 read key=k")
+    c.go(5)
+    assert c.replies[-1].body["value"] == "old"
+    c.do("request n0 b:1 write key=k value=new")
+    c.go(2 * c.core("n0").config.election_ms_max)
+    c.do("request n0 r:2 read key=k")
+    c.go(5)
+    assert c.replies[-1].body["value"] == "new"
