@@ -24,6 +24,7 @@ from harness.planning.plan import make_plan
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
+from nemeses.disk import LOST
 from nemeses.schedule import Schedule, plan
 from nodes.systems import SYSTEMS
 
@@ -59,7 +60,9 @@ def faults(spec: RunSpec) -> Schedule:
             msgspec.structs.replace(f, start_ms=f.start_ms + begin, stop_ms=f.stop_ms + begin)
             for f in minute.faults
         ]
-    return Schedule(faults=found)
+    # Once every node has lost its disk, the checkers cannot tell collected updates from lost ones, and excuse both.
+    last = spec.node_names()[-1:]
+    return Schedule(faults=[msgspec.structs.replace(f, target=last) if f.shape == LOST else f for f in found])
 
 
 def measured(trace: Path, end_ns: int) -> list[dict[str, int]]:

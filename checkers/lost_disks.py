@@ -9,7 +9,8 @@ A node that lost its disk restarts empty under its old name. In the rewritten hi
   unknown outcome.
 
 The trace events ``update`` and ``learned`` show which node stored which update (docs/formats.md). Without a trace the
-history is left unchanged.
+history is left unchanged. An overwritten update is not sent to an empty node, so it counts as lost once all nodes
+that stored it have lost their disks, however far apart in time.
 
 In an eventually consistent system (option ``eventual``), an update is also gone if only nodes hold it that permanent
 faults keep away. If the trace does not show who holds what, that may be true of any update that such a node accepted.
