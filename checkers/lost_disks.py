@@ -42,6 +42,8 @@ class _Holder(msgspec.Struct, gc=False):
     node: str
     since: int
     until: int | None = None
+    unsynced_at: int | None = None
+    """when the node lost unsynced data that may have included the update"""
 
 
 class _UpdateTracker:
@@ -50,8 +52,8 @@ class _UpdateTracker:
     def __init__(self) -> None:
         self.losses: dict[str, list[int]] = {}
         self.away: frozenset[str] = frozenset()
-        self._power_losses: dict[str, int] = {}
-        """node -> when it last lost unsynced data"""
+        self._unsynced: dict[str, list[tuple[int, _Holder]]] = {}
+        """node -> the copies that it is not known to have synced, each with the index of its event"""
         self._crashes: set[tuple[str, int]] = set()
         """(node, time) of each crash. What the node learned in that very step may never have been written."""
         self._holders: dict[str, list[_Holder]] = {}
@@ -69,11 +71,18 @@ class _UpdateTracker:
                     self._earlier.append((self._holders.pop(name), self._removed.pop(name, None)))
                 if event.data.get("f") == "remove":
                     self._removed[name] = _element(event.data.get("key"), event.data.get("value"))
-                self._holders.setdefault(name, []).append(_Holder(event.node, event.time))
+                holder = _Holder(event.node, event.time)
+                self._holders.setdefault(name, []).append(holder)
+                self._unsynced.setdefault(event.node, []).append((event.index, holder))
+            elif event.kind == "synced" and type(durable := event.data.get("events")) is int:
+                self._unsynced[event.node] = [
+                    c for c in self._unsynced.get(event.node, ()) if c[0] >= durable
+                ]
             elif event.kind in ("power_lost", "killed", "panic"):
                 self._crashes.add((event.node, event.time))
                 if event.data.get("lost_bytes"):
-                    self._power_losses[event.node] = event.time
+                    for _, holder in self._unsynced.get(event.node, ()):
+                        holder.unsynced_at = event.time
             elif event.kind == KIND:
                 self.losses.setdefault(event.node, []).append(event.time)
                 for holders in self._holders.values():
@@ -96,8 +105,8 @@ class _UpdateTracker:
                     holder.until = FOREVER
                 elif (holder.node, holder.since) in self._crashes:
                     holder.until = holder.since
-                elif self._power_losses.get(holder.node, -1) >= holder.since:
-                    holder.until = self._power_losses[holder.node]
+                else:
+                    holder.until = holder.unsynced_at
 
     @property
     def untraced(self) -> frozenset[str]:
