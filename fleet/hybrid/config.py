@@ -39,6 +39,10 @@ class HybridConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """for tests: only this many of the listed nodes found the cluster, and the others join through them. 0: all"""
 
     def __post_init__(self) -> None:
+        if self.raft.session_ms < 10 * self.raft.election_ms_max:  # the relay holds a retry for 2.5 time-outs
+            raise ValueError(
+                f"session_ms is {self.raft.session_ms}; expected at least ten times election_ms_max"
+            )
         if self.voters not in VOTERS:
             why = " (an even number of voters tolerates no more failures than the odd number below it)"
             raise ValueError(

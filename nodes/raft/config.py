@@ -64,9 +64,11 @@ class RaftConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     def forward_ms(self) -> int:
         """How long a forwarded request stays valid. A later copy could outlive its session, and be executed again.
 
-        The other half of a session is for the client's own retries.
+        The other half of a session is for the client's own retries. A request bears the time of the last heartbeat,
+        so with less than two heartbeat intervals it could be too old when it is first sent.
         """
-        return min(max(self.session_ms // 4, 2 * self.election_ms_max), self.session_ms // 2)
+        most = max(self.session_ms // 2, 2 * self.heartbeat_ms)
+        return min(max(self.session_ms // 4, 2 * self.election_ms_max), most)
 
     def __post_init__(self) -> None:
         if self.election_ms_min > self.election_ms_max:

@@ -841,6 +841,8 @@ class Raft:
             return f"{self.id} is transferring leadership to {self.successor}"
         if members.under_way or at > self.commit:
             return "another membership change is in progress"
+        if not self.own_vote:
+            return f"{self.id} was removed from the cluster and is waiting for a successor"
         return (
             ""
             if self._may_change_members()
@@ -964,9 +966,13 @@ class Raft:
         return self.edition >= 1 and (recently or self.role is LEADER)
 
     def _removal_of(self, name: str) -> int:
-        """Return the index of the last committed configuration if it excludes ``name``, else 0."""
+        """Return the commit index if a change has left ``name`` outside the configuration there, else 0.
+
+        The index of the change would not do: a snapshot dates its configuration to its own last index. A node without
+        a state reports nothing, because it may need the removed node's snapshot.
+        """
         index, members = self.configurations.at(self.commit)
-        return 0 if name in members else index
+        return 0 if name in members or not index or self.lacks_state else self.commit
 
     def _heard_of_removal(self, index: int) -> bool:
         """Return whether to believe a peer's ``_removal_of`` this node: not if the log has a later configuration."""

@@ -795,7 +795,8 @@ class RaftState:
     def _accepted_copy(self, core: Raft, m: Forward) -> None:
         entry = core.log[core.log.last_index]
         # The client may retry for half of a session, and each of its attempts may be forwarded.
-        late = m.term < core.term or entry.time - m.since > core.config.session_ms // 2
+        most = max(core.config.session_ms // 2, 2 * core.config.heartbeat_ms)
+        late = m.term < core.term or entry.time - m.since > most
         if late and m.term and m.since and (entry.client, entry.msg_id) == (m.client, m.client_msg_id):
             why = f"{core.id} appends {entry.identity} in term {core.term} at {entry.time} ms"
             raise ViolationError(

@@ -142,3 +142,8 @@ def test_the_agents_of_a_machine_are_limited(net):
 def test_bad_settings_are_rejected_in_one_line(config, text):
     with pytest.raises(ValueError, match=f"^hybrid's config: .*{text}.*$"):
         SYSTEM.check(None, config)
+
+
+def test_sessions_that_a_held_retry_could_outlive_are_rejected():
+    with pytest.raises(ValueError, match="at least ten times election_ms_max"):
+        Net(session_ms=120).found(*"abc")

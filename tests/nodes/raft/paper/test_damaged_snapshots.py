@@ -294,3 +294,73 @@ def test_a_write_that_the_client_sends_once_executes_once(settings):
     c.do("request n0 r:2 read key=k")
     c.go(5)
     assert c.replies[-1].body["value"] == "new"
+
+
+def pre_votes_of(c, name, ms):
+    asked = []
+    c.lose = lambda a, _, m: a == name and type(m) is RequestPreVote and asked.append(m)
+    c.go(ms)
+    return len(asked)
+
+
+def test_a_removed_leader_goes_quiet_although_its_snapshot_ends_after_the_removal():
+    c = Net(3, **SMALL).boot()
+    c.write(25)
+    c.do("request n0 c9:1 remove_member member=n0")
+    for i in range(10):
+        c.do(f"request n0 x{i}:1 write key=k value=1")
+    c.go(2000)
+    assert c.answers("c9") == ["remove_member_ok"]
+    assert c.serving()
+    c.script("kill n0", "restart n0")
+    c.go(2000)
+    assert pre_votes_of(c, "n0", 10_000) == 0
+
+
+@pytest.mark.parametrize("writes", range(25, 35))
+def test_a_removed_leader_repairs_its_successor_wherever_the_last_snapshot_ended(writes):
+    c = Net(2, **SMALL).boot()
+    c.write(writes)
+    c.script("request n0 c9:1 remove_member member=n0", "stored n0", "deliver n0>n1", "stored n1")
+    c.do("request n0 x:1 write key=k value=1")  # the transfer waits for this entry
+    c.script("deliver n1>n0", "timer n0 heartbeat")
+    c.go(100, lambda: c.core("n1").role == "candidate")
+    assert c.answers("c9") == ["remove_member_ok"]
+    damage(c, "n1")
+    assert c.go(10_000, c.serving) is not None, describe(c)
+
+
+@pytest.mark.parametrize("second_change", [False, True])
+def test_a_removed_leader_repairs_its_successor_after_another_membership_request(second_change):
+    c = Net(2, **SMALL).boot()
+    c.write(25)
+    damage(c, "n1")
+    c.do("request n0 c9:1 remove_member member=n0")
+    c.go(100, lambda: c.answers("c9"))
+    assert c.answers("c9") == ["remove_member_ok"]
+    if second_change:
+        c.do("request n0 c8:1 remove_member member=typo")
+    c.script("stored n0", "drop *>*")
+    c.queue.clear()
+    assert c.core("n1").lacks_state
+    c.lose = lambda *_: True
+    c.go(1000)
+    c.lose = lambda *_: False
+    assert c.go(10_000, c.serving) is not None, describe(c)
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        {"session_ms": 50},
+        {"session_ms": 1000, "heartbeat_ms": 1000, "election_ms_min": 5000, "election_ms_max": 10_000},
+    ],
+    ids=["short sessions", "slow heartbeats"],
+)
+def test_a_follower_forwards_writes_however_short_the_sessions(settings):
+    c = Net(3, **settings).boot()
+    c.go(3000)
+    for i in range(100):
+        c.do(f"request n1 a:{i} write key=k value=1")
+        c.go(37)
+    assert c.answers("a").count(0) == 0
