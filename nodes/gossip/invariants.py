@@ -483,7 +483,7 @@ class _InitialSync:
                 is_spare = not members.is_founder(name) and members.of(name) == (0, "left")
                 if is_spare and name in silent and name not in self._asked:
                     raise AssertionError(
-                        f"the node starts a new cluster without asking {name}, which may have joined"
+                        f"the node starts a new cluster without asking whether {name} already belongs to one"
                     )
 
     def check_pending(self) -> None:

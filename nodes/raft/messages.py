@@ -73,7 +73,7 @@ class PreVote(Message, frozen=True, tag="pre_vote", gc=False):
     asked: int
     granted: bool
     removed: int = 0
-    """if the asking member was removed: the index of the committed configuration without it; else 0"""
+    """if the asking member was removed: a committed index at which it is no member; else 0"""
 
 
 class Append(Message, frozen=True, tag="append_entries", gc=False):
