@@ -282,7 +282,7 @@ class Sessions(Running):
         names = [identity(v) for v in value]
         shared = min(len(names), len(key.log))
         if names[:shared] != key.log[:shared]:
-            key.left_out = "two reads of the list have different orders"
+            key.left_out = "two reads of the list returned elements in different orders"
             return NONE
         for name in names[shared:]:
             version = self._versions.find(key.number, name)

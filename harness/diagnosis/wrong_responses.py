@@ -88,7 +88,7 @@ def from_clock(incident: Incident, faults: Sequence[Fault], run: Evidence) -> Su
             node = answered_by(write) or write.invoke.node or ""
             return Suspicion(
                 how=f"{node} accepted {deed(write.invoke)} while its clock was "
-                f"{words.duration(max(ahead, behind))} {side}; {deed(old.invoke)} won over "
+                f"{words.duration(max(ahead, behind))} {side}; {deed(old.invoke)} took precedence over "
                 f"{deed(new.invoke)}, which came later.",
                 who=node,
                 defect="Writes are ordered by the wall clock, so an older write can win over a newer one.",

@@ -114,7 +114,7 @@ class Outcomes:
             self._attempts.begin(client)
         elif op.type != "info" and op.f not in self._reads and self._attempts.undecided(client):
             raise HarnessError(
-                f"{op.f} of process {op.process} was recorded as {op.type}, but its outcome is unknown: one "
+                f"{op.f} by process {op.process} was recorded as {op.type}, but its outcome is unknown: one "
                 "of its requests got no definite response"
             )
         return self._sink.record(op)
