@@ -62,7 +62,7 @@ ELECTION = RequestNames(
     "lead",
     "term",
     (
-        Option("keys", 1, 1, 10_000, "number of elections in use at a time"),
+        Option("keys", 1, 1, 10_000, "number of concurrent elections"),
         Option("key_s", 0, 0, 86_400, KEY_S),
         USES,
     ),

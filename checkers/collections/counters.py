@@ -214,8 +214,10 @@ class PnCounter(Running):
             if self._final:
                 key.final[node] = read
             elif not key.tried[0] <= done.value <= key.tried[1] and self._count_anomaly(read, self.found):
-                bounds = f"{key.tried[0]} to {key.tried[1]}"
-                self._report(self.found, read, f"the additions invoked so far allow only {bounds}")
+                bounds = f"between {key.tried[0]} and {key.tried[1]}"
+                self._report(
+                    self.found, read, f"given the additions invoked so far, the value must be {bounds}"
+                )
             key.late[node] = read
             return
         self._judged += 1

@@ -489,7 +489,7 @@ class _InitialSync:
     def check_pending(self) -> None:
         if self._has_waited() and not self._offers and not self._core.membership.left:
             is_new = self._are_most(self._empty(self._said_ms))
-            _require(not is_new, "the node still waits for data, although most nodes are empty")
+            _require(not is_new, "the node is still waiting for data, although most nodes have none")
 
 
 class _Time:

@@ -129,7 +129,7 @@ def test_what_cannot_be_used_is_refused_before_anything_runs(
         patched.setattr(dask_cluster, "build", lambda: "splitbrain 9 with sources 77")
         refused(
             call("run", "c.yaml", "--dask", address),
-            "expected splitbrain 9 with sources 77",
+            "this machine has splitbrain 9 with sources 77",
             "has splitbrain 0",
         )
     monkeypatch.setattr(dask_cluster, "CONNECT_S", 1)
