@@ -72,6 +72,7 @@ DELAY_US_MAX = 1_000_000
 """the longest delay of a reordered message or a slow sync"""
 PERMANENT_PPM = 300_000
 SESSION_S_MIN = 600
+"""clients retry only if sessions last at least this long"""
 KEY_OPTIONS = ("keys", "key_count")
 """workload options that count keys"""
 

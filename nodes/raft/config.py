@@ -100,6 +100,7 @@ def tuned(draws: Draws, trip_ms: int, sync_ms: int) -> dict[str, Any]:
 
 def small(draws: Draws, config: Mapping[str, Any]) -> dict[str, Any]:
     """Choose limits that a dozen requests reach, and few heartbeats."""
+    config = msgspec.structs.asdict(RaftConfig()) | dict(config)  # a subclass may tune only some settings
     timeout_ms = config["election_ms_max"]
     return {
         "heartbeat_ms": max(1, config["election_ms_min"] * 2 // 5),
