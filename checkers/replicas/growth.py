@@ -82,7 +82,7 @@ class Growth(Stepwise):
         elif kind == "usage" and event.node not in self._liars:
             self._sample(event)
         elif kind in ("started", "killed", "power_lost", "panic"):
-            self._applied.pop(event.node, None)
+            # The applied index stays, because a node that restarts from a snapshot need not report it at once.
             self._lives.setdefault(event.node, []).append([])
 
     def _sample(self, event: TraceEvent) -> None:

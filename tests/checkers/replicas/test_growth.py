@@ -44,6 +44,16 @@ def test_a_log_without_snapshots() -> None:
     )
 
 
+@pytest.mark.parametrize(("before", "expected"), [(895, []), (0, ["unbounded-log"])])
+def test_a_restarted_node_goes_on_from_what_it_had_applied(before: int, expected: list[str]) -> None:
+    def usage(log: int, at_ms: int) -> Event:
+        return ("n0", "usage", {"log_bytes": log, "data_bytes": 900, "snapshots": 0}, at_ms)
+
+    restart: list[Event] = [("n0", "apply", {"index": before}, 0), ("n0", "started", {}, 1), usage(100, 1)]
+    later: list[Event] = [("n0", "apply", {"index": 900}, 1000), usage(5000, 1000), usage(5000, 4000)]
+    assert found([*restart, *later]) == expected
+
+
 @pytest.mark.parametrize(
     ("family", "node", "excused"), [("disk", "n0", True), ("disk", "n1", False), ("link", "n0", False)]
 )
