@@ -225,7 +225,7 @@ class _Schedule:
         self._loses_snapshots = (
             f"disk:{LOST_SNAPSHOTS}" in system.bears
             and "disk" in self._shapes
-            and nodes > 1
+            and nodes >= NODES_MIN
             and system.snapshot_entries is not None
             and system.snapshot_entries(config) <= SNAPSHOT_ENTRIES_MAX
         )
@@ -244,7 +244,8 @@ class _Schedule:
         ]
         if self._slows_disks and self._draws.chance(SLOW_DISK_PPM):
             faults = [self._slow_disks(), *(fault for fault in faults if fault.family != "disk")]
-        if self._loses_snapshots and self._draws.chance(LOST_SNAPSHOTS_PPM):
+        # If the members change, the damaged node may come to hold the only copy of the data.
+        if self._loses_snapshots and not spares and self._draws.chance(LOST_SNAPSHOTS_PPM):
             faults = [*(fault for fault in faults if fault.family != "disk"), *self._lost_snapshots()]
         faults += [*self._traps(), *self._requests()]
         # With a change of the members and a lost disk, a permanent fault could take the last copy of the data.

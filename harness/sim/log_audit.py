@@ -78,7 +78,7 @@ class LogAudit:
                     "the log has lost a record that was synced, or one before a surviving one"
                 )
             self._keep(*self._unsynced.popleft())
-        self._damaged, self._log = False, found
+        self._damaged, self._log, self._began = False, found, 0
         self._unsynced.clear()
         if name := next(
             files.volatile(MORE_AT), None
@@ -104,11 +104,17 @@ class LogAudit:
             self._summary, self._began = [], len(self._log)
         (self._summary if compaction in ("goes on", "whole") else self._log).extend(records)
         if compaction in ("ends", "whole"):
-            self._log[: self._began], self._summary = self._summary, []
+            self._log[: self._began], self._summary, self._began = self._summary, [], 0
 
     def _holds(self, found: list[bytes]) -> bool:
-        """Compare with the model. Decoding may change a record's encoding, as when an int becomes a float."""
-        return len(found) == len(self._log) and all(
+        """Compare with the model. A log that has lost its snapshots starts where the latest snapshot began."""
+        return self._equals(self._log, found) or (
+            self._ever_damaged and self._equals(self._log[self._began :], found)
+        )
+
+    def _equals(self, log: list[bytes], found: list[bytes]) -> bool:
+        """Compare records. Decoding may change a record's encoding, as when an int becomes a float."""
+        return len(found) == len(log) and all(
             mine == theirs or _encode(msgspec.msgpack.decode(mine, type=self.records)) == theirs
-            for mine, theirs in zip(self._log, found, strict=True)
+            for mine, theirs in zip(log, found, strict=True)
         )

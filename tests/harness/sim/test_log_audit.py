@@ -8,6 +8,7 @@ from harness.planning.random_streams import Streams
 from harness.sim import log_audit
 from harness.sim.disk import SimFiles
 from harness.sim.log_audit import LogAudit
+from nemeses.port import Damage
 from nodes.kernel import Record
 from nodes.wal import Wal
 
@@ -89,6 +90,23 @@ def test_any_records_are_accepted_after_damage():
     node.sync()
     node.audit.forget()
     assert node.start() == [2]
+
+
+def test_a_log_without_its_snapshots_may_start_where_an_unfinished_one_began():
+    node = Node(Wal)
+    for number in (0, 1, 2):
+        node.write(number, compaction="begins")
+        node.write(9, compaction="goes on")
+        node.write(compaction="ends")
+        node.sync()
+    for old in {"wal", "wal.1"}.intersection(node.files.list()):
+        node.files.remove(old)
+    node.audit.forget()
+    node.files.damage(Damage("lost-snapshots"))
+    assert node.start() == [2]
+    node.write(3, compaction="begins")
+    node.sync()
+    assert node.start() == [3]
 
 
 class KeepsRecordsAfterATornSnapshot(Wal):
