@@ -905,6 +905,9 @@ class RaftState:
             return
         if not core._is_read(body):
             session = core.sessions.get(client)
+            arrived_ms = core.log[commit + 1].time if core.log.start <= commit < core.log.last_index else 0
+            if session is None and core.sessions.now - arrived_ms > core.config.session_ms:
+                return  # later entries of the same commit may have ended the session
             if session is None or session[0] < msg_id or (session[0] == msg_id and session[1] != reply):
                 why = f"{core.id} gives {client}:{msg_id} a response that is not recorded in the client's session"
                 raise ViolationError("SessionKept", why)
