@@ -5,10 +5,9 @@ A short run is an ordinary run of the simulator that writes no files. The hunt r
 
 from __future__ import annotations
 
-import gc
 import time
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import nullcontext, suppress
 
 import msgspec
 
@@ -29,6 +28,7 @@ from harness.planning.plan import Plan, make_plan
 from harness.planning.random_streams import Stream, Streams
 from harness.planning.spec import MS, RunSpec
 from harness.running.run import Recording, bite_counts
+from harness.sim.environment import seldom_collecting
 from nemeses import request
 
 LIMITS = Limits(real_s=60)
@@ -70,7 +70,7 @@ def batch(
     made = Made(ShortRuns(), frontier or Frontier())
     began, started = time.process_time(), time.monotonic()
     files = code_coverage.sources(space.base) if measure else {}
-    with _seldom_collecting(), code_coverage.measuring(files, made.arcs) if files else nullcontext():
+    with seldom_collecting(), code_coverage.measuring(files, made.arcs) if files else nullcontext():
         for seed in seeds:
             draws = Streams(seed).stream("derive")
             start = made.frontier.choose(draws) if draws.chance(DERIVED_PPM) else None
@@ -91,17 +91,6 @@ def batch(
     made.measured = made.totals.runs + (not made.failed) if files else 0
     made.elapsed_s = time.monotonic() - started
     return made
-
-
-@contextmanager
-def _seldom_collecting() -> Iterator[None]:
-    """Let the garbage collector run about once per run. A run's objects all live until its end anyway."""
-    before = gc.get_threshold()
-    gc.set_threshold(30_000, 10, 100)
-    try:
-        yield
-    finally:
-        gc.set_threshold(*before)
 
 
 def _explored(spec: RunSpec, new_ms: int, made: Made, draws: Stream) -> str | None:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine, Sequence
+import gc
+from collections.abc import Callable, Coroutine, Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, BinaryIO
 
@@ -24,6 +26,17 @@ def check(subject: Subject) -> None:
     if subject.adapter is not None:
         raise UsageError(f"system: {spec.system} cannot run in simulation; set env to process")
     check_options(spec)
+
+
+@contextmanager
+def seldom_collecting() -> Iterator[None]:
+    """Run the garbage collector less often, because most objects of a simulated run live until its end."""
+    before = gc.get_threshold()
+    gc.set_threshold(30_000, 10, 100)
+    try:
+        yield
+    finally:
+        gc.set_threshold(*before)
 
 
 def drive(
@@ -54,7 +67,8 @@ def drive(
         if count := subject.spec.options.get("malformed"):
             await send_malformed(subject, cluster, count)
 
-    cluster.drive(whole())
+    with seldom_collecting():
+        cluster.drive(whole())
     cluster.audit()
     world = cluster.world
     return {"delivered": world.delivered, "steps": world.steps, "hash": world.hash, "virtual_ns": world.time}
