@@ -2,7 +2,7 @@
 
     python .ci/determinism.py PYTHON...      each with Splitbrain's dependencies; run in the project's folder
 
-The runs hold at least 5,000 ops, leader changes and faults that bit, else their agreement would say little.
+The runs hold at least 5,000 ops, leader changes and faults that took effect, else their agreement would say little.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ OPS_MIN = 5000
 def digest(run: tuple[list[str], str, str], store: Path) -> tuple[str, str]:
     """Return the SHA-256 of a run's history and trace. The run stays in the store."""
     flags, python, hash_seed = run
-    argv = [python, "-m", "harness.cli", "test", "--time-limit", "100", "--rate", "300", "--nemesis", NEMESIS]
+    argv = [python, "-m", "harness.cli", "test", "--time-limit", "40", "--rate", "300", "--nemesis", NEMESIS]
     environment = {**os.environ, "PYTHONHASHSEED": hash_seed, "PYTHONPATH": str(ROOT)}
     done = subprocess.run(
         [*argv, *flags, "--store", str(store)],

@@ -11,10 +11,8 @@ scratch=$(mktemp -d)
 engine_pid=
 finish() {
   code=$?
-  if [ -n "$engine_pid" ]; then
-    kill "$engine_pid" 2>/dev/null || true
-    wait "$engine_pid" 2>/dev/null || true
-  fi
+  [ -z "$engine_pid" ] || kill "$engine_pid" 2>/dev/null || true
+  wait
   rm -rf "$scratch"
   exit "$code"
 }

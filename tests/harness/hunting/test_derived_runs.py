@@ -131,6 +131,7 @@ def test_a_node_is_damaged_if_another_member_has_a_copy(nodes, spares, damaged):
     assert any(fault.family == "disk" for one in derived if one for fault in one.faults) == damaged
 
 
+@pytest.mark.nightly
 def test_a_series_finds_a_cluster_that_stalls_around_a_node_without_snapshots(monkeypatch):
     monkeypatch.setattr(Raft, "_must_share_log", lambda *_: False)
     space = search_space(RunSpec(options={"config": {"log_entries_max": 2}}))

@@ -45,11 +45,11 @@ def test_honest_nodes_agree_never_look_guilty_and_make_progress(nodes, runs):
 @pytest.mark.parametrize(
     "bug",
     [
-        "lock-ignored",
         "votes-counted-twice",
-        "hidden-lock",
-        pytest.param("stale-unlock", marks=pytest.mark.nightly),
         "unproved-valid-round",
+        pytest.param("lock-ignored", marks=pytest.mark.nightly),
+        pytest.param("hidden-lock", marks=pytest.mark.nightly),
+        pytest.param("stale-unlock", marks=pytest.mark.nightly),
     ],
 )
 def test_short_runs_catch_a_weakened_rule(bug):
