@@ -62,4 +62,4 @@ def _form(line: str) -> dict[str, Any]:
 def write(history: History, out: BinaryIO) -> None:
     """Raise CannotWriteError: the format has no keys and no times."""
     del history, out
-    raise CannotWriteError("the format call-log is read-only; use jsonl instead")
+    raise CannotWriteError("the call-log format is read-only; use jsonl instead")

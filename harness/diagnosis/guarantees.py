@@ -11,7 +11,7 @@ _PROMISES = {
     "adya-g2": "If two inserts each require the other to be absent, at most one succeeds.",
     "agreement": "Correct nodes agree on one log: the same values in the same order, each of them requested by a "
     "client.",
-    "availability": "Operations succeed, and succeed again after a fault is healed.",
+    "availability": "The system serves requests, and recovers after a fault is healed.",
     "bank": "Each acknowledged transfer takes effect exactly once, and the total of all accounts never changes.",
     "bft-agreement": "Honest nodes agree on one chain, and a quorum backs each decision, no matter what Byzantine "
     "nodes send.",

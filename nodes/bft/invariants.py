@@ -622,6 +622,6 @@ class Timeouts:
         if delay_ns is not None and core.step == PROPOSE:
             grown = (delay_ns // MS - config.propose_ms) // config.growth_ms - core.round
             assert wait.must_grow <= grown <= len(wait.expired), (
-                f"the node begins height {core.height} with timeouts that have grown by {grown} rounds, but "
-                f"{len(wait.expired)} rounds timed out while its oldest request waited"
+                f"the node starts height {core.height} with its timeout increased {grown} times, which does not "
+                f"match the {len(wait.expired)} rounds that timed out while its oldest request was pending"
             )
