@@ -65,7 +65,6 @@ class Rows:
         self._pool_pieces: tuple[list[npt.NDArray[Any]], list[npt.NDArray[Any]]] = ([], [])
         self._names: dict[int | str, int] = {NEMESIS_NAME: NEMESIS}
         self._others: list[int] = []
-        self._strings = 0
         self._arena = np.zeros(0, np.uint8)
         self._starts = np.zeros(1, np.int64)
         self._hashes = np.zeros(0, np.uint32)

@@ -24,7 +24,7 @@ class RegisterReasons:
         self._found = found
         self._micro = found.micro
         self._used = used
-        self._codes, self._places = used_pairs(pairs, found.versions)
+        self._codes, _ = used_pairs(pairs, found.versions)
         self._met: Touches | None = None
         self.steps: dict[Edge, Step] = {}
         """inferred edge -> its reason (checkers/txn/weighing.py)"""
