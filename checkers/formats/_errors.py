@@ -1,13 +1,21 @@
-"""The error raised when a history cannot be written in a format."""
+"""The errors raised when a history cannot be read or written in a format."""
 
 from __future__ import annotations
 
 import math
-from typing import Any
+from pathlib import Path
+from typing import Any, NoReturn
+
+from checkers.history import MalformedHistoryError
 
 
 class CannotWriteError(ValueError):
     """The format cannot express something in the history. The message is one line that names it."""
+
+
+def fail_at(path: Path, line: int, what: str) -> NoReturn:
+    """Raise MalformedHistoryError with a one-line message that points to the start of ``line``."""
+    raise MalformedHistoryError(f"{path}:{line}:1: {' '.join(what.split())}")
 
 
 def check_finite(value: Any, index: int) -> None:

@@ -12,10 +12,11 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import groupby
 from pathlib import Path
-from typing import Any, NamedTuple, NoReturn
+from typing import Any, NamedTuple
 
 from checkers.columns import TYPES, History
 from checkers.formats import _layout, _times
+from checkers.formats._errors import fail_at
 from checkers.formats._fields import Fields, NotAnOpError
 from checkers.formats._forms import op_of
 from checkers.formats._layout import Record
@@ -45,7 +46,7 @@ def read(path: Path, lines: Iterable[tuple[int, Any]], fields: Fields) -> Histor
     numbered = list(_unwrapped(lines, fields))
     for line, record in numbered:
         if not isinstance(record, dict):
-            _fail(path, line, f"expected an op (a map), got {record!r:.40}")
+            fail_at(path, line, f"expected an op (a map), got {record!r:.40}")
     records = _layout.flattened([record for _, record in numbered], fields.named)
     reader = _Reader(path, fields, _layout.guessed(records, fields.named))
     return reader.history([(line, record) for (line, _), record in zip(numbered, records, strict=True)])
@@ -60,10 +61,6 @@ def _unwrapped(lines: Iterable[tuple[int, Any]], fields: Fields) -> Iterator[tup
         else:
             fields.around(record, name)
             yield from ((line, inner) for inner in record[name])
-
-
-def _fail(path: Path, line: int, what: str) -> NoReturn:
-    raise MalformedHistoryError(f"{path}:{line}:1: {' '.join(what.split())}")
 
 
 class _Reader:
@@ -94,7 +91,7 @@ class _Reader:
             try:
                 rows.add(op_of(event.form, len(rows), fields))
             except (NotAnOpError, MalformedHistoryError) as e:
-                _fail(self._path, event.line, str(e))
+                fail_at(self._path, event.line, str(e))
         history = rows.history()
         guesses = {
             name: role for name, role in self._roles.items() if name != role and name not in fields.named
@@ -117,7 +114,7 @@ class _Reader:
             )
             option = f"; map a field with the option fields={{{json.dumps(rest[0])}: ROLE}}" if rest else ""
             unread = f"; fields not read: {', '.join(rest[:12])}" if rest else ""
-            _fail(
+            fail_at(
                 self._path,
                 lines[0][0] if lines else 1,
                 f"no op has a {roles[0]} field: {EXPECTED}{unread}{option}",
@@ -196,7 +193,7 @@ class _Reader:
             )
             if kind is None:
                 option = flags({"types": self._fields.types}, {"types": {word: "info"}})
-                _fail(
+                fail_at(
                     self._path,
                     line,
                     f"unknown outcome {word!r:.40}; use {option} if the operation may have taken effect, or "
@@ -294,7 +291,7 @@ class _Reader:
         for (line, record), names in zip(ops, given, strict=True):
             for name in filter(None, names):
                 if (time := _times.parsed(record[name], units[name])) is None:
-                    _fail(
+                    fail_at(
                         self._path,
                         line,
                         f"expected {name} to be a number or an ISO 8601 date, got {record[name]!r:.40}",
@@ -308,7 +305,7 @@ class _Reader:
             and all(type(t) is int or _GROUPED.fullmatch(str(t)) for _, t in texts)
         ):
             line, text = grouped[0]
-            _fail(
+            fail_at(
                 self._path,
                 line,
                 f"the number {text} is ambiguous; write {text.replace('.', '')}, or {text}0 if the dot is a "
@@ -317,7 +314,7 @@ class _Reader:
         try:
             found = iter(_times.nanoseconds(times))
         except ValueError as e:
-            _fail(self._path, 1, str(e))
+            fail_at(self._path, 1, str(e))
         return [[None if name is None else next(found) for name in names] for names in given]
 
     def _of_events(self, ops: Sequence[tuple[int, Record]]) -> list[Event]:
@@ -362,14 +359,14 @@ class _Reader:
             f = self._f(record)
             request, done = self._request(record, f), self._completion(line, record, f)
             if call is None:
-                _fail(
+                fail_at(
                     self._path,
                     line,
                     f"this operation has no {self._names['call'][0]}; every operation needs a call time",
                 )
             if returned is None or returned < call:
                 if returned is not None and self._get(record, "return") not in (0, -1):
-                    _fail(
+                    fail_at(
                         self._path,
                         line,
                         "this operation returns before it is called; all times must come from a single clock",

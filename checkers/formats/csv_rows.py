@@ -16,12 +16,12 @@ import re
 from collections.abc import Collection, Iterator, Sequence
 from itertools import islice
 from pathlib import Path
-from typing import Any, BinaryIO, NoReturn, TextIO
+from typing import Any, BinaryIO, TextIO
 
 import msgspec
 
 from checkers.columns import History
-from checkers.formats._errors import CannotWriteError
+from checkers.formats._errors import CannotWriteError, fail_at
 from checkers.formats._fields import Fields, NotAnOpError
 from checkers.formats._forms import take
 from checkers.formats._input import COMMENT, OP_BYTES_MAX
@@ -52,7 +52,7 @@ def read(path: Path, fields: Fields | None = None) -> History:
         try:
             take(form, rows)
         except (NotAnOpError, MalformedHistoryError) as e:
-            _fail(path, line, str(e))
+            fail_at(path, line, str(e))
     return rows.history()
 
 
@@ -82,9 +82,9 @@ def records(path: Path, fields: Fields) -> Iterator[tuple[int, Any]]:
                 elif any(cell.strip() for cell in row) and [_name(cell) for cell in row] != names:
                     yield line, _form(names, row, times)
         except (csv.Error, NotAnOpError) as e:
-            _fail(path, line or 1, str(e))
+            fail_at(path, line or 1, str(e))
         except UnicodeDecodeError as e:
-            _fail(path, line + 1, f"not UTF-8 text: {e.reason}; save it as UTF-8")
+            fail_at(path, line + 1, f"not UTF-8 text: {e.reason}; save it as UTF-8")
 
 
 def limited_lines(file: TextIO) -> Iterator[str]:
@@ -162,10 +162,6 @@ def _structure(text: str) -> Any:
         return msgspec.json.decode(msgspec.json.encode(ast.literal_eval(text)))
     except (ValueError, TypeError, SyntaxError, RecursionError, MemoryError):
         return text
-
-
-def _fail(path: Path, line: int, what: str) -> NoReturn:
-    raise MalformedHistoryError(f"{path}:{line}:1: {' '.join(what.split())}")
 
 
 def write(history: History, out: BinaryIO) -> None:
