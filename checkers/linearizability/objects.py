@@ -93,6 +93,10 @@ class Objects:
         at = self.begin[self.start[number]]
         return self.history.decode(int(self.history.key.kind[at]), int(self.history.key.word[at]))
 
+    def named(self, f: str) -> NDArray[np.bool_]:
+        """Return, for each operation, whether its name is ``f``."""
+        return np.equal(self.f, self.fs.index(f) if f in self.fs else NONE)
+
     def only(self, number: int) -> Objects:
         """Return the operations of one key alone."""
         if self.keys == 1:

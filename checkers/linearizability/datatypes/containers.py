@@ -231,9 +231,8 @@ def _match_elements(objects: Objects, kind: str) -> tuple[Decisions, Elements, F
     decisions.status[:] = VALID
     arguments = objects.arguments
     put, take = _PUT_TAKE[kind]
-    f = objects.f
-    puts = f == (objects.fs.index(put) if put in objects.fs else NONE)
-    takes = f == (objects.fs.index(take) if take in objects.fs else NONE)
+    puts = objects.named(put)
+    takes = objects.named(take)
     _refuse_nil(objects, np.flatnonzero(puts), put)
     keys = objects.keys
     left = np.ones(keys, bool)
@@ -320,7 +319,7 @@ def _ranks(objects: Objects) -> Int64:
     arguments = objects.arguments
     rank = np.zeros(arguments.size, np.int64)
     values = objects.history.value
-    puts = np.flatnonzero(objects.f == (objects.fs.index("enqueue") if "enqueue" in objects.fs else NONE))
+    puts = np.flatnonzero(objects.named("enqueue"))
     if (values.kind[objects.begin[puts]] == INT).all():
         rank[arguments.invoked[puts]] = values.word[objects.begin[puts]]
         return rank
@@ -369,7 +368,7 @@ def _await_takes(objects: Objects, kind: str, decisions: Decisions) -> None:
     take = _PUT_TAKE[kind][1]
     at = decisions.position[key]
     waiting = (objects.begin < at) & (at < objects.end)
-    waiting &= objects.f == (objects.fs.index(take) if take in objects.fs else NONE)
+    waiting &= objects.named(take)
     np.maximum.at(decisions.position, key[waiting], np.minimum(objects.end, last[key])[waiting])
 
 

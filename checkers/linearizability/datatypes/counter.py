@@ -20,7 +20,7 @@ from checkers.columns import FLOAT, INT, NIL, OTHER, Int64
 from checkers.kernels import deadlines, view
 from checkers.linearizability.budget import Budget
 from checkers.linearizability.datatypes.timeline import Timeline, reject
-from checkers.linearizability.engines import DECLINED, NONE, VALID, Decisions, Engine, undecided
+from checkers.linearizability.engines import DECLINED, VALID, Decisions, Engine, undecided
 from checkers.linearizability.objects import Objects
 from checkers.models import Model
 
@@ -30,8 +30,8 @@ def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
     decisions = undecided(objects.keys)
     timeline = Timeline(objects)
     sizes, plain = _sizes(objects)
-    steps = np.flatnonzero(objects.f != _code(objects, "read"))
-    reads = np.flatnonzero((objects.f == _code(objects, "read")) & ~timeline.crashed)
+    steps = np.flatnonzero(~objects.named("read"))
+    reads = np.flatnonzero(objects.named("read") & ~timeline.crashed)
     key = timeline.key
     odd = np.zeros(objects.keys, bool)
     values = objects.history.value
@@ -107,16 +107,12 @@ def _sizes(objects: Objects) -> tuple[Int64, NDArray[np.bool_]]:
     values = objects.history.value
     kind, word = values.kind[objects.begin], values.word[objects.begin]
     size = np.where(kind == INT, word, 1)
-    size = np.where(objects.f == _code(objects, "dec"), -size, size)
-    reads = objects.f == _code(objects, "read")
+    size = np.where(objects.named("dec"), -size, size)
+    reads = objects.named("read")
     known = reads.copy()
     for f in ("add", "inc", "dec"):
-        known |= (objects.f == _code(objects, f)) & ((kind == INT) | (kind == NIL))
+        known |= objects.named(f) & ((kind == INT) | (kind == NIL))
     return np.where(reads, 0, size), known
-
-
-def _code(objects: Objects, f: str) -> int:
-    return objects.fs.index(f) if f in objects.fs else NONE
 
 
 ENGINE = Engine("counter", decide)

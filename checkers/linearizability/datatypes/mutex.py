@@ -11,7 +11,6 @@ Operations with an unknown outcome are optional, and are picked last.
 from __future__ import annotations
 
 import numpy as np
-from numpy.typing import NDArray
 
 from checkers.kernels import deadlines, view
 from checkers.linearizability.budget import Budget
@@ -20,7 +19,6 @@ from checkers.linearizability.engines import (
     CRASHED,
     DECLINED,
     INVALID,
-    NONE,
     VALID,
     Decisions,
     Engine,
@@ -35,8 +33,8 @@ def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
     decisions = undecided(objects.keys)
     decisions.status[:] = VALID
     timeline = Timeline(objects)
-    releases = _is(objects, "release")
-    odd = ~(releases | _is(objects, "acquire"))
+    releases = objects.named("release")
+    odd = ~(releases | objects.named("acquire"))
     bad = np.full(objects.keys, -1)
     m = len(objects.begin)
     deadlines.alternate(
@@ -58,10 +56,6 @@ def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
         decisions.status[key] = DECLINED
         decisions.why[key] = "it supports only acquire and release"
     return decisions
-
-
-def _is(objects: Objects, f: str) -> NDArray[np.bool_]:
-    return np.equal(objects.f, objects.fs.index(f) if f in objects.fs else NONE)
 
 
 ENGINE = Engine("mutex", decide)

@@ -28,7 +28,6 @@ from checkers.linearizability.engines import (
     CRASHED,
     DECLINED,
     INVALID,
-    NONE,
     UNKNOWN,
     VALID,
     Decisions,
@@ -52,7 +51,7 @@ def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
     del model
     decisions = undecided(objects.keys)
     timeline = Timeline(objects)
-    reads = _is(objects, "read")
+    reads = objects.named("read")
     whole = np.zeros(objects.keys, bool)
     whole[timeline.key[reads]] = True
     if whole.any():
@@ -65,10 +64,6 @@ def decide(objects: Objects, model: Model, budget: Budget) -> Decisions:
         decisions.position[single] = found.position
         decisions.why.update({int(single[key]): why for key, why in found.why.items()})
     return decisions
-
-
-def _is(objects: Objects, f: str) -> Flags:
-    return np.equal(objects.f, objects.fs.index(f) if f in objects.fs else NONE)
 
 
 # --- sets whose elements can be checked independently
@@ -90,7 +85,7 @@ class _Observations(NamedTuple):
 
 
 def _observations(objects: Objects) -> _Observations:
-    add, remove, contains = (_is(objects, f) for f in ("add", "remove", "contains"))
+    add, remove, contains = (objects.named(f) for f in ("add", "remove", "contains"))
     known = objects.end != CRASHED
     values = objects.history.value
     at = np.where(known, objects.end, objects.begin)
@@ -296,7 +291,7 @@ def _supported(objects: Objects, timeline: Timeline, decisions: Decisions, keys:
                 decisions.why[key] = why
 
     kinds = objects.history.value.kind
-    adds, reads = _is(objects, "add"), _is(objects, "read")
+    adds, reads = objects.named("add"), objects.named("read")
     answer = kinds[np.where(timeline.crashed, objects.begin, objects.end)]
     odd = ~(adds | reads) | (adds & ~timeline.crashed & (answer == BOOL))
     odd |= reads & ~timeline.crashed & (answer != LIST) & (answer != NIL)
@@ -312,8 +307,8 @@ def _supported(objects: Objects, timeline: Timeline, decisions: Decisions, keys:
 
 
 def _contents(objects: Objects, timeline: Timeline, fitting: Flags) -> _Shown:
-    add = np.flatnonzero(_is(objects, "add") & fitting)
-    read = np.flatnonzero(_is(objects, "read") & fitting & ~timeline.crashed)
+    add = np.flatnonzero(objects.named("add") & fitting)
+    read = np.flatnonzero(objects.named("read") & fitting & ~timeline.crashed)
     reader, column = _shown(objects, add, read)
     codes, firsts = objects.history.codes(column)
     names = np.concatenate((timeline.key[add], timeline.key[read[reader]])) * (len(firsts) + 1) + codes
@@ -329,7 +324,7 @@ def _groups(objects: Objects, position: int) -> Groups:
     If the set is read as a whole, each operation is its own group. An add that the minimizer drops is then treated as
     possibly having happened at any time, since a remaining read may contain its element.
     """
-    reads = _is(objects, "read")
+    reads = objects.named("read")
     if not reads.any():
         return elements.groups(objects, position)
     add, read = np.flatnonzero(~reads), np.flatnonzero(reads & (objects.end <= position))
@@ -358,10 +353,10 @@ def _possible_states(objects: Objects, position: int) -> list[Any] | None:
     The example holds the elements of all completed adds and of the largest completed read, and is returned as a
     one-item list. Returns [] if it is too large to show, and None if the set is never read as a whole.
     """
-    if not _is(objects, "read").any():
+    if not objects.named("read").any():
         return None
     before = objects.end < position
-    add, read = (np.flatnonzero(_is(objects, f) & before) for f in ("add", "read"))
+    add, read = (np.flatnonzero(objects.named(f) & before) for f in ("add", "read"))
     reader, column = _shown(objects, add, read)
     codes, firsts = objects.history.codes(column)
     sizes = np.bincount(reader, minlength=1)
