@@ -214,8 +214,8 @@ def carrying(rounds, time=Rules._time):
         (split_lock, "core.RULES", [rule for rule in RULES if rule is not Rules._shares], "next proposer"),
         (malformed_proposal, "pool.is_admissible", lambda _: True, "malformed request"),
         (malformed_proposal, "core.RECEIVERS", {**RECEIVERS, Status: relay}, "passes on an invalid"),
-        (unheard_request, "rules.Rules._time", carrying(0), "grown by 0 rounds"),
-        (unheard_request, "rules.Rules._time", carrying(2), "grown by 2 rounds"),
+        (unheard_request, "rules.Rules._time", carrying(0), "increased 0 times"),
+        (unheard_request, "rules.Rules._time", carrying(2), "increased 2 times"),
         (unheard_request, "pool.BACKOFF_MAX", 1000, "forwarded no waiting request"),
     ],
 )
