@@ -146,8 +146,15 @@ def test_coverage_names_what_no_run_executed(monkeypatch):
         "return []  # never reached",
     ]
     assert "nodes/raft/core.py" in {place.file for place in code.unreached}
-    assert {"nodes/raft/bugs.py", "nodes/raft/invariants.py"}.isdisjoint(p.file for p in code.unreached)
+    assert "nodes/raft/bugs.py" not in {place.file for place in code.unreached}
     assert 0 < code.statements_reached < code.statements
+
+
+@pytest.mark.parametrize("system", ["raft", "fleet"])
+def test_coverage_leaves_out_the_invariants_of_raft(system):
+    files = code_coverage.sources(RunSpec(system=system))
+    assert "nodes/raft/core.py" in files
+    assert [name for name in files if name.startswith("nodes/raft/invariants")] == []
 
 
 def test_ranges_of_lines():

@@ -1,0 +1,81 @@
+"""Invariants of the members, their addresses and their protocol versions (thesis 4)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from nodes.kernel import Trace
+from nodes.raft.config import MS
+from nodes.raft.core import LEADER, Raft
+from nodes.raft.invariants.observed import Cluster, Node, Reign, names
+from nodes.raft.invariants.violation import ViolationError
+from nodes.raft.messages import HeartbeatReply
+
+
+def reconfigured(node: Node, alone: bool) -> None:
+    core, reign = node.core, node.reign
+    latest_members(core)
+    if reign is not None and node.role is LEADER:
+        before, after = sorted(node.members.voters), sorted(core.members.voters)
+        uncommitted = sum(entry.members is not None for entry in core.log.slice(core.commit + 1))
+        if len({*before} ^ {*after}) > 1 or uncommitted > 1:
+            why = (
+                f"{core.id} changes the voters from {before} to {after} (uncommitted configurations: "
+                f"{uncommitted}), but may change only one voter at a time"
+            )
+            raise ViolationError("OneChange", why)
+        healthy = [name for name in after if reign.is_healthy(core, name)]
+        if alone and len(after) < len(before) and 2 * len(healthy) <= len(after):
+            why = f"{core.id} reduces the voters to {after}, of which only {healthy} respond and have a state"
+            raise ViolationError("QuorumKept", why)
+        reign.confirm(core, node.members)
+    if core.id in node.members and core.id not in core.members:
+        node.cluster.left.add(core.id)
+    node.members = core.members
+
+
+def latest_members(core: Raft) -> None:
+    log, members = core.log, core.members
+    logged = (log[index].members for index in range(log.last_index, log.start, -1))
+    latest = next(filter(None, logged), None) or core.configurations.at(log.start)[1]
+    if names(members) != names(latest):
+        why = (
+            f"{core.id} uses the configuration (voters, learners) = {names(members)}, but the latest "
+            f"one in its log is {names(latest)}"
+        )
+        raise ViolationError("LatestMembers", why)
+    if core.quorum != len(members.voters) // 2 + 1:
+        why = f"{core.id} treats {core.quorum} nodes as a majority of {sorted(members.voters)}"
+        raise ViolationError("LatestMembers", why)
+
+
+def reaches(cluster: Cluster, core: Raft, peer: str) -> None:
+    """Check that a response can be delivered, whatever this node's log lists (4.1). Removed nodes are exempt."""
+    if not core.configurations.book or core.address(peer) or peer in cluster.left:
+        return
+    if peer in cluster.nodes and peer in cluster.nodes[peer].members:
+        raise ViolationError("Reachable", f"{core.id} responds to {peer}, but does not know its address")
+
+
+def may_change_members(core: Raft, effects: Sequence[Any]) -> bool:
+    """Return whether a membership change is in progress. A leader may take its next step after any event."""
+    return core.unsettled or any(type(e) is Trace and e.kind == "members" for e in effects)
+
+
+def responded(core: Raft, reign: Reign, peer: str, m: HeartbeatReply, alone: bool) -> None:
+    reign.answered[peer], reign.active_ns[peer] = max(m.round, reign.answered.get(peer, 0)), core.now_ns
+    if not core.edition and peer in core.peers:
+        reign.versions.setdefault(peer, m)
+    if alone and core.edition < min(m.agreed, core.last_edition) and peer in core.peers:
+        why = f"{core.id} stays at version {core.edition}, although {peer} uses version {m.agreed}"
+        raise ViolationError("VersionAgreed", why)
+
+
+def stays_at_first_version(core: Raft, reign: Reign) -> None:
+    """Check that a leader has a reason not to upgrade: some member may run the first release."""
+    voters, versions = core.members.voters, reign.versions
+    fresh = sum(core.fresh if n == core.id else n in versions and versions[n].fresh for n in voters)
+    waited = core.now_ns - reign.since_ns > core.config.election_ms_max * MS
+    if waited and core.last_edition and 2 * fresh > len(voters) and all(m.edition for m in versions.values()):
+        raise ViolationError("VersionAgreed", f"{core.id} leaves a new cluster at version 0")
