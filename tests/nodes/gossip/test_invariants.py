@@ -193,3 +193,27 @@ def test_a_situation_passes_until_its_rule_is_broken(monkeypatch, steps, owner, 
     monkeypatch.setattr(owner, name, broken)
     with pytest.raises(AssertionError, match=why):
         steps()
+
+
+def a_death_follows_a_probe(*, answered):
+    """Let n1 suspect n2, let n0 probe n2 itself, and let n1 declare n2 dead. Return what n0 then thinks of n2."""
+    one = One(core=checked(), n=5)
+    while (probe := sent(one.timer("probe"), Ping)[0]).to != "n2":
+        one.receive(probe.to, Ack(probe.message.seq))
+    if answered:
+        one.receive("n2", Ack(probe.message.seq))
+    one.receive("n1", news("n2", "suspect", 0, "n1"))
+    one.timer("probe")
+    one.receive("n1", News((Claim("n2", "dead", 0, "n1"),)))
+    return one.state("n2")
+
+
+def test_a_failed_probe_makes_the_node_itself_a_second_accuser():
+    assert a_death_follows_a_probe(answered=False) == "dead"
+
+
+def test_an_answered_probe_leaves_a_single_accuser(monkeypatch):
+    assert a_death_follows_a_probe(answered=True) == "suspect"
+    monkeypatch.setattr(Membership, "_is_lone_verdict", lambda *_: False)
+    with pytest.raises(AssertionError, match="a single accuser"):
+        a_death_follows_a_probe(answered=True)

@@ -20,10 +20,14 @@ from nodes.description import builder
 from nodes.kernel import Send
 from nodes.raft import bugs
 from nodes.raft.core import Raft, RaftConfig
+from nodes.raft.invariants import RaftState, ViolationError
 from nodes.raft.messages import SnapshotArrived
+from nodes.sessions import Sessions
 from nodes.systems import SYSTEMS
+from tests.nodes.raft.paper.members import Timed
 
 SEEDS_MAX = 100
+SESSION_MS = 1000
 
 
 class KeepsItsTerm(Raft):
@@ -248,3 +252,40 @@ def test_a_core_that_breaks_an_invariant_is_caught_by_it(monkeypatch, invariant,
         if invariant in failed:
             return
     pytest.fail(f"only {sorted(failed)} failed")
+
+
+class Checked(Timed):
+    """A cluster whose steps the invariants check."""
+
+    def __init__(self, *arguments, **settings):
+        self.check = RaftState()
+        super().__init__(*arguments, **settings)
+
+    def feed(self, member, event):
+        effects = member.core.handle(event, self.now)
+        self.check(member.name, member.core, event, effects, self.now)
+        self.perform(member, effects)
+
+
+def sessions_after_one_commit(apart_ms):
+    """Commit the writes of two clients, made ``apart_ms`` apart, in one step. Return who still has a session."""
+    cluster = Checked(1, session_ms=SESSION_MS).boot()
+    cluster.script(
+        "request n0 c1:1 write key=x value=1",
+        f"pass {apart_ms}",
+        "request n0 c2:1 write key=x value=2",
+        "stored n0",
+    )
+    assert cluster.answers("c1") == cluster.answers("c2") == ["write_ok"]
+    return list(cluster.core("n0").sessions)
+
+
+def test_a_session_may_expire_in_the_step_that_responds():
+    assert sessions_after_one_commit(SESSION_MS + 1) == ["c2"]
+
+
+def test_a_session_may_not_expire_a_millisecond_early(monkeypatch):
+    assert sessions_after_one_commit(SESSION_MS) == ["c1", "c2"]
+    monkeypatch.setattr(Sessions, "_has_expired", lambda self, name: self.now - self[name][2] >= SESSION_MS)
+    with pytest.raises(ViolationError, match="SessionKept: n0 gives c1:1 a response that is not recorded"):
+        sessions_after_one_commit(SESSION_MS)
