@@ -107,6 +107,24 @@ def test_an_id_that_a_power_loss_freed_is_excused_in_its_second_use_only(
     assert all("gone" not in anomaly.explanation for anomaly in result.anomalies)
 
 
+def anomalies_after_a_copy(*between) -> list[str]:
+    """Check a run in which an element vanishes: n1 copies it at 15 ms, and its writer loses its disk at 20 ms."""
+    run = History()
+    run.done(1, "add", "kept", at_ms=5)
+    run.invoke(0, "add", "gone", at_ms=10)
+    run.ok(0, "add", "gone", at_ms=12)
+    run.nemesis("disk", LOSS, at_ms=20)
+    run.phase("final", at_ms=30)
+    run.done(1, "read", None, ["kept"])
+    events = trace(
+        ("n0", "update", {"id": "n0:1", "f": "add", "value": "gone"}, 11),
+        ("n1", "learned", {"id": "n0:1", "from": "n0"}, 15),
+        *between,
+        ("n0", "disk_lost", {"lost_bytes": 100}, 20),
+    )
+    return types(SetFull().check(excused(Record(run.ops, events))))
+
+
 @pytest.mark.parametrize(
     ("kind", "data", "at_ms", "found"),
     [
@@ -117,36 +135,10 @@ def test_an_id_that_a_power_loss_freed_is_excused_in_its_second_use_only(
     ],
 )
 def test_a_copy_does_not_count_that_a_crash_may_have_taken(kind, data, at_ms, found) -> None:
-    run = History()
-    run.done(1, "add", "kept", at_ms=5)
-    run.invoke(0, "add", "gone", at_ms=10)
-    run.ok(0, "add", "gone", at_ms=12)
-    run.nemesis("disk", LOSS, at_ms=20)
-    run.phase("final", at_ms=30)
-    run.done(1, "read", None, ["kept"])
-    events = trace(
-        ("n0", "update", {"id": "n0:1", "f": "add", "value": "gone"}, 11),
-        ("n1", "learned", {"id": "n0:1", "from": "n0"}, 15),
-        ("n1", kind, data, at_ms),
-        ("n0", "disk_lost", {"lost_bytes": 100}, 20),
-    )
-    assert types(SetFull().check(excused(Record(run.ops, events)))) == found
+    assert anomalies_after_a_copy(("n1", kind, data, at_ms)) == found
 
 
 @pytest.mark.parametrize(("durable_events", "found"), [(1, []), (2, ["lost"])])
 def test_a_synced_copy_survives_a_power_loss(durable_events, found) -> None:
-    run = History()
-    run.done(1, "add", "kept", at_ms=5)
-    run.invoke(0, "add", "gone", at_ms=10)
-    run.ok(0, "add", "gone", at_ms=12)
-    run.nemesis("disk", LOSS, at_ms=20)
-    run.phase("final", at_ms=30)
-    run.done(1, "read", None, ["kept"])
-    events = trace(
-        ("n0", "update", {"id": "n0:1", "f": "add", "value": "gone"}, 11),
-        ("n1", "learned", {"id": "n0:1", "from": "n0"}, 15),
-        ("n1", "synced", {"events": durable_events}, 16),
-        ("n1", "power_lost", {"lost_bytes": 9}, 17),
-        ("n0", "disk_lost", {"lost_bytes": 100}, 20),
-    )
-    assert types(SetFull().check(excused(Record(run.ops, events)))) == found
+    synced = ("n1", "synced", {"events": durable_events}, 16)
+    assert anomalies_after_a_copy(synced, ("n1", "power_lost", {"lost_bytes": 9}, 17)) == found
