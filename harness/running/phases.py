@@ -13,6 +13,7 @@ from checkers.faults import away
 from checkers.faults import faults as recorded_faults
 from checkers.liveness import quorums
 from checkers.liveness.progress import BOUND_S
+from harness.errors import UsageError
 from harness.planning.environment import Cluster
 from harness.planning.plan import Plan
 from harness.planning.spec import SECOND
@@ -58,7 +59,7 @@ async def take(
     start: bool = True,
 ) -> None:
     """Run all phases, from starting the nodes (unless ``start`` is false) to the final reads. Raises HarnessError if
-    a harness self-check fails.
+    a harness self-check fails, and UsageError if the setup fails, unless a simulated node has crashed.
     """
     spec, workload = planned.spec, planned.workload
     attempts = Attempts(cluster)
@@ -87,7 +88,14 @@ async def take(
     founders = min(spec.nodes, len(planned.served))
     patience_s = max(requests.SET_UP_S, quorums.CONTESTED * PATIENCE * (spec.recovery_s or 0.0))
     setup_call = caller(process=SETUP_PROCESS)
-    await requests.set_up(workload, cluster, setup_call, patience_s, founders, absent)
+    try:
+        await requests.set_up(workload, cluster, setup_call, patience_s, founders, absent)
+    except UsageError:
+        # No fault has begun, so a simulated node that is down has crashed by itself. The checkers report that.
+        if not spec.simulated or all(cluster.up(node) or node in absent for node in spec.member_names()):
+            raise
+        ledger.nemesis(cluster.now(), "phase", {"name": "main"})  # without operations, which need the setup
+        return
     if planned.system is None:
         present = [node for node in planned.served[:founders] if node not in absent]
         await requests.await_set_up(planned, cluster, setup_call, present)

@@ -4,12 +4,17 @@ from __future__ import annotations
 
 import pytest
 
+from harness.errors import UsageError
 from harness.planning.random_streams import Streams
+from harness.planning.spec import RunSpec
+from harness.running.run import execute
 from harness.sim import log_audit
 from harness.sim.disk import SimFiles
 from harness.sim.log_audit import LogAudit
 from nemeses.port import Damage
+from nodes.description import System
 from nodes.kernel import Record
+from nodes.raft.core import Raft
 from nodes.wal import Wal
 
 
@@ -131,3 +136,25 @@ def test_a_rehearsed_crash_finds_a_defect_and_changes_nothing(monkeypatch):
     rehearsals(Wal)
     with pytest.raises(AssertionError, match="after a power loss at this moment"):
         rehearsals(KeepsRecordsAfterATornSnapshot)
+
+
+class LeavesAFileUnsynced(Wal):
+    def recover(self):
+        recovered = super().recover()
+        self._files.append("summary.1", b"unsynced")
+        return recovered
+
+
+@pytest.mark.parametrize("workload", ["register", "bank"])  # only the bank has setup requests
+def test_a_failed_audit_makes_the_run_invalid_from_its_start(monkeypatch, tmp_path, workload):
+    monkeypatch.setattr(System, "log", lambda *_: LeavesAFileUnsynced)
+    outcome = execute(RunSpec(workload=workload, time_limit=0.5), tmp_path)
+    assert outcome.verdict == "invalid"
+    crashes = [a.explanation for result in outcome.results for a in result.anomalies if a.type == "exception"]
+    assert any("recovery has not made summary.1 durable" in crash for crash in crashes)
+
+
+def test_a_setup_request_that_fails_without_a_crash_is_a_usage_error(monkeypatch, tmp_path):
+    monkeypatch.setattr(Raft, "_on_request", lambda *_: None)
+    with pytest.raises(UsageError, match="n0 did not respond to"):
+        execute(RunSpec(workload="bank", time_limit=0.5), tmp_path)
