@@ -85,7 +85,8 @@ def answered(node: Node, client: str, msg_id: int, reply: dict[str, Any], origin
         return
     if not core._is_read(body):
         session = core.sessions.get(client)
-        arrived_ms = core.log[commit + 1].time if core.log.start <= commit < core.log.last_index else 0
+        before = min(commit, node.commit)  # a new leader may be behind the cluster
+        arrived_ms = core.log[before + 1].time if core.log.start <= before < core.log.last_index else 0
         if session is None and core.sessions.now - arrived_ms > core.config.session_ms:
             return  # later entries of the same commit may have ended the session
         if session is None or session[0] < msg_id or (session[0] == msg_id and session[1] != reply):

@@ -147,8 +147,8 @@ def _received(node: Node, src: str, m: Any, effects: Sequence[Any], alone: bool)
         return
     if (
         alone
-        and effects
         and m.term < node.term
+        and any(type(effect) is not kernel.Trace for effect in effects)
         and (kind is Appended or kind is HeartbeatReply or kind is Vote)
         and not membership.may_change_members(core, effects)
     ):

@@ -17,11 +17,11 @@ from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording
 from nodes.description import builder
-from nodes.kernel import Send
+from nodes.kernel import Receive, Send, Trace
 from nodes.raft import bugs
 from nodes.raft.core import Raft, RaftConfig
 from nodes.raft.invariants import RaftState, ViolationError
-from nodes.raft.messages import SnapshotArrived
+from nodes.raft.messages import Forwarded, SnapshotArrived, Vote
 from nodes.sessions import Sessions
 from nodes.systems import SYSTEMS
 from tests.nodes.raft.paper.members import Timed
@@ -289,3 +289,24 @@ def test_a_session_may_not_expire_a_millisecond_early(monkeypatch):
     monkeypatch.setattr(Sessions, "_has_expired", lambda self, name: self.now - self[name][2] >= SESSION_MS)
     with pytest.raises(ViolationError, match="SessionKept: n0 gives c1:1 a response that is not recorded"):
         sessions_after_one_commit(SESSION_MS)
+
+
+def test_a_session_may_expire_when_a_new_leader_catches_up_with_the_commit_index():
+    cluster = Checked(3, session_ms=SESSION_MS).boot()
+    cluster.script("request n0 c1:1 write key=x value=1", f"pass {SESSION_MS + 100}")
+    cluster.script(
+        "request n0 c2:1 write key=x value=2", "stored n0", "deliver n0>*", "stored n1", "stored n2"
+    )
+    cluster.script("deliver *>n0", "drop n0>*", "kill n0")
+    assert cluster.answers("c1") == ["write_ok"]
+    cluster.script("timer n1 election", "deliver n1>n2", "deliver n2>n1", "stored n1", "deliver n1>n2")
+    cluster.script("stored n2", "deliver n2>n1", "request n1 c1:1 write key=x value=1", "settle n1 n2")
+    assert cluster.answers("c1") == ["write_ok", "write_ok"]
+
+
+def test_a_stale_message_may_be_traced_but_not_answered():
+    cluster = Checked(3).boot()
+    core, stale = cluster.core("n0"), Receive("n1", Vote(0, granted=True))
+    cluster.check("n0", core, stale, [Trace("ignored", {})], cluster.now)
+    with pytest.raises(ViolationError, match="StaleRejected"):
+        cluster.check("n0", core, stale, [Send("n1", Forwarded("c1", 1, {}))], cluster.now)
