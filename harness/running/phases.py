@@ -59,7 +59,7 @@ async def take(
     start: bool = True,
 ) -> None:
     """Run all phases, from starting the nodes (unless ``start`` is false) to the final reads. Raises HarnessError if
-    a harness self-check fails, and UsageError if the setup fails, unless a simulated node has crashed.
+    a harness self-check fails, and UsageError if the setup fails, unless a simulated system has a defect.
     """
     spec, workload = planned.spec, planned.workload
     attempts = Attempts(cluster)
@@ -91,8 +91,7 @@ async def take(
     try:
         await requests.set_up(workload, cluster, setup_call, patience_s, founders, absent)
     except UsageError:
-        # No fault has begun, so a simulated node that is down has crashed by itself. The checkers report that.
-        if not spec.simulated or all(cluster.up(node) or node in absent for node in spec.member_names()):
+        if not getattr(cluster, "has_failed", False):  # only the simulator knows; the checkers then report it
             raise
         ledger.nemesis(cluster.now(), "phase", {"name": "main"})  # without operations, which need the setup
         return

@@ -20,7 +20,7 @@ from harness.sim.event_loop import Observer, World
 from harness.sim.frame_balance import balance, leaked
 from harness.sim.invariants import Invariants
 from harness.sim.network import ActiveFaults, Latency, SimLink
-from harness.sim.node import Program, SimNode
+from harness.sim.node import PANIC, Program, SimNode
 from harness.sim.node_log import DiskLatency
 from harness.sim.step_faults import Armed, Traps
 from harness.sim.storm_limit import Pace, limit
@@ -121,7 +121,7 @@ class SimCluster:
         disk = option(spec, "disk")
         config = spec.options.get("config", {})
         self._nodes: dict[str, SimNode] = {}
-        pace = Pace(limit(spec), self.world.trace)
+        self._pace = Pace(limit(spec), self.world.trace)
         self._traps = Traps(self.world, self._start)
         self._prompts = Prompts(self.world, system, self.nodes, self._request)
         self.examples: dict[str, dict[str, Any]] = {}
@@ -163,7 +163,7 @@ class SimCluster:
                 ),
                 OutgoingLinks(partial(link, name)),
                 self._in_force,
-                pace,
+                self._pace,
                 disk,
                 self._reply,
                 timers_first=spec.options.get("wake") == "timers-first",
@@ -180,6 +180,12 @@ class SimCluster:
         finally:
             self.tasks.close()
             self.world.flush()
+
+    @property
+    def has_failed(self) -> bool:
+        """Whether a node is down after an exception, has violated an invariant or has caused a message storm."""
+        crashed = any(node.exit_status == PANIC for node in self._nodes.values())
+        return crashed or self.invariants.violated or bool(self._pace.stormy)
 
     def audit(self) -> None:
         """Raise HarnessError if the simulated network's frame counters do not add up."""

@@ -27,6 +27,7 @@ class Invariants:
         self._nodes = nodes
         self._byzantine: set[str] = set()
         self._steps = 0
+        self.violated = False
 
     def check(self, node: str) -> None:
         """Check the invariants after a step of ``node``."""
@@ -57,6 +58,7 @@ class Invariants:
         self._steps += self._counts_steps
 
     def _report(self, node: str, invariant: object, why: str) -> None:
+        self.violated = True
         name = getattr(invariant, "__name__", type(invariant).__name__)
         self._world.trace(node, "invariant", {"name": name, "why": one_line(why)})
 

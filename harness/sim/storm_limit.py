@@ -47,7 +47,7 @@ class Pace:
         self.each = each
         self._trace = trace
         self._budgets: list[Budget] = []
-        self._stormy = ""
+        self.stormy = ""
         """the node that went over the limit"""
         self._began = 0
         self._seen: Counter[str] = Counter()
@@ -64,11 +64,11 @@ class Pace:
         The budget is refilled if it lasted at least one virtual second. Otherwise this is a message storm, and only
         ``SAMPLE`` more events are allowed, for diagnosis.
         """
-        if not self._stormy:
+        if not self.stormy:
             if time - budget.since >= SECOND:
                 budget.left, budget.since = self.each - 1, time
                 return True
-            self._stormy, self._began = node, time
+            self.stormy, self._began = node, time
             # Nodes call ``allows`` only when they have spent their budget. Set the budgets of all nodes to 0, so that
             # from now on every event is counted.
             for other in self._budgets:
@@ -83,7 +83,7 @@ class Pace:
     def _report_storm(self, time: int) -> None:
         seen = sorted(self._seen.items(), key=lambda item: (-item[1], item[0]))
         data = {"limit": self.each, "sample_ns": time - self._began, "seen": dict(seen[:SHOWN_MAX])}
-        self._trace(self._stormy, "storm", data)
+        self._trace(self.stormy, "storm", data)
 
 
 def _describe(node: str, event: Event) -> str:

@@ -13,7 +13,7 @@ from harness.sim.disk import SimFiles
 from harness.sim.log_audit import LogAudit
 from nemeses.port import Damage
 from nodes.description import System
-from nodes.kernel import Record
+from nodes.kernel import CancelTimer, Record, SetTimer
 from nodes.raft.core import Raft
 from nodes.wal import Wal
 
@@ -158,3 +158,25 @@ def test_a_setup_request_that_fails_without_a_crash_is_a_usage_error(monkeypatch
     monkeypatch.setattr(Raft, "_on_request", lambda *_: None)
     with pytest.raises(UsageError, match="n0 did not respond to"):
         execute(RunSpec(workload="bank", time_limit=0.5), tmp_path)
+
+
+def ignores_the_request_and_its_timers(core, *_):
+    core._out.append(CancelTimer("election"))
+
+
+def spins(core, *_):
+    core._out.append(SetTimer("heartbeat", 0, 0))
+
+
+@pytest.mark.parametrize(
+    ("defects", "checker"),
+    [
+        ({"_on_request": ignores_the_request_and_its_timers}, "invariants"),
+        ({"_on_request": spins, "_on_timer": spins}, "storm"),
+    ],
+)
+def test_a_defect_that_blocks_the_setup_makes_the_run_invalid(monkeypatch, tmp_path, defects, checker):
+    for method, defect in defects.items():
+        monkeypatch.setattr(Raft, method, defect)
+    outcome = execute(RunSpec(workload="bank", time_limit=0.5), tmp_path)
+    assert checker in [result.checker for result in outcome.results if result.verdict == "invalid"]
