@@ -3,6 +3,8 @@
 | module | what |
 |---|---|
 | progress, pace | operations succeed again after a heal, and as fast as before |
+| outages, quorums | intervals in which a healthy quorum did not serve |
+| positions, timeline | indexes of the nodes' progress and of the faults |
 | contention | recognises requests rejected because of lock or lease contention |
 | elections | elections settle |
 | leadership | one leader at a time, which nobody disturbs |

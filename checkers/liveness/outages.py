@@ -27,6 +27,7 @@ from checkers.faults import Fault
 from checkers.history import Op
 from checkers.liveness.pace import ASKED_MIN, SHOWN_MAX, SILENT_NS, timed_out
 from checkers.liveness.quorums import KINDS, RECOVERIES, STEPS, Health, Quorum, allowance_ns
+from checkers.liveness.timeline import Timeline
 from checkers.record import TraceEvent
 from checkers.result import Anomaly
 from checkers.runs.stats import refused, shows_life
@@ -113,11 +114,13 @@ class Outages:
         streaks = [*self._closed, *filter(self._is_long, self._open.values())]
         if not streaks:
             return []
-        health = self.health(trace)
+        health, timeline = self.health(trace), Timeline(faults)
         streaks.sort(key=lambda streak: (streak.failures[0].sent, streak.kind))
         for of_cluster in (True, False):
             chosen = (streak for streak in streaks if (streak.node is None) == of_cluster)
-            found = [a for streak in chosen if (a := self._outage(streak, health, faults, begin)) is not None]
+            found = [
+                a for streak in chosen if (a := self._outage(streak, health, timeline, begin)) is not None
+            ]
             if found:
                 return found[:KEPT_MAX]
         return []
@@ -130,7 +133,7 @@ class Outages:
                 health.observe(event)
         return health
 
-    def _outage(self, streak: _Streak, health: Health, faults: Sequence[Fault], begin: int) -> Anomaly | None:
+    def _outage(self, streak: _Streak, health: Health, faults: Timeline, begin: int) -> Anomaly | None:
         failures = sorted(streak.failures, key=lambda failure: failure.op)
         if streak.node is not None and not self._leaderless:
             # A rejection shows that the node lives.

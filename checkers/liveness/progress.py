@@ -44,6 +44,7 @@ from checkers.history import Op
 from checkers.liveness.contention import Contention
 from checkers.liveness.outages import UNAVAILABLE, UNSERVED, Outages
 from checkers.liveness.pace import ASKED_MIN, SHOWN_MAX, SILENT_NS, Pace, is_served, timed_out
+from checkers.liveness.timeline import Timeline
 from checkers.lost_disks import EXCUSES
 from checkers.operations import Operation
 from checkers.record import Record, TraceEvent
@@ -277,7 +278,7 @@ class Progress(Running):
             and self._answered
             and self._last_ok < max(f.stop.time if f.stop else f.since for f in applied)
         ):
-            if self._outages.health(self._trace).quorums(applied, self._end - 1, self._end):
+            if self._outages.health(self._trace).quorums(Timeline(applied), self._end - 1, self._end):
                 why = "no operation succeeded after the last fault, but the history ends too soon to prove an outage"
             else:
                 note = "no progress was required at the end: the permanent faults left no healthy quorum"

@@ -24,8 +24,9 @@ from bisect import bisect_right
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from checkers.faults import HONESTY, Fault
+from checkers.faults import Fault
 from checkers.liveness.positions import NEVER, RECEIVING, SCALES, Positions
+from checkers.liveness.timeline import MEMBERSHIP, Timeline
 from checkers.record import TraceEvent
 from checkers.stepwise import SECOND, names, number
 from checkers.voters import Voters
@@ -45,9 +46,6 @@ CANDIDATES_MAX = 64
 
 STOPPING = frozenset({"kill", "power-loss", "pause"})
 """families of faults whose targets do nothing at all, and so cannot disrupt others"""
-HARMLESS = frozenset({"request"})
-"""families of faults that disturb no node"""
-MEMBERSHIP = "membership"
 ENDS = frozenset({"killed", "power_lost", "panic"})
 KINDS = frozenset({*ENDS, *SCALES, RECEIVING, "started", "role", "member", "members", "snapshot"})
 """the kinds of trace events that ``Health`` uses"""
@@ -79,11 +77,6 @@ class Quorum(NamedTuple):
     voters: frozenset[str]
     whole: bool
     majority: bool
-
-
-def overlaps(fault: Fault, first: int, last: int) -> bool:
-    """Return whether an injected fault was active at some time between ``first`` and ``last``."""
-    return fault.since < last and (fault.stop is None or fault.stop.time > first)
 
 
 class Health:
@@ -154,20 +147,17 @@ class Health:
         return frozenset(
             node
             for node, lives in self._lives.items()
-            if any(since <= first and last <= until for since, until in lives)
+            if (begun := bisect_right(lives, [first, NEVER])) and last <= lives[begun - 1][1]
         )
 
-    def quorums(
-        self, faults: Sequence[Fault], first: int, last: int, asked: Iterable[str] = ()
-    ) -> list[Quorum]:
+    def quorums(self, faults: Timeline, first: int, last: int, asked: Iterable[str] = ()) -> list[Quorum]:
         """Return the healthy quorums of an interval, given all injected ``faults``.
 
         ``asked``: the nodes to which clients sent requests. They are the members if the options name none.
         """
         founders = frozenset(names(self.options, "nodes") or asked)
-        active = [f for f in faults if f.family not in HARMLESS and overlaps(f, first, last)]
-        liars = {node for f in faults if HONESTY in f.takes and f.since < last for node in f.targets}
-        liars.update(names(self.options, "byzantine"))
+        active = faults.during(first, last)
+        liars = faults.byzantine(last).union(names(self.options, "byzantine"))
         if len(liars) > number(self.options, "may_lie", 0) or not all(f.targets for f in active):
             return []
         partitions = [f for f in active if f.sides is not None]
@@ -224,23 +214,23 @@ class Health:
 
     def _configurations(
         self,
-        faults: Sequence[Fault],
+        faults: Timeline,
         first: int,
         last: int,
         founders: frozenset[str],
         healthy: frozenset[str],
     ) -> tuple[list[frozenset[str]], frozenset[str]]:
         """Return the voters of each configuration that may be in effect (none if unknown), and all members."""
-        changes = [f for f in faults if f.family == MEMBERSHIP and f.since < last]
-        changing = any(overlaps(f, first, last) for f in changes)
+        changing = any(f.family == MEMBERSHIP for f in faults.during(first, last))
         if self.voters.known:
             # Real nodes may report a change late, as a third-party system does that is polled.
             unsure = changing and not self.options.get("simulated")
             found = [] if unsure else self.voters.in_force(first, last, healthy)
             return [c.voters for c in found], frozenset().union(*(c.voters | c.learners for c in found))
-        if not changes:
+        change = faults.last_change(last)
+        if change is None:
             return [founders], founders
-        after = None if changing else max(changes, key=lambda f: f.since).evidence.get("after")
+        after = None if changing else change.evidence.get("after")
         return ([frozenset(after)], frozenset(after)) if after else ([], frozenset())
 
     def _leading_outsiders(

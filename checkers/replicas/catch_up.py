@@ -12,14 +12,14 @@ note in ``why`` that nothing was checked.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from typing import Any
 
-from checkers.faults import Fault
 from checkers.history import Op
 from checkers.liveness.positions import SCALES, Stall
-from checkers.liveness.quorums import HARMLESS, KINDS, STEPS, Health, overlaps
+from checkers.liveness.quorums import KINDS, STEPS, Health
 from checkers.liveness.startup import OUTSIDE
+from checkers.liveness.timeline import Timeline
 from checkers.record import TraceEvent
 from checkers.result import NOT_CHECKED, Anomaly, Result
 from checkers.stepwise import SECOND, Disturbances, Stepwise, names, number
@@ -79,7 +79,7 @@ class CatchUp(Stepwise):
             return Result("unknown", self.name, why="the history and the trace are both empty")
         positions = self._health.positions
         coverage = {"positions": positions.reports, "running": len(self._running(end, end))}
-        faults = [fault for fault in self._nemesis.faults() if fault.family not in HARMLESS]
+        faults = Timeline(self._nemesis.faults())
         found: dict[str, Anomaly] = {}
         for kind in positions.scales:
             if kind == "decide" and "apply" in positions.scales:
@@ -101,25 +101,23 @@ class CatchUp(Stepwise):
     def _running(self, first: int, last: int) -> frozenset[str]:
         return self._health.running(first, last) - self._liars - self._silent
 
-    def _groups(self, faults: Sequence[Fault], first: int, last: int) -> list[frozenset[str]]:
+    def _groups(self, faults: Timeline, first: int, last: int) -> list[frozenset[str]]:
         """Return the sets of nodes that must catch up with each other between the two times."""
         running = self._running(first, last)
-        if not any(overlaps(fault, first, last) for fault in faults):
+        if not faults.during(first, last):
             return [running]
         return [
             quorum.nodes & running for quorum in self._health.quorums(faults, first, last) if quorum.whole
         ]
 
-    def _intervals(self, stall: Stall, faults: Sequence[Fault], end: int) -> Iterator[tuple[int, int]]:
+    def _intervals(self, stall: Stall, faults: Timeline, end: int) -> Iterator[tuple[int, int]]:
         """Yield intervals of a stall that are long enough to be checked, the latest first."""
-        if stall.until == end and not any(overlaps(fault, end - self._settle, end) for fault in faults):
+        if stall.until == end and not faults.during(end - self._settle, end):
             yield end - self._settle, end
         for first in range(stall.until - self._allowance, stall.since - 1, -(self._allowance // STEPS)):
             yield first, first + self._allowance
 
-    def _left_behind(
-        self, kind: str, node: str, stall: Stall, faults: Sequence[Fault], end: int
-    ) -> Anomaly | None:
+    def _left_behind(self, kind: str, node: str, stall: Stall, faults: Timeline, end: int) -> Anomaly | None:
         positions, voters = self._health.positions, self._health.voters
         for start, last in self._intervals(stall, faults, end):
             first = self._health.extended(start, last)
@@ -139,9 +137,10 @@ class CatchUp(Stepwise):
                 other = max(sorted(group.intersection(ahead)), key=lambda name: ahead[name][1])
                 if not voters.includes(other, node, first, last):
                     continue  # the node is not a member, so it need not catch up
-                heals = (f.stop.time for f in faults if f.stop is not None and f.stop.time <= first)
-                since = max(stall.since, positions.passed(kind, other, stall.at, first), *heals)
-                disturbed = any(overlaps(fault, since, last) for fault in faults)
+                since = max(
+                    stall.since, positions.passed(kind, other, stall.at, first), faults.last_heal(first)
+                )
+                disturbed = bool(faults.during(since, last))
                 since = first if disturbed else since
                 _, further, event = ahead[other]
                 until = f"the end ({seconds(end)})" if last == end else seconds(last)

@@ -24,7 +24,8 @@ import msgspec
 from checkers.faults import Fault
 from checkers.history import Op
 from checkers.liveness.positions import RECEIVING
-from checkers.liveness.quorums import ENDS, HARMLESS, allowance_ns, overlaps
+from checkers.liveness.quorums import ENDS, allowance_ns
+from checkers.liveness.timeline import HARMLESS, overlaps
 from checkers.record import TraceEvent
 from checkers.result import NOT_CHECKED, Anomaly, Result
 from checkers.stepwise import KEPT_MAX, SECOND, Disturbances, Stepwise, number

@@ -1,0 +1,57 @@
+"""An index of a run's faults by time, for checkers that examine many intervals."""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterable
+from itertools import accumulate
+
+from checkers.faults import HONESTY, Fault
+
+HARMLESS = frozenset({"request"})
+"""families of faults that disturb no node"""
+MEMBERSHIP = "membership"
+
+
+def overlaps(fault: Fault, first: int, last: int) -> bool:
+    """Return whether an injected fault was active at some time between ``first`` and ``last``."""
+    return fault.since < last and (fault.stop is None or fault.stop.time > first)
+
+
+class Timeline:
+    """The injected faults of a run, except the harmless ones."""
+
+    def __init__(self, injected: Iterable[Fault]) -> None:
+        faults = sorted((f for f in injected if f.family not in HARMLESS), key=lambda f: f.since)
+        self._permanent = [f for f in faults if f.stop is None]
+        self._healed = [f for f in faults if f.stop is not None]
+        self._starts = [f.since for f in self._healed]
+        stops = [f.stop.time for f in self._healed if f.stop is not None]
+        self._latest_stops = list(accumulate(stops, max))
+        self._stops = sorted(stops)
+        self._changes = [f for f in faults if f.family == MEMBERSHIP]
+        self._byzantine: dict[str, int] = {}
+        """node -> when it first became Byzantine"""
+        for fault in reversed(faults):
+            if HONESTY in fault.takes:
+                self._byzantine.update(dict.fromkeys(fault.targets, fault.since))
+
+    def during(self, first: int, last: int) -> list[Fault]:
+        """Return the faults that were active at some time between ``first`` and ``last``, by fault number."""
+        near = self._healed[bisect_right(self._latest_stops, first) : bisect_left(self._starts, last)]
+        active = (f for f in (*near, *self._permanent) if overlaps(f, first, last))
+        return sorted(active, key=lambda f: f.number)
+
+    def last_heal(self, time: int) -> int:
+        """Return when a fault was last healed, up to ``time``; 0 if none was."""
+        healed = bisect_right(self._stops, time)
+        return self._stops[healed - 1] if healed else 0
+
+    def last_change(self, before: int) -> Fault | None:
+        """Return the last membership fault that began before the given time."""
+        begun = bisect_left(self._changes, before, key=lambda f: f.since)
+        return self._changes[begun - 1] if begun else None
+
+    def byzantine(self, before: int) -> set[str]:
+        """Return the nodes that were made Byzantine before the given time."""
+        return {node for node, since in self._byzantine.items() if since < before}
