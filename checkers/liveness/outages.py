@@ -174,7 +174,8 @@ class Outages:
         overdue: list[_Failure] = []
         asked: set[str] = set()
         began = ended = None
-        everywhere = streak.node is not None or self._fails_over or not self._asks_one
+        # A client that fails over may run out of time before it gets to the one node that reaches the leader.
+        everywhere = streak.node is not None or (self._fails_over and quorum.whole) or not self._asks_one
         for failure in failures:
             rejected = refused(failure.error)
             if failure.ended <= first or (rejected and not quorum.majority):

@@ -184,6 +184,12 @@ def test_rejections_count_only_if_each_node_of_the_quorum_was_asked() -> None:
     assert found(failing(error=REJECTED), KILL, asked=["n1"], answers=False) == CLUSTER
 
 
+def test_a_client_that_fails_over_may_miss_the_node_that_reaches_a_half_connected_leader() -> None:
+    rejected = failing(error=REJECTED)
+    assert found(rejected, PARTIAL, leads("n2"), asked=["n1"], answers=False) == set()
+    assert found(rejected, PARTIAL, leads("n2"), asked=["n0", "n1"], answers=False) == CLUSTER
+
+
 def test_a_failed_precondition_is_service() -> None:
     assert found(failing(error=[22, "no match"]), KILL) == set()
 
