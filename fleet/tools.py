@@ -50,7 +50,7 @@ class Tool(NamedTuple):
 
 TOOLS = {
     "memory_store": Tool(
-        Agent.store, DESTROYS, "Write a shared note; null removes it. if_revision=0 only creates.",
+        Agent.store, DESTROYS, "Write a note; null deletes it. if_revision=0 requires a new key.",
         {"key": TEXT, "value": {}, "namespace": TEXT, "if_revision": INTEGER}, ("key", "value"),
     ),
     "memory_retrieve": Tool(Agent.retrieve, READS, "Read a note.", {"key": TEXT, "namespace": TEXT}, ("key",)),
