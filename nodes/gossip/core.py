@@ -395,8 +395,10 @@ class Gossip:
 
     def _on_compare(self, src: str, message: Compare) -> None:
         if self.membership.left:
-            # A member that has left keeps its data frozen, so ignore the peer's list of overwritten updates.
-            message = replace(message, replaced=())
+            # A member that has left keeps its data frozen. It ignores the peer's list of overwritten updates.
+            # It also withholds its version vector, or the peer would send all newer updates at each attempt to
+            # reconnect. Only a young peer gets the vector, which it may need to finish its initial sync.
+            message = replace(message, replaced=(), answer=message.answer and message.young)
         self.replica.compared(src, message)
         if self.membership.left and not any(self.replica.log.missing(message.have)):
             self.joined = True

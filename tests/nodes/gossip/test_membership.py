@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from nodes.gossip.messages import Ack, Claim, Compare, News, Ping, PushPull
+from nodes.gossip.messages import Ack, Claim, Compare, Missing, News, Ping, PushPull
 from nodes.usage import data_bytes
 from tests.nodes.gossip.one import Few, One, messages, names, news, timers, traced
 
@@ -185,6 +185,17 @@ def test_who_has_left_does_not_grow():
         left.receive("n0", Compare({"n0/1": 2}, answer=True, replaced=(("n0/1", 1, 1),)))
         sizes.add(data_bytes(left.core))
     assert len(sizes) == 1
+
+
+def test_a_member_that_has_left_does_not_request_the_updates_that_it_would_discard():
+    few = Few()
+    few.ask("n2", type="add", element="old")
+    few.ask("n2", type="leave")
+    left = few.members["n2"]
+    effects = left.receive("n0", Compare({"n0/1": 2}, answer=True))
+    assert not messages(effects, Compare)
+    assert [u.value for m in messages(effects, Missing) for u in m.updates] == ["old"]
+    assert messages(left.receive("n0", Compare({"n0/1": 2}, answer=True, young=True)), Compare)
 
 
 def test_who_leaves_hands_over_what_it_alone_has():
