@@ -86,10 +86,11 @@ def answered(node: Node, client: str, msg_id: int, reply: dict[str, Any], origin
     if not core._is_read(body):
         session = core.sessions.get(client)
         before = min(commit, node.commit)  # a new leader may be behind the cluster
-        arrived_ms = core.log[before + 1].time if core.log.start <= before < core.log.last_index else 0
-        if session is None and core.sessions.now - arrived_ms > core.config.session_ms:
-            return  # later entries of the same commit may have ended the session
-        if session is None or session[0] < msg_id or (session[0] == msg_id and session[1] != reply):
+        if session is None:  # later entries of the same commit may have ended the session
+            is_recorded = before < core.log.last_index and _age_ms(core, before + 1) > core.config.session_ms
+        else:
+            is_recorded = session[0] > msg_id or (session[0] == msg_id and session[1] == reply)
+        if not is_recorded:
             why = f"{core.id} gives {client}:{msg_id} a response that is not recorded in the client's session"
             raise ViolationError("SessionKept", why)
         reign.served.append(key)
@@ -111,6 +112,11 @@ def answered(node: Node, client: str, msg_id: int, reply: dict[str, Any], origin
             "read arrived"
         )
         raise ViolationError("ReadConfirmed", why)
+
+
+def _age_ms(core: Raft, index: int) -> int:
+    """Return how much log time has passed since the entry at ``index``; an upper bound if it was compacted."""
+    return core.sessions.now - (core.log[index].time if index > core.log.start else 0)
 
 
 def _has_effect(core: Raft, body: dict[str, Any]) -> bool:

@@ -17,7 +17,7 @@ from harness.planning.plan import make_plan
 from harness.planning.spec import RunSpec
 from harness.running.run import Recording
 from nodes.description import builder
-from nodes.kernel import Receive, Send, Trace
+from nodes.kernel import Receive, Reply, Request, Send, Trace
 from nodes.raft import bugs
 from nodes.raft.core import Raft, RaftConfig
 from nodes.raft.invariants import RaftState, ViolationError
@@ -289,6 +289,14 @@ def test_a_session_may_not_expire_a_millisecond_early(monkeypatch):
     monkeypatch.setattr(Sessions, "_has_expired", lambda self, name: self.now - self[name][2] >= SESSION_MS)
     with pytest.raises(ViolationError, match="SessionKept: n0 gives c1:1 a response that is not recorded"):
         sessions_after_one_commit(SESSION_MS)
+
+
+def test_a_write_that_was_never_appended_is_not_excused_by_an_expired_session():
+    cluster = Checked(1, session_ms=SESSION_MS).boot()
+    cluster.script(f"pass {2 * SESSION_MS}", "request n0 c1:1 write key=x value=1", "stored n0")
+    request = Request("c2", 1, {"type": "write", "key": "x", "value": 2})
+    with pytest.raises(ViolationError, match="SessionKept: n0 gives c2:1 a response that is not recorded"):
+        cluster.check("n0", cluster.core("n0"), request, [Reply("c2", 1, {"type": "write_ok"})], cluster.now)
 
 
 def test_a_session_may_expire_when_a_new_leader_catches_up_with_the_commit_index():
