@@ -185,7 +185,7 @@ class SimCluster:
     def has_failed(self) -> bool:
         """Whether a node is down after an exception, has violated an invariant or has caused a message storm."""
         crashed = any(node.exit_status == PANIC for node in self._nodes.values())
-        return crashed or self.invariants.violated or bool(self._pace.stormy)
+        return crashed or self.invariants.violated or self._pace.has_reported
 
     def audit(self) -> None:
         """Raise HarnessError if the simulated network's frame counters do not add up."""

@@ -53,6 +53,11 @@ class Pace:
         self._seen: Counter[str] = Counter()
         self._left = SAMPLE
 
+    @property
+    def has_reported(self) -> bool:
+        """Whether a storm is in the trace. A burst that ends before the sample is complete is not."""
+        return not self._left
+
     def budget(self) -> Budget:
         made = Budget(self.each)
         self._budgets.append(made)

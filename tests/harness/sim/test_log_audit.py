@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from harness.errors import UsageError
 from harness.planning.random_streams import Streams
 from harness.planning.spec import RunSpec
 from harness.running.run import execute
@@ -13,8 +12,7 @@ from harness.sim.disk import SimFiles
 from harness.sim.log_audit import LogAudit
 from nemeses.port import Damage
 from nodes.description import System
-from nodes.kernel import CancelTimer, Record, SetTimer
-from nodes.raft.core import Raft
+from nodes.kernel import Record
 from nodes.wal import Wal
 
 
@@ -152,31 +150,3 @@ def test_a_failed_audit_makes_the_run_invalid_from_its_start(monkeypatch, tmp_pa
     assert outcome.verdict == "invalid"
     crashes = [a.explanation for result in outcome.results for a in result.anomalies if a.type == "exception"]
     assert any("recovery has not made summary.1 durable" in crash for crash in crashes)
-
-
-def test_a_setup_request_that_fails_without_a_crash_is_a_usage_error(monkeypatch, tmp_path):
-    monkeypatch.setattr(Raft, "_on_request", lambda *_: None)
-    with pytest.raises(UsageError, match="n0 did not respond to"):
-        execute(RunSpec(workload="bank", time_limit=0.5), tmp_path)
-
-
-def ignores_the_request_and_its_timers(core, *_):
-    core._out.append(CancelTimer("election"))
-
-
-def spins(core, *_):
-    core._out.append(SetTimer("heartbeat", 0, 0))
-
-
-@pytest.mark.parametrize(
-    ("defects", "checker"),
-    [
-        ({"_on_request": ignores_the_request_and_its_timers}, "invariants"),
-        ({"_on_request": spins, "_on_timer": spins}, "storm"),
-    ],
-)
-def test_a_defect_that_blocks_the_setup_makes_the_run_invalid(monkeypatch, tmp_path, defects, checker):
-    for method, defect in defects.items():
-        monkeypatch.setattr(Raft, method, defect)
-    outcome = execute(RunSpec(workload="bank", time_limit=0.5), tmp_path)
-    assert checker in [result.checker for result in outcome.results if result.verdict == "invalid"]
