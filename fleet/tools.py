@@ -50,12 +50,12 @@ class Tool(NamedTuple):
 
 TOOLS = {
     "memory_store": Tool(
-        Agent.store, DESTROYS, "Write a note; null deletes it. if_revision=0 requires a new key.",
+        Agent.store, DESTROYS, "Write a shared note; null deletes it. if_revision=0 needs a new key.",
         {"key": TEXT, "value": {}, "namespace": TEXT, "if_revision": INTEGER}, ("key", "value"),
     ),
     "memory_retrieve": Tool(Agent.retrieve, READS, "Read a note.", {"key": TEXT, "namespace": TEXT}, ("key",)),
     "memory_list": Tool(
-        Agent.list_keys, READS, "List keys of notes.", {"namespace": TEXT, "prefix": TEXT, "limit": INTEGER}
+        Agent.list_keys, READS, "List note keys.", {"namespace": TEXT, "prefix": TEXT, "limit": INTEGER}
     ),
     "task_create": Tool(
         Agent.create, ADDS,
