@@ -13,6 +13,8 @@ import json
 from typing import Any
 from zlib import crc32
 
+import msgspec
+
 from fleet.requests import LEASE_MS_MAX, LIST_MAX, TYPES
 from nodes import kernel
 from nodes.description import Ask
@@ -78,4 +80,4 @@ async def _elements(read: Ask) -> list[Any]:
         page = await read({"type": "list", "prefix": ELEMENT, "after": after, "limit": LIST_MAX})
         found += [key for key, _ in page["keys"]]
         if len(page["keys"]) < LIST_MAX:
-            return [json.loads(key.removeprefix(ELEMENT)) for key in found]
+            return [msgspec.json.decode(key.removeprefix(ELEMENT)) for key in found]

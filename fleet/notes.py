@@ -33,7 +33,7 @@ NO_CONSENSUS = "gossip nodes accept writes independently"
 
 def _revision(update: Update) -> int:
     """Return the revision of a write. It is never 0, which stands for a note that does not exist."""
-    return max(1, update.stamp // 1000)
+    return update.stamp // 1000 if update.stamp >= 1000 else 1
 
 
 class IndexedData(Data):
@@ -133,12 +133,10 @@ class Notes(Gossip):
         return {"value": last.value, "revision": _revision(last)}
 
     def _list(self, request: List) -> Body:
-        keys, total = with_prefix(self.replica.data.index, request.prefix, request.after, request.limit)
-        return {
-            "type": "list_ok",
-            "keys": [[key, self._note(key)["revision"]] for key in keys],
-            "total": total,
-        }
+        data = self.replica.data
+        keys, total = with_prefix(data.index, request.prefix, request.after, request.limit)
+        listed = [[key, _revision(last) if (last := data.last(REGISTER, key)) else 0] for key in keys]
+        return {"type": "list_ok", "keys": listed, "total": total}
 
 
 SYSTEM = System(

@@ -74,8 +74,18 @@ def _all(cell: Cell) -> list[Update]:
     return sorted((update for slot in cell.values() for update in slot.values()), key=order)
 
 
+def _last(cell: Cell) -> Update | None:
+    """Return the last of ``_all(cell)`` without sorting: a listing of notes does this for every key."""
+    last = None
+    for slot in cell.values():
+        for update in slot.values():
+            if last is None or order(update) >= order(last):
+                last = update
+    return last
+
+
 READS: dict[str, Callable[[Cell], Any]] = {
-    "lww-register": lambda cell: _all(cell)[-1].value if cell else None,
+    "lww-register": lambda cell: last.value if (last := _last(cell)) else None,
     "mv-register": lambda cell: [update.value for update in _all(cell)],
     "or-set": _one_each,
     "pn-counter": lambda cell: sum(slot[max(slot)].value for slot in cell.values()),
@@ -192,8 +202,7 @@ class Data:
 
     def last(self, crdt: str, key: Key) -> Update | None:
         """Return the key's live update with the highest timestamp, or None."""
-        found = _all(self._cells.get((crdt, key), {}))
-        return found[-1] if found else None
+        return _last(self._cells.get((crdt, key), {}))
 
     def read(self, crdt: str, key: Key) -> Any:
         return READS[crdt](self._cells.get((crdt, key), {}))
