@@ -159,8 +159,9 @@ def test_takes_the_lines_that_msgspec_takes_and_no_others(tmp_path: Path) -> Non
         line = drawn(stream)
         if number % 3 == 0:
             line = mutator.mutated(line).replace(b"\n", b" ")
-        if not line.strip():
-            continue  # a blank line is no op
+        if not line.strip() or _input.COMMENT.match(line):
+            assert len(read(tmp_path / "h", line + b"\n" + LINE)) == 1  # blank lines and comments are skipped
+            continue
         expected = outcome(line)
         if expected is None and is_eased(line):
             continue  # test_eased.py
