@@ -31,6 +31,8 @@ from workloads.generators import time_limit
 
 SETUP_PROCESS = 1_000_000_000
 """Process number of the client that sends setup requests. They are not recorded in the history."""
+SETUP_TIMEOUT_S = 1.0
+"""The least timeout of a setup request. A run's own clients may be too impatient for a forwarded request."""
 START_S = 1.0
 """Time allowed for a node to start serving when healing the last fault restarts it. In simulation, one
 recovery time if that is shorter.
@@ -87,7 +89,8 @@ async def take(
         await cluster.start_all()
     founders = min(spec.nodes, len(planned.served))
     patience_s = max(requests.SET_UP_S, quorums.CONTESTED * PATIENCE * (spec.recovery_s or 0.0))
-    setup_call = caller(process=SETUP_PROCESS)
+    setup_timeout_s = max(spec.op_timeout, SETUP_TIMEOUT_S, spec.recovery_s or 0.0)
+    setup_call = caller(process=SETUP_PROCESS, timeout_ns=int(setup_timeout_s * SECOND))
     try:
         await requests.set_up(workload, cluster, setup_call, patience_s, founders, absent)
     except UsageError:

@@ -118,7 +118,8 @@ async def _try_setup(
             return ""
         if e.code in (UNANSWERED, UNSERVED):
             return f"{e.text} (after the run's initial request, {request})"
-        return f"{node} responded to {request} with error {e}"
+        responder = getattr(call, "answered_by", None) or node  # a retry goes to another node
+        return f"{responder} responded to {request} with error {e}"
     return None
 
 

@@ -6,9 +6,11 @@ import asyncio
 
 import pytest
 
+from harness.errors import UsageError
 from harness.planning.plan import make_plan
 from harness.planning.spec import SECOND, RunSpec
 from harness.running import requests
+from harness.running.run import execute
 from harness.systems.redis import Redis
 from workloads.port import CallError
 
@@ -52,3 +54,22 @@ def test_a_run_begins_when_replicas_show_the_set_up(lag_s: int, waited_s: float)
 
     asyncio.run(requests.await_set_up(make_plan(RunSpec(workload="bank")), clock, call, ("n0", "n1", "n2")))
     assert clock.time == waited_s * SECOND
+
+
+def test_the_set_up_succeeds_although_clients_give_up_before_a_forwarded_request_returns(tmp_path) -> None:
+    latency = {"dist": "constant", "mean_us": 5000, "min_us": 5000}
+    spec = RunSpec(
+        workload="g-counter", nodes=5, time_limit=0.2, op_timeout=0.04, seed=0, options={"latency": latency}
+    )
+    assert execute(spec, tmp_path, report=False).summary["operations"] > 0
+
+
+def test_a_rejected_set_up_names_the_node_that_rejected_it() -> None:
+    async def call(*_):
+        raise CallError(10, "not supported", definite=True)
+
+    call.answered_by = "n1"
+    cluster = Clock()
+    cluster.nodes = ("n0", "n1")
+    with pytest.raises(UsageError, match=r"^n1 responded to `add` with error 10"):
+        asyncio.run(requests.set_up(make_plan(RunSpec(workload="g-counter")).workload, cluster, call))
