@@ -17,12 +17,20 @@ from harness.cli.dask_option import ClustersOption, DaskOption, place_of
 from harness.cli.run import say_known
 from harness.cli.shrink import CAMPAIGN_S, say_failures, shrink_failures
 from harness.cli.test import RecoveryOption, default_env, one_of_envs, options, spec_of
-from harness.errors import UsageError
+from harness.errors import FAILED, INVALID, OK, UNKNOWN, USAGE, UsageError
 from harness.storage.store import slug, utc_now
 from nemeses.words import count
 
 SHARE = 0.25
 """shrinking the failures of a hunt may take this share of its time"""
+OUTCOMES = {
+    OK: "no failures found",
+    INVALID: "failures found",
+    UNKNOWN: "inconclusive: too few runs could be checked",
+    USAGE: "inconclusive: at least one run could not start",
+    FAILED: "inconclusive: at least one run did not finish because of an internal error",
+}
+"""exit code -> the start of the hunt's last line"""
 
 
 def register(app: typer.Typer) -> None:
@@ -150,9 +158,7 @@ def hunt(
     for line in lines(hunter.state.runs, hunter.tried()):
         say(line)
     say_known(hunter.state, hunter.folder)
-    word = {0: "no failures found", 1: "failures found"}.get(
-        judgement.code, "inconclusive: too few runs could be checked"
-    )
+    word = OUTCOMES[judgement.code]
     if hunter.interrupted:
         word = f"interrupted after {count(len(hunter.state.runs), 'run')}; {word}"
     say(f"{word}; report: {page}", STYLES["valid" if judgement.passed else "invalid"])
