@@ -68,9 +68,7 @@ def edit(graph: Graph, request: requests.Edit) -> Body:
     _check_new_dependencies(graph, name, request.after, {})
     if task.state == "claimed" and any(graph.tasks[other].state != "done" for other in request.after):
         raise _wrong_state(
-            name,
-            task,
-            "to add an unfinished dependency, postpone the task as its holder, or cancel, edit and retry it",
+            name, task, "you cannot add an unfinished dependency until the task is postponed or cancelled"
         )
     after = tuple(n for n in dict.fromkeys(task.after + request.after) if n not in removed)
     fields = {

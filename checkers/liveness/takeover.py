@@ -217,9 +217,9 @@ class Takeover(Stepwise):
                     "standstill",
                     [fault.start.index],
                     [],
-                    f"no client got a response from {seconds(first)} to {seconds(last)}, after "
-                    f"{fault.describe()} hit the leader, {old}, although a majority of nodes was up and "
-                    f"connected; the limit is {seconds(allowed)}",
+                    f"the leader, {old}, was hit by {fault.describe()}. Although a majority of nodes was up "
+                    f"and connected, no client got a response between {seconds(first)} and {seconds(last)}; "
+                    f"the limit is {seconds(allowed)}",
                     fault=fault.number,
                     since_ns=first,
                     until_ns=last,
