@@ -239,7 +239,9 @@ class System(msgspec.Struct, frozen=True):
     the other nodes are down, paused or cut off completely
     """
     detection_s: Callable[[int, Mapping[str, Any]], float] | None = None
-    """``(n, config)``: the longest time until all of n members stop listing one that has crashed; None: never"""
+    """``(n, config)``: the longest time until all of n members stop listing one that has crashed; None: never.
+    Without ``membership``, the request ``members`` gives the list, and the states ``alive`` and ``suspect`` count
+    """
     small: Callable[[Draws, Mapping[str, Any]], dict[str, Any]] = no_settings
     """``(draws, config)``: chooses limits so small that a dozen requests reach them: a log of two entries, tiny
     snapshot pieces. The short runs of a hunt apply them on top of the ``config`` from ``tuned``

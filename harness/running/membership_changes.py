@@ -31,6 +31,8 @@ ATTEMPTS = 4
 PAUSE_NS = 50 * MS
 REFUSALS_MAX = 3
 """definite refusals in a row after which the operator gives up"""
+DETECTOR = Membership(belongs=frozenset({"alive", "suspect"}))
+"""how a system lists its members if it has a failure detector but no requests that change the membership"""
 
 
 class ClusterControl(Wire, Protocol):
@@ -106,7 +108,7 @@ class Roster:
 
     async def seen(self) -> dict[str, dict[str, str]]:
         """Query every running node for its membership view. Return {responding node: {member: state}}."""
-        assert self._membership is not None
+        request = {"type": (self._membership or DETECTOR).seen}
         cluster, heard = self._cluster, {}  # type: ClusterControl, dict[str, dict[str, Any]]
         asked = [node for node in cluster.nodes if cluster.serving(node)]
 
@@ -117,9 +119,7 @@ class Roster:
         if asked:
             self._msg_id += 1
             with suppress(CallTimeoutError):
-                await cluster.ask_all(
-                    OPERATOR, asked, {"type": self._membership.seen}, self._msg_id, self._attempt_ns, believe
-                )
+                await cluster.ask_all(OPERATOR, asked, request, self._msg_id, self._attempt_ns, believe)
         return {
             node: {name: str(member.get("state")) for name, member in heard[node]["members"].items()}
             for node in asked
@@ -127,10 +127,8 @@ class Roster:
         }
 
     async def member_lists(self) -> dict[str, tuple[str, ...]]:
-        """Return the member list as reported by each running node; empty if the system's membership is fixed."""
-        membership = self._membership
-        if membership is None:
-            return {}
+        """Return the member list as reported by each running node."""
+        membership = self._membership or DETECTOR
         seen = await self.seen()
         return {
             n: tuple(m for m in self._cluster.nodes if w.get(m) in membership.belongs)
