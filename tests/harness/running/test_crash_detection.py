@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from harness.planning.spec import RunSpec
+from harness.planning.spec import SECOND, RunSpec
 from harness.running.run import execute
 from nemeses.fault import Fault
 from nodes.gossip.membership import Membership
@@ -46,3 +46,20 @@ def test_survivors_that_probe_slowly_get_the_time_to_detect_every_crash(tmp_path
 def test_a_crash_that_is_never_detected_is_still_reported(tmp_path, monkeypatch):
     monkeypatch.setattr(Membership, "accuse", lambda *_: None)
     assert "dead-seen-alive" in anomalies(tmp_path, 0)
+
+
+def test_a_system_without_membership_changes_gets_the_time_too(tmp_path, monkeypatch):
+    """No node of the hybrid suspects the crashed one before the usual quiet period has ended."""
+    accuse = Membership.accuse
+    monkeypatch.setattr(
+        Membership,
+        "accuse",
+        lambda self, member, now_ns: now_ns > 30 * SECOND and accuse(self, member, now_ns),
+    )
+    crash = Fault(start_ms=500, stop_ms=510, family="kill", shape="explicit", target=("n4",), permanent=True)
+    spec = RunSpec(
+        system="hybrid", workload="notes-tasks-locks", time_limit=1.0, rate=20, faults=[crash], seed=0
+    )
+    outcome = execute(spec, tmp_path, report=False)
+    [result] = [result for result in outcome.results if result.checker == "membership"]
+    assert (result.verdict, result.coverage["declared_dead"]) == ("valid", 1)
