@@ -68,7 +68,10 @@ def edit(graph: Graph, request: requests.Edit) -> Body:
     _check_new_dependencies(graph, name, request.after, {})
     if task.state == "claimed" and any(graph.tasks[other].state != "done" for other in request.after):
         raise _wrong_state(
-            name, task, "you cannot add an unfinished dependency until the task is postponed or cancelled"
+            name,
+            task,
+            "only its holder can add an unfinished dependency, with postpone. Others must cancel the task, "
+            "edit it and retry it",
         )
     after = tuple(n for n in dict.fromkeys(task.after + request.after) if n not in removed)
     fields = {
