@@ -102,9 +102,8 @@ class FailoverTrial:
         """Measure on a cluster that has started."""
         planned = self._planned
         caller = partial(phases.caller_of(planned, cluster), cluster)
-        await requests.set_up(
-            planned.workload, cluster, caller(process=phases.SETUP_PROCESS), size=len(planned.served)
-        )
+        setup_call = phases.setup_caller(planned, cluster, cluster)
+        await requests.set_up(planned.workload, cluster, setup_call, size=len(planned.served))
         clients = Interpreter(
             planned.workload,
             cluster,

@@ -18,7 +18,7 @@ from harness.planning.environment import Cluster
 from harness.planning.plan import Plan
 from harness.planning.spec import SECOND
 from harness.running import requests
-from harness.running.caller import PAUSE_NS, Caller
+from harness.running.caller import PAUSE_NS, Caller, Wire
 from harness.running.client_threads import POLL_NS, Interpreter
 from harness.running.early_end import EarlyEnd, Simulated, UntilWell
 from harness.running.leader_routing import LeaderRouting
@@ -32,7 +32,7 @@ from workloads.generators import time_limit
 SETUP_PROCESS = 1_000_000_000
 """Process number of the client that sends setup requests. They are not recorded in the history."""
 SETUP_TIMEOUT_S = 1.0
-"""The least timeout of a setup request. A run's own clients may be too impatient for a forwarded request."""
+"""the shortest timeout of a setup request"""
 START_S = 1.0
 """Time allowed for a node to start serving when healing the last fault restarts it. In simulation, one
 recovery time if that is shorter.
@@ -89,8 +89,7 @@ async def take(
         await cluster.start_all()
     founders = min(spec.nodes, len(planned.served))
     patience_s = max(requests.SET_UP_S, quorums.CONTESTED * PATIENCE * (spec.recovery_s or 0.0))
-    setup_timeout_s = max(spec.op_timeout, SETUP_TIMEOUT_S, spec.recovery_s or 0.0)
-    setup_call = caller(process=SETUP_PROCESS, timeout_ns=int(setup_timeout_s * SECOND))
+    setup_call = setup_caller(planned, cluster, attempts)
     try:
         await requests.set_up(workload, cluster, setup_call, patience_s, founders, absent)
     except UsageError:
@@ -195,6 +194,14 @@ def caller_of(planned: Plan, cluster: Cluster) -> Callable[..., Caller]:
         sessionless=tuple(system.sessionless),
         pause_ns=planned.spec.short_ns // SHORT_PAUSES or PAUSE_NS,
     )
+
+
+def setup_caller(planned: Plan, cluster: Cluster, wire: Wire) -> Caller:
+    """Return the sender of setup requests. The run's own clients may give up before a forwarded request returns."""
+    spec = planned.spec
+    recovery_s = spec.recovery_s if planned.system is not None else None  # it grows with the links' latency
+    timeout_s = max(spec.op_timeout, SETUP_TIMEOUT_S, recovery_s or 0.0)
+    return caller_of(planned, cluster)(wire, process=SETUP_PROCESS, timeout_ns=int(timeout_s * SECOND))
 
 
 def routing_of(planned: Plan, cluster: Cluster) -> LeaderRouting | None:
