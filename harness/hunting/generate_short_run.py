@@ -64,6 +64,7 @@ LOST_SNAPSHOTS_PPM, SNAPSHOT_ENTRIES_MAX, OPERATIONS_SNAPSHOTS = 400_000, 4, 90
 """Of the runs with a snapshot after at most this many entries: the share in which a node loses its snapshots, if the
 system tolerates that, and their least value of ``OPERATIONS``.
 """
+LEAVE = "kill:leave"
 SLOW_DISK, SLOW_DISK_PPM = "disk:slow", 250_000
 """the share of the runs with slow syncs throughout, if the system's timeouts cannot be tuned to slow disks"""
 UNRELIABLE_PPM = 250_000
@@ -229,6 +230,7 @@ class _Schedule:
             and system.snapshot_entries is not None
             and system.snapshot_entries(config) <= SNAPSHOT_ENTRIES_MAX
         )
+        self._leaves = LEAVE in space.faults.get("kill", ())
         self._slows_disks = SLOW_DISK in space.faults.get("disk", ()) and system.tuned is no_tuning
         self._liars = tuple(sorted(draws.shuffle(self._nodes)[: system.may_lie(nodes)]))
 
@@ -279,12 +281,18 @@ class _Schedule:
             start = 0  # it also misses what a new cluster settles first, such as its protocol version
         # It returns within the main phase, while Byzantine nodes still lie.
         stop = self._limit_ms - self._recovery_ms // 2
-        return [
-            Fault(
-                start_ms=start, stop_ms=max(stop, start + 1), family=family, shape="explicit", target=target
-            )
+        stop = max(stop, start + 1)
+        faults = [
+            Fault(start_ms=start, stop_ms=stop, family=family, shape="explicit", target=target)
             for family in draws.shuffle(families)[:1]
         ]
+        # A node that leaves as a partition heals has the most to hand off.
+        if self._leaves and faults and faults[0].family == "partition" and draws.below(2):
+            leave = Fault(
+                start_ms=stop - 1, stop_ms=self._limit_ms, family="kill", shape="leave", target=target
+            )
+            faults.append(leave)
+        return faults
 
     def _lost_disk(self) -> list[Fault]:
         """Draw the loss of one disk. The node restarts empty at the end, when the others may have compacted."""

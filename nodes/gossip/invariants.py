@@ -10,6 +10,7 @@ Each check looks only at what the step logged, sent or traced.
 | timestamps | a node that knows the time stamps no update earlier than every clock that counts |
 | deletion | a value is absent or reported as replaced only if an update overwrites it; a full report is complete |
 | collection | all other live members have stored a collected remove, or the successor of a collected value |
+| handoff | a node that has left tells a peer that lags behind it of every deletion that the peer has missed |
 | initial sync | it ends with all live peers' data or an empty majority; no read, remove or write is served before |
 | membership | views never go back, only a member itself raises its incarnation, and no accusation undoes a removal |
 | refutation | a node overrides every claim against it, and tells an accuser that gossip cannot reach |
@@ -83,6 +84,8 @@ class _Cluster:
         self.made = Made()
         self.stored: dict[str, Have] = {}
         """node -> all that any of its disks has stored"""
+        self.logs: dict[str, Logged] = {}
+        """node -> what it has logged in its latest life"""
         self.incarnations: dict[str, int] = {}
         """node -> the highest incarnation that it has announced"""
         self.intact = True
@@ -109,7 +112,7 @@ class _Node:
 
     def __init__(self, core: Gossip, cluster: _Cluster, recovered: Sequence[Any]) -> None:
         self._core, self._cluster, self._replica = core, cluster, core.replica
-        self._logged = Logged(core.id)
+        self._logged = cluster.logs[core.id] = Logged(core.id)
         self._view = _View(core, cluster)
         self._stored: Have = {}
         self._unstored: deque[tuple[int, Have]] = deque()
@@ -162,7 +165,9 @@ class _Node:
                 self._check_reply(event.body, effect, updated=wrote)
         if wrote or kind is Start or self._replica.log.standing != self._standing:
             self._check_state()
-        if reports:
+        if kind is Receive and type(event.message) is Compare and self._core.membership.left:
+            self._check_handoff(event.src, event.message.have, effects)
+        elif reports:
             self._check_reports(reports)
         if kind is Timer and event.name in PERIODIC:
             self._view.check_period(event.name, effects)
@@ -394,6 +399,29 @@ class _Node:
             is_whole,
             "the node's list of overwritten updates does not match the updates whose values it has discarded",
         )
+
+    def _check_handoff(self, peer: str, have: Have, effects: Sequence[Effect]) -> None:
+        """Check the reply of a node that has left to a version vector. It answers no probes, so no repair follows."""
+        logged, made = self._logged, self._cluster.made
+        if (
+            not self._replica.log.complete
+            or covers(have, logged.have.items())
+            or peer not in self._cluster.logs
+        ):
+            return
+        sent = [e.message for e in effects if type(e) is Send and type(e.message) is Missing]
+        spans = [span for message in sent for span in message.replaced]
+        kept = [*self._replica.log.missing(have)]
+        for dot in sorted(self._cluster.logs[peer].live.keys() - logged.live.keys()):
+            if (
+                covers(logged.have, (dot,))
+                and dot in made.updates
+                and not made.is_obsolete(dot, have)
+                and not any(origin == dot[0] and first <= dot[1] <= last for origin, first, last in spans)
+                and not any(place(u) == made.updates[dot][1] and covers(dict(u.over), (dot,)) for u in kept)
+                and sum(bool(message.replaced) for message in sent) < WAITING_MAX
+            ):
+                raise AssertionError(f"the node has left without telling {peer} that {text(dot)} was deleted")
 
     def _traced(self, trace: Trace, event: Any, now: Now) -> None:
         if trace.kind == "member":
