@@ -395,12 +395,27 @@ class Gossip:
 
     def _on_compare(self, src: str, message: Compare) -> None:
         if self.membership.left:
-            # A member that has left keeps its data frozen. It ignores the peer's list of overwritten updates.
-            # It also withholds its version vector, or the peer would send all newer updates at each attempt to
-            # reconnect. Only a young peer gets the vector, which it may need to finish its initial sync.
-            message = replace(message, replaced=(), answer=message.answer and message.young)
-        self.replica.compared(src, message)
-        if self.membership.left and not any(self.replica.log.missing(message.have)):
+            self._hand_off(src, message)
+        else:
+            self.replica.compared(src, message)
+
+    def _hand_off(self, peer: str, message: Compare) -> None:
+        """Handle a peer's version vector after this member has left.
+
+        The member keeps its data frozen, so it ignores the peer's list of overwritten updates. It also withholds its
+        own vector, or the peer would send all newer updates at each attempt to reconnect. Only a young peer gets the
+        vector, which it may need to finish its initial sync.
+
+        It may have dropped tombstones that the peer never saw, and it answers no probes that would reveal this. So
+        it sends its whole list of overwritten updates during the handoff, and afterwards one part in each reply.
+        """
+        lags = any(self.replica.log.missing(message.have))
+        whole = message.ask_replaced or lags or not self.joined
+        answer = message.answer and message.young
+        self.replica.compared(peer, replace(message, replaced=(), ask_replaced=whole, answer=answer))
+        if not whole:
+            self.replica.tell_some_replaced(peer)
+        if not lags:
             self.joined = True
 
     def _on_missing(self, src: str, message: Missing) -> None:

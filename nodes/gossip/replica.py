@@ -401,6 +401,11 @@ class Replica:
         for part in islice(parts(self.log.replaced(), self._room), WAITING_MAX):
             self._out.send_stored(to, Missing((), part, dict(self.log.have)))
 
+    def tell_some_replaced(self, to: str) -> None:
+        """Send the next part of the list of overwritten updates."""
+        if spans := tuple(self.log.replaced_next()):
+            self._out.send_stored(to, Missing((), spans, dict(self.log.have)))
+
     def behind(self) -> int:
         """Return the replication lag: the number of updates known to exist on peers but missing here."""
         have = self.log.have

@@ -125,3 +125,23 @@ def news(member: str, state: State, incarnation: int, by: str) -> News:
     """Return the news of a claim. A death comes with a second accuser, so that it is believed at once."""
     second = (Claim(member, "suspect", incarnation, "another"),) if state == "dead" else ()
     return News((*second, Claim(member, state, incarnation, by)))
+
+
+def removed_while_cut_off(**config):
+    """Return two members, of which n1 has replaced the element x by y, dropped the tombstone, and left."""
+    few = Few(2, **config)
+    few.timer("push_pull")
+    few.ask("n0", type="add", element="x")
+    few.timer("gossip")
+    few.part("n1")
+    leaves = few.members["n1"]
+    for _ in range(60):
+        leaves.timer("probe", 1000)
+        leaves.timer("suspicion")
+    assert leaves.state("n0") == "dead"
+    leaves.ask(type="remove", element="x")
+    leaves.ask(type="add", element="y")
+    for _ in range(30):
+        leaves.timer("probe", 1000)
+    leaves.ask(type="leave")
+    return few

@@ -16,7 +16,7 @@ from nodes.gossip.messages import Ack, Born, Claim, Compare, Missing, News, Ping
 from nodes.gossip.outbox import Outbox
 from nodes.gossip.replica import Replica
 from nodes.gossip.youth import Youth
-from tests.nodes.gossip.one import MS, Few, One, messages, news, sent
+from tests.nodes.gossip.one import MS, Few, One, messages, news, removed_while_cut_off, sent
 
 
 def checked():
@@ -63,6 +63,15 @@ def test_a_broken_rule_is_reported(monkeypatch, owner, name, broken, why):
     monkeypatch.setattr(owner, name, broken)
     with pytest.raises(AssertionError, match=why):
         scenario()
+
+
+def test_a_handoff_that_omits_a_deletion_is_reported(monkeypatch):
+    few = removed_while_cut_off(core=checked())
+    compare = Compare(dict(few.members["n0"].core.replica.log.have), answer=True)
+    few.members["n1"].receive("n0", compare)
+    monkeypatch.setattr(Replica, "_tell_replaced", lambda *_: None)
+    with pytest.raises(AssertionError, match="has left without telling n0"):
+        few.members["n1"].receive("n0", compare)
 
 
 def test_a_node_may_learn_that_an_element_is_gone_before_it_has_the_remove():

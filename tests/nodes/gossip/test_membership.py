@@ -7,7 +7,7 @@ import pytest
 
 from nodes.gossip.messages import Ack, Claim, Compare, Missing, News, Ping, PushPull
 from nodes.usage import data_bytes
-from tests.nodes.gossip.one import Few, One, messages, names, news, timers, traced
+from tests.nodes.gossip.one import Few, One, messages, names, news, removed_while_cut_off, timers, traced
 
 ORDER = ("alive", "suspect", "dead", "left")
 
@@ -196,6 +196,17 @@ def test_a_member_that_has_left_does_not_request_the_updates_that_it_would_disca
     assert not messages(effects, Compare)
     assert [u.value for m in messages(effects, Missing) for u in m.updates] == ["old"]
     assert messages(left.receive("n0", Compare({"n0/1": 2}, answer=True, young=True)), Compare)
+
+
+@pytest.mark.parametrize("lost_reports", [0, 3])
+def test_a_remove_survives_the_departure_of_a_member_that_dropped_its_tombstone(lost_reports):
+    few = removed_while_cut_off()
+    left, peer = few.members["n1"], few.members["n0"]
+    for attempt in range(lost_reports + 2):
+        for reply in messages(left.receive("n0", Compare(dict(peer.core.replica.log.have), answer=True))):
+            if attempt >= lost_reports or not reply.replaced:
+                peer.receive("n1", reply)
+    assert peer.ask(type="read")["value"] == ["y"]
 
 
 def test_who_leaves_hands_over_what_it_alone_has():
