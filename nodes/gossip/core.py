@@ -410,11 +410,9 @@ class Gossip:
         it sends its whole list of overwritten updates during the handoff, and afterwards one part in each reply.
         """
         lags = any(self.replica.log.missing(message.have))
-        whole = message.ask_replaced or lags or not self.joined
         answer = message.answer and message.young
-        self.replica.compared(peer, replace(message, replaced=(), ask_replaced=whole, answer=answer))
-        if not whole:
-            self.replica.tell_some_replaced(peer)
+        self.replica.compared(peer, replace(message, replaced=(), ask_replaced=False, answer=answer))
+        self.replica.hand_off_replaced(peer, whole=message.ask_replaced or lags or not self.joined)
         if not lags:
             self.joined = True
 

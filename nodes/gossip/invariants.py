@@ -48,6 +48,7 @@ from nodes.gossip.outbox import MS
 from nodes.gossip.overlay import neighbours
 from nodes.gossip.replica import WAITING_MAX
 from nodes.gossip.specification import Logged, Made, Place, canonical, place
+from nodes.gossip.validation import is_well_formed
 from nodes.gossip.youth import ASKED_MAX
 from nodes.kernel import (
     KEY_DOES_NOT_EXIST,
@@ -121,6 +122,7 @@ class _Node:
         """updates that the node has passed without their values, and whose successors it has yet to show"""
         self._touched: dict[Place, Update] = {}
         self._standing = -1
+        self._has_handed_off = False
         self._overwritten: list[Dot] = []
         """updates that have lost their values to a successor, and that the node may still keep as tombstones"""
         self._sync = _InitialSync(core)
@@ -165,8 +167,8 @@ class _Node:
                 self._check_reply(event.body, effect, updated=wrote)
         if wrote or kind is Start or self._replica.log.standing != self._standing:
             self._check_state()
-        if kind is Receive and type(event.message) is Compare and self._core.membership.left:
-            self._check_handoff(event.src, event.message.have, effects)
+        if self._core.membership.left:
+            self._check_departed(event, reports)
         elif reports:
             self._check_reports(reports)
         if kind is Timer and event.name in PERIODIC:
@@ -320,8 +322,13 @@ class _Node:
                         f"the node sends its update {text(update.dot)} before logging it durably"
                     )
         if isinstance(message, Compare | Missing):
+            have = message.have
+            if (
+                type(message) is Missing and self._core.membership.left
+            ):  # it also names successors that it lacks
+                have = {name: min(seq, self._logged.have.get(name, 0)) for name, seq in have.items()}
             _require(
-                covers(stored, message.have.items()),
+                covers(stored, have.items()),
                 "the node reports updates as stored before they are durable",
             )
         elif isinstance(message, Ping | Ack) and stored != self._logged.have:
@@ -400,17 +407,20 @@ class _Node:
             "the node's list of overwritten updates does not match the updates whose values it has discarded",
         )
 
-    def _check_handoff(self, peer: str, have: Have, effects: Sequence[Effect]) -> None:
-        """Check the reply of a node that has left to a version vector. It answers no probes, so no repair follows."""
+    def _check_departed(self, event: Any, reports: list[Missing]) -> None:
+        """Check a step of a node that has left. It may shorten its reports only after the handoff."""
+        had_handed_off, self._has_handed_off = self._has_handed_off, self._core.joined
+        if type(event) is Receive and type(event.message) is Compare and is_well_formed(event.message):
+            lags = not covers(event.message.have, self._logged.have.items())
+            if lags and len(reports) < WAITING_MAX and event.src in self._cluster.logs:
+                self._check_handoff(event.src, event.message.have, reports)
+            if lags or event.message.ask_replaced or not had_handed_off:
+                self._check_reports(reports)
+
+    def _check_handoff(self, peer: str, have: Have, reports: list[Missing]) -> None:
+        """Check that ``peer`` learns of each deletion that it has missed, from an update or from a report."""
         logged, made = self._logged, self._cluster.made
-        if (
-            not self._replica.log.complete
-            or covers(have, logged.have.items())
-            or peer not in self._cluster.logs
-        ):
-            return
-        sent = [e.message for e in effects if type(e) is Send and type(e.message) is Missing]
-        spans = [span for message in sent for span in message.replaced]
+        spans = [span for report in reports for span in report.replaced]
         kept = [*self._replica.log.missing(have)]
         for dot in sorted(self._cluster.logs[peer].live.keys() - logged.live.keys()):
             if (
@@ -419,7 +429,6 @@ class _Node:
                 and not made.is_obsolete(dot, have)
                 and not any(origin == dot[0] and first <= dot[1] <= last for origin, first, last in spans)
                 and not any(place(u) == made.updates[dot][1] and covers(dict(u.over), (dot,)) for u in kept)
-                and sum(bool(message.replaced) for message in sent) < WAITING_MAX
             ):
                 raise AssertionError(f"the node has left without telling {peer} that {text(dot)} was deleted")
 

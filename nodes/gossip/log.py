@@ -267,12 +267,12 @@ class Log:
                 )
         self._tombstones = {dot: tuple(filter(self.has, by)) for dot, by in self._tombstones.items()}
 
-    def replaced(self) -> Iterator[Span]:
+    def replaced(self, *, anyway: bool = False) -> Iterator[Span]:
         """Yield the id ranges of all received updates that are no longer live (overwritten or removed)."""
         for origin, last in self.have.items():
-            yield from self._gaps((origin, 1, last))
+            yield from self._gaps((origin, 1, last), anyway=anyway)
 
-    def replaced_next(self) -> list[Span]:
+    def replaced_next(self, *, anyway: bool = False) -> list[Span]:
         """Return the id ranges of overwritten or removed updates in one small section of the log.
 
         Each call examines the next section, and wraps around at the end of the log.
@@ -284,11 +284,11 @@ class Log:
             origin, first = origins[place % len(origins)] if origins else "", 1
         last = min(first + PART_MAX, self.have.get(origin, 0) + 1) - 1
         self._turn = origin, last + 1
-        return list(self._gaps((origin, first, last)))
+        return list(self._gaps((origin, first, last), anyway=anyway))
 
-    def _gaps(self, span: Span) -> Iterator[Span]:
-        """Yield the subranges of ``span`` that contain no live update; none while the log is not complete."""
-        if not self.complete:
+    def _gaps(self, span: Span, *, anyway: bool) -> Iterator[Span]:
+        """Yield the parts of ``span`` without a live update. Unless ``anyway``, the log must be complete."""
+        if not (self.complete or anyway):
             return
         origin, first, last = span
         for update in self.live_updates(span):

@@ -178,7 +178,7 @@ class Compare(Message, frozen=True, tag="compare", omit_defaults=True, gc=False)
 class Missing(Message, frozen=True, tag="missing", omit_defaults=True, gc=False):
     """An anti-entropy reply with updates that the receiver is missing, in sequence order for each writer.
 
-    - ``have``: the sender's version vector.
+    - ``have``: the sender's version vector. A member that has left adds the successors that it lacks.
     - ``replaced``: id ranges of overwritten updates. The receiver deletes them only after catching up to ``have``, so
       that it has the new values first.
     - ``bulk``: whether this is part of a multi-message transfer. The receiver does not gossip bulk updates, since

@@ -401,10 +401,15 @@ class Replica:
         for part in islice(parts(self.log.replaced(), self._room), WAITING_MAX):
             self._out.send_stored(to, Missing((), part, dict(self.log.have)))
 
-    def tell_some_replaced(self, to: str) -> None:
-        """Send the next part of the list of overwritten updates."""
-        if spans := tuple(self.log.replaced_next()):
-            self._out.send_stored(to, Missing((), spans, dict(self.log.have)))
+    def hand_off_replaced(self, to: str, *, whole: bool) -> None:
+        """Send the list of overwritten updates, or its next part, from a member that has left.
+
+        Its log will never become complete if it lacks successors now, so the receiver must wait for those too.
+        """
+        have = self.log.have | self.log.unmet_needs()
+        spans = self.log.replaced(anyway=True) if whole else self.log.replaced_next(anyway=True)
+        for part in islice(parts(spans, self._room), WAITING_MAX):
+            self._out.send_stored(to, Missing((), part, have))
 
     def behind(self) -> int:
         """Return the replication lag: the number of updates known to exist on peers but missing here."""

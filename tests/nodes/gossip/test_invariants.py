@@ -69,7 +69,7 @@ def test_a_handoff_that_omits_a_deletion_is_reported(monkeypatch):
     few = removed_while_cut_off(core=checked())
     compare = Compare(dict(few.members["n0"].core.replica.log.have), answer=True)
     few.members["n1"].receive("n0", compare)
-    monkeypatch.setattr(Replica, "_tell_replaced", lambda *_: None)
+    monkeypatch.setattr(Replica, "hand_off_replaced", lambda *_, **__: None)
     with pytest.raises(AssertionError, match="has left without telling n0"):
         few.members["n1"].receive("n0", compare)
 
@@ -188,7 +188,7 @@ def a_removed_member_is_accused():
         (a_node_writes_before_and_after_it_is_alone, Gossip, "_time", lambda _: 0, "every known clock"),
         (a_node_writes_before_and_after_it_is_alone, Clocks, "forget", lambda *_, **__: None, "its own time"),
         (a_node_misses_a_successor, log, "covers", lambda *_: True, "whose successor n2 has not stored"),
-        (a_repair_is_interrupted, log.Log, "_gaps", lambda _, span: [span], "but lacks its successor"),
+        (a_repair_is_interrupted, log.Log, "_gaps", lambda _, span, **__: [span], "but lacks its successor"),
         (two_nodes_accuse_each_other, Membership, "_refuting", lambda _, old: old, "does not override"),
         (two_nodes_accuse_each_other, Outbox, "send", lambda *_: None, "does not tell its accuser"),
         (two_nodes_accuse_each_other, Gossip, "_given_up", lambda _: None, "will not ask"),

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from nodes.gossip.messages import Ack, Claim, Compare, Missing, News, Ping, PushPull
+from nodes.gossip.messages import Ack, Claim, Compare, Missing, News, Ping, PushPull, Update
 from nodes.usage import data_bytes
 from tests.nodes.gossip.one import Few, One, messages, names, news, removed_while_cut_off, timers, traced
 
@@ -207,6 +207,19 @@ def test_a_remove_survives_the_departure_of_a_member_that_dropped_its_tombstone(
             if attempt >= lost_reports or not reply.replaced:
                 peer.receive("n1", reply)
     assert peer.ask(type="read")["value"] == ["y"]
+
+
+def test_the_deletions_of_a_departed_member_wait_for_the_successors_that_it_lacks():
+    few = removed_while_cut_off()
+    left, peer = few.members["n1"], few.members["n0"]
+    left.core.replica.log._needed["n2/1"] = 1
+    for reply in messages(left.receive("n0", Compare(dict(peer.core.replica.log.have), answer=True))):
+        peer.receive("n1", reply)
+    assert sorted(peer.ask(type="read")["value"]) == ["x", "y"]
+    peer.receive(
+        "n1", Missing((Update(origin="n2/1", after=0, seq=1, stamp=1, f="add", key=None, value="z"),))
+    )
+    assert sorted(peer.ask(type="read")["value"]) == ["y", "z"]
 
 
 def test_who_leaves_hands_over_what_it_alone_has():
