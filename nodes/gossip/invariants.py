@@ -414,6 +414,11 @@ class _Node:
             lags = not covers(event.message.have, self._logged.have.items())
             if lags and len(reports) < WAITING_MAX and event.src in self._cluster.logs:
                 self._check_handoff(event.src, event.message.have, reports)
+            awaited = self._logged.have | self._replica.log.unmet_needs()
+            _require(
+                all(report.have == awaited for report in reports),
+                "the node's report names other updates than those it has or needs",
+            )
             if lags or event.message.ask_replaced or not had_handed_off:
                 self._check_reports(reports)
 

@@ -265,7 +265,8 @@ class Replica:
         arrive before the old ones disappear.
         """
         if spans:
-            self._waiting.append((have, spans))
+            if (have, spans) not in self._waiting:  # a member that has left repeats its reports
+                self._waiting.append((have, spans))
             self._settle()
 
     def _settle(self) -> None:

@@ -213,9 +213,10 @@ def test_the_deletions_of_a_departed_member_wait_for_the_successors_that_it_lack
     few = removed_while_cut_off()
     left, peer = few.members["n1"], few.members["n0"]
     left.core.replica.log._needed["n2/1"] = 1
-    for reply in messages(left.receive("n0", Compare(dict(peer.core.replica.log.have), answer=True))):
+    for reply in 3 * messages(left.receive("n0", Compare(dict(peer.core.replica.log.have), answer=True))):
         peer.receive("n1", reply)
     assert sorted(peer.ask(type="read")["value"]) == ["x", "y"]
+    assert len(peer.core.replica._waiting) == 1
     peer.receive(
         "n1", Missing((Update(origin="n2/1", after=0, seq=1, stamp=1, f="add", key=None, value="z"),))
     )
