@@ -21,7 +21,7 @@ from collections.abc import Iterable
 import msgspec
 
 from checkers.history import Op
-from checkers.runs.stats import error_code
+from checkers.runs.stats import ANSWERS, error_code
 from checkers.words import plural, seconds
 
 SHARE = 10
@@ -159,6 +159,8 @@ class Pace:
 
 def is_served(op: Op) -> bool:
     """Return whether the system processed the request: it succeeded, or failed other than by outage or timeout."""
+    if op.type == "info":  # a retry got an answer, but an earlier attempt may still take effect
+        return error_code(op.error) in ANSWERS
     return op.type == "ok" or (
         op.type == "fail" and error_code(op.error) not in UNSERVED and not timed_out(op.error)
     )

@@ -185,7 +185,7 @@ class Progress(Running):
         self._contended += contended
         if not contended:
             self._pace.ended(invoke, op)
-        good = answered(Operation(invoke, begin, op, end))
+        good = answered(Operation(invoke, begin, op, end)) or (op.type == "info" and is_served(op))
         excused = isinstance(op.error, str) and op.error in EXCUSES
         if not contended:
             self._outages.ended(invoke, op, served=good or excused or is_served(op))

@@ -194,6 +194,13 @@ def test_a_failed_precondition_is_service() -> None:
     assert found(failing(error=[22, "no match"]), KILL) == set()
 
 
+@pytest.mark.parametrize(("code", "valid"), [(20, True), (22, True), (11, False), (13, False)])
+@pytest.mark.parametrize("until", [6000, 8000])
+def test_the_answer_to_a_retry_is_service_although_the_outcome_is_unknown(code, valid, until) -> None:
+    result = check(failing(until=until, error=[code, TIMEOUT]))
+    assert (result.verdict == "valid") == valid
+
+
 def test_impatient_clients_prove_nothing_in_real_time() -> None:
     assert found(failing(), KILL, simulated=False) == set()
 
