@@ -21,8 +21,8 @@ ANSWERS = frozenset({20, 21, 22})
 NO_NODE = 1
 SILENCE = frozenset({None, 0, NO_NODE, 13})
 """error codes that do not come from the node: no answer, no node, or a failure on the way"""
-REJECTED_FIRST = "rejected at first"
-"""how the error of a timeout begins if the node that was asked first had rejected the request"""
+REJECTED_FIRST, REJECTED_LAST = "rejected at first", "no response in time, then rejected"
+"""how the error of a timeout begins if the first or the last node that was asked rejected the request"""
 
 PPM = 1_000_000
 
@@ -45,8 +45,8 @@ def refused(error: Any) -> bool:
 
 
 def shows_life(error: Any) -> bool:
-    """Return whether the node that was asked first responded, even if the request then timed out at other nodes."""
-    return refused(error) or (isinstance(error, str) and error.startswith(REJECTED_FIRST))
+    """Return whether the node that was asked first or last responded, even if the request timed out at others."""
+    return refused(error) or (isinstance(error, str) and error.startswith((REJECTED_FIRST, REJECTED_LAST)))
 
 
 def error_code(error: Any) -> int | None:

@@ -7,7 +7,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, Protocol
 
-from checkers.runs.stats import REJECTED_FIRST
+from checkers.runs.stats import REJECTED_FIRST, REJECTED_LAST
 from checkers.words import canonical
 from harness.runtime import Believe
 from nodes.description import Translate
@@ -168,6 +168,8 @@ class Caller:
         unknown = False
         rejection = ""
         """what the node that was asked first has answered: the history books a failure under that node"""
+        silent = sessions and self._answers == 1
+        """whether that node has not responded, so that another node's rejection says nothing about it"""
         pause = self._pause_ns
         while True:
             refusal: CallError | None = None
@@ -184,6 +186,7 @@ class Caller:
                 code, text = reply.get("code", 13), str(reply.get("text", ""))
                 unknown = unknown or code not in DEFINITE
                 refusal = CallError(code, text, definite=not unknown)
+                silent = silent and self.answered_by != node
                 if code == UNAVAILABLE and self.answered_by == node:
                     rejection = f"{REJECTED_FIRST} ({code}: {text}), then "
             # Retry only if the system deduplicates requests (sessions). Never retry an error that a quorum agreed on,
@@ -192,9 +195,11 @@ class Caller:
                 refusal is not None and (self._answers > 1 or refusal.code not in RETRIED)
             )
             if last or runtime.now() + pause >= deadline:
-                if refusal is not None:
-                    raise refusal
-                raise CallTimeoutError(f"{rejection}no response in time")
+                if refusal is None:
+                    raise CallTimeoutError(f"{rejection}no response in time")
+                if silent and unknown and refusal.code == UNAVAILABLE:
+                    raise CallTimeoutError(f"{REJECTED_LAST} by {self.answered_by} ({refusal})")
+                raise refusal
             await runtime.sleep_until(runtime.now() + pause)
             pause = min(2 * pause, 8 * self._pause_ns)
             at = (at + 1) % len(self._nodes)

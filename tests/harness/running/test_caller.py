@@ -155,3 +155,18 @@ def test_a_timeout_tells_whether_the_first_node_rejected_the_request(first: str,
     assert shows_life(str(caught.value)) == lives
     assert ("n0 is draining" in str(caught.value)) == lives
     assert timed_out(str(caught.value))
+
+
+@pytest.mark.parametrize(("first", "error"), [("n0", CallError), ("n1", CallTimeoutError)])
+def test_a_rejection_by_another_node_does_not_hide_a_timeout(first: str, error: type[Exception]) -> None:
+    """Checkers discount the timeouts of impatient clients, but not rejections."""
+
+    class OneSlow(Members):
+        async def ask_all(self, *request: Any) -> dict[str, Any]:
+            if request[1] == ("n1",) and first == "n1":
+                self.time += request[-2]
+                raise CallTimeoutError("slow")
+            return request[-1](request[1][0], BUSY[0])
+
+    with pytest.raises(error, match="n0 is draining"):
+        run(Caller(OneSlow({}), ("n0", "n1"), 4, 10**9, sessions=True)(first, {"type": "read"}))
