@@ -54,7 +54,7 @@ from typing import Any
 
 import msgspec
 
-from checkers.coordination.task_plan import PLANNING, Plan, listed, new_tasks
+from checkers.coordination.task_plan import NEVER, PLANNING, Plan, listed, new_tasks
 from checkers.faults import CLOCK, FINAL, PHASE, Fault
 from checkers.history import MalformedHistoryError, Op
 from checkers.liveness.elections import SETTLE_S
@@ -344,7 +344,9 @@ class Tasks(Running):
             until = min(first.begin + first.lease * 9 // 10, timeout)
             revoked = self._plan[name].cancelled.tried(on=False)
             overlap = not first.returned and not revoked and second.done.time < until
-            if overlap and not self._fault_free.clocks_undisturbed(first.begin):
+            # A lease counts from its last renewal, but a timeout from the claim.
+            since = first.begin if self._plan[name].timeout == NEVER else first.invoke.time
+            if overlap and not self._fault_free.clocks_undisturbed(since):
                 self._unjudged += 1
             elif overlap:
                 text = (

@@ -37,6 +37,18 @@ def test_overlaps_under_clock_faults_are_named() -> None:
     assert "1 lease ended early" in claimed_twice(h, at_ms=100).judge(Tasks()).why
 
 
+@pytest.mark.parametrize(("limits", "found"), [({}, ["two-holders"]), ({"timeout_ms": 1000}, [])])
+def test_a_clock_fault_before_a_renewal_shortens_only_the_timeout(limits: dict, found: list[str]) -> None:
+    h = History()
+    h.done(0, "create", {"tasks": [{"name": "t", **limits}]})
+    h.done(0, "claim", {"holder": "a", "lease_ms": 500}, {"name": "t", "token": 1})
+    for phase in ("start", "stop"):
+        h.nemesis("clock", {"fault": 0, "phase": phase, "targets": ["n0"], "takes": ["the clock"]})
+    h.done(0, "renew", {"token": 1, "lease_ms": 500}, key="t", at_ms=200)
+    h.done(1, "claim", {"holder": "b", "lease_ms": 500}, {"name": "t", "token": 2}, at_ms=300)
+    assert types(h.judge(Tasks())) == found
+
+
 @pytest.mark.parametrize(("ending", "found"), [("fail", ["claimed-too-early"]), ("done", [])])
 def test_a_dependency_that_failed_for_good_is_not_done(ending: str, found: list[str]) -> None:
     h = History()
