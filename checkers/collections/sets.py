@@ -107,10 +107,9 @@ class _SetAnalysis:
         known, present, absent = sets.known, sets.begun(sets.present), sets.begun(sets.absent)
         lacking = np.zeros(len(known), np.int64)
         lost = plain & (known < NEVER) & (absent > present) & (absent > known)
-        if not self._linearizable and sets.final:
-            lacking = sets.lacking()
-            judged = np.isin(sets.key, list(sets.final))
-            lost = plain & np.where(judged, lacking > 0, lost)
+        if not self._linearizable and sets.final is not None:  # earlier reads may just be stale
+            lacking = sets.lacking() if sets.final else lacking
+            lost = plain & np.isin(sets.key, list(sets.final)) & (lacking > 0)
         never = plain & ~lost & ((known == NEVER) | (present < 0))
         stable = plain & ~lost & ~never
         time, late = sets.history.time, stable & (absent > known)

@@ -169,3 +169,9 @@ def test_what_no_node_has_is_told_before_what_one_of_them_lacks() -> None:
         h.invoke(0, "read", node=node)
         h.ok(0, "read", elements, node=node)
     assert [a.data["element"] for a in h.judge(SetFull()).anomalies] == [3, 2]
+
+
+@pytest.mark.parametrize(("linearizable", "verdict"), [(False, "unknown"), (True, "invalid")])
+def test_without_a_final_read_a_stale_read_proves_no_loss(linearizable: bool, verdict: str) -> None:
+    h = final(read(added(1, 2), 1, [1]))
+    assert h.judge(SetFull(), linearizable=linearizable).verdict == verdict
