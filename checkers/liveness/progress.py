@@ -19,8 +19,9 @@ other histories may not show their faults. A run with permanent faults has no la
 ``no-progress-after-heal`` is also reported if some operations succeeded within the bound, but all later ones failed,
 over a time of at least half the bound. See pace.py for how throughput is compared.
 
-An operation succeeds if it is answered (stats.py), so a cas that does not match has succeeded. Less than half a
-second without a response is not evidence of an outage. ``dead-node`` and ``dead-key`` consider only operations
+An operation succeeds if it is answered (stats.py), so a cas that does not match has succeeded. Such an answer to a
+retry counts too, although the operation's outcome is unknown. Less than half a second
+without a response is not evidence of an outage. ``dead-node`` and ``dead-key`` consider only operations
 invoked once the bound has elapsed since the last heal (or since the start, in a run without faults). If a client
 tries other nodes by itself, this checker cannot see a dead one. checkers/liveness/startup.py finds it in the trace.
 

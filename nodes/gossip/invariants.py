@@ -1,6 +1,6 @@
 """The invariants of the gossip protocol, which the simulator checks at every step.
 
-Each check looks only at what the step logged, sent or traced.
+Each check starts from what the step logged, sent or traced.
 
 | subject | what must hold |
 |---|---|
@@ -323,9 +323,8 @@ class _Node:
                     )
         if isinstance(message, Compare | Missing):
             have = message.have
-            if (
-                type(message) is Missing and self._core.membership.left
-            ):  # it also names successors that it lacks
+            # The report of a departed node also names the successors that it lacks.
+            if type(message) is Missing and self._core.membership.left:
                 have = {name: min(seq, self._logged.have.get(name, 0)) for name, seq in have.items()}
             _require(
                 covers(stored, have.items()),
