@@ -22,7 +22,7 @@ from typing import Any
 
 import msgspec
 
-from checkers.faults import LIFE, MESSAGES, MOTION, Fault
+from checkers.faults import LIFE, MESSAGES, MOTION, PHASE, Fault
 from checkers.history import Op
 from checkers.liveness.held import Held
 from checkers.liveness.quorums import CONTESTED
@@ -96,6 +96,8 @@ class Takeover(Stepwise):
     def observe(self, op: Op) -> None:
         self._ops += 1
         if self._nemesis.observe(op):
+            if op.f == PHASE:  # clients send nothing in the quiet period between two phases
+                self._end_silence(op.time)
             return
         self._held.observe(op)
         self._silence.end = op.time

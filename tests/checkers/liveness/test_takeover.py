@@ -146,3 +146,19 @@ def test_a_configuration_that_a_majority_lost_in_a_crash_is_not_in_force(losers,
     ]
     members += [(node, "members", old, 2000) for node in losers]
     assert types(judge(Takeover(), LED, *members, ops=ops(13_000))) == found
+
+
+@pytest.mark.parametrize(("served_ms", "found"), [(9100, []), (15_000, ["standstill"])])
+def test_the_quiet_period_before_the_final_phase_is_no_standstill(served_ms: int, found: list[str]) -> None:
+    h = History()
+    kill = {"fault": 0, "phase": "start", "targets": ["n0"], "takes": ["life"], "permanent": True}
+    h.nemesis("kill", kill, at_ms=1000)
+    h.nemesis("kill", {"fault": 0, "phase": "kept", "evidence": {"bit": True}}, at_ms=2000)
+    h.invoke(0, "read", at_ms=2900, node="n1")
+    h.op(0, "ok", "read", at_ms=3000)
+    h.nemesis("phase", {"name": "final"}, at_ms=9000)
+    for process in range(12):
+        h.invoke(process, "read", at_ms=9000, node=f"n{process % 3}")
+    for process in range(12):
+        h.op(process, "ok" if process % 3 else "fail", "read", at_ms=served_ms)
+    assert types(judge(Takeover(), LED, ops=h.ops)) == found
