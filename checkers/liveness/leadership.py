@@ -338,8 +338,12 @@ class Leadership(Stepwise):
                 severed = fault.severed(node)
                 if not severed or not fault.bit:
                     continue
-                heard = {r.term for r in self._reigns if r.since > first and r.node not in (node, *severed)}
-                alone = [one for one in stood if first < one[0] < last and one[2] - 1 not in heard][:2]
+                heard = {r.term: r.since for r in self._reigns if r.node not in (node, *severed)}
+                alone = [
+                    (time, event, term)
+                    for time, event, term in stood
+                    if first < time < last and not first < heard.get(term - 1, first) <= time
+                ][:2]
                 if (
                     len(alone) < 2
                     or node in self._liars

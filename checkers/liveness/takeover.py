@@ -90,7 +90,9 @@ class Takeover(Stepwise):
         self._changes: list[int] = []
         """when members joined or left; a fault during which this happened is not checked"""
         self._silence = _Silence(0, 0, 0)
-        self._silences: list[_Silence] = []
+        self._outage: list[_Silence] = []
+        """the silences since the last response; clients were idle between them"""
+        self._outages: list[list[_Silence]] = []
         self._held = Held()
 
     def observe(self, op: Op) -> None:
@@ -100,13 +102,15 @@ class Takeover(Stepwise):
                 self._end_silence(op.time)
             return
         self._held.observe(op)
+        if not self._asked and op.time - self._silence.end > self._patience:  # the workload paused
+            self._end_silence(op.time)
         self._silence.end = op.time
         if op.type == "invoke":
             self._silence.asked += 1
             if op.node:
                 self._members.add(op.node)
         elif answers(op):
-            self._end_silence(op.time)
+            self._end_outage(op.time)
         self._observe_standby(op)
 
     def _observe_standby(self, op: Op) -> None:
@@ -122,9 +126,15 @@ class Takeover(Stepwise):
             self._served.setdefault(node, None)
 
     def _end_silence(self, time: int) -> None:
-        if self._silence.asked >= ASKED_MIN and time - self._silence.start > self._patience:
-            self._silences.append(self._silence)
+        if self._silence.asked >= ASKED_MIN:
+            self._outage.append(self._silence)
         self._silence = _Silence(time, time, 0)
+
+    def _end_outage(self, time: int) -> None:
+        self._end_silence(time)
+        if self._outage and time - self._outage[0].start > self._patience:
+            self._outages.append(self._outage)
+        self._outage = []
 
     def observe_trace(self, event: TraceEvent) -> None:
         if event.kind == "members":
@@ -155,7 +165,7 @@ class Takeover(Stepwise):
             return Result(
                 "unknown", self.name, why="the history and the trace are both empty", coverage=coverage
             )
-        self._end_silence(self._silence.end)
+        self._end_outage(self._silence.end)
         for fault in hit:
             self._judge(fault, effective)
         if self._found:
@@ -193,7 +203,7 @@ class Takeover(Stepwise):
             else "Leases were long enough to span a failover. Try more "
             "faults (a longer time_limit), a higher rate, or fewer keys"
         )
-        return f"no lease was held across a leader change and then contended. {advice}"
+        return f"no client competed for a lease that was held across a leader change. {advice}"
 
     def _judge(self, fault: Fault, effective: list[Fault]) -> None:
         """Report a ``standstill`` if clients got no response for too long while only this fault was active.
@@ -207,11 +217,12 @@ class Takeover(Stepwise):
             return
         if any(start < time < stop for time in self._changes):
             return
-        for silence in self._silences:
-            first, last = max(start, silence.start), min(stop, silence.end)
+        for outage in self._outages:
+            first, last = max(start, outage[0].start), min(stop, outage[-1].end)
+            waited = sum(max(0, min(stop, part.end) - max(start, part.start)) for part in outage)
             contested = len({term for time, term in self._terms if first < time < last}) > 1
             allowed = self._patience * (CONTESTED if contested else 1)
-            if last - first > allowed:
+            if waited > allowed:
                 assert fault.start is not None
                 old = self._disabled_leader(fault)
                 new = next((node for time, node in self._led if start < time <= last and node != old), None)

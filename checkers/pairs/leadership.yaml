@@ -53,6 +53,18 @@
     - [n1, role, {role: leader, term: 3}, {time_ms: 1500}]
     - [n2, role, {role: candidate, term: 4}, {time_ms: 1600}]
   twin_trace: {3: [n0, role, {role: leader, term: 3}, {time_ms: 1500}]}
+- anomaly: isolated-candidate # only a leader that was elected before n2's election can have handed over to it
+  options: {patience_s: 1}
+  ops:
+    - [nemesis, info, partition, null, {fault: 0, phase: start, targets: [n2], detail: {groups: [[n2], [n0]]}}, {time_ms: 1000}]
+    - [nemesis, info, partition, null, {fault: 0, phase: stop, targets: [n2], evidence: {bit: true}}, {time_ms: 2000}]
+  trace:
+    - [n2, members, {index: 0, voters: [n0, n2], learners: []}, {time_ms: 0}]
+    - [n1, role, {role: leader, term: 1}, {time_ms: 100}]
+    - [n2, role, {role: candidate, term: 2}, {time_ms: 1200}]
+    - [n2, role, {role: candidate, term: 4}, {time_ms: 1600}]
+    - [n1, role, {role: leader, term: 3}, {time_ms: 1600}]
+  twin_trace: {4: [n1, role, {role: leader, term: 3}, {time_ms: 2500}]}
 - anomaly: clinging-leader    # n0 steps down half a second after n1 committed, or three seconds after
   options: {patience_s: 1}
   ops: []

@@ -304,7 +304,7 @@ class Membership(Stepwise):
             coverage["wrong_suspicions_ppm"] = len(wrong[SUSPECT]) * 1_000_000 // suspicions
         why, found = "", []
         if not self._events:
-            why = "the trace has no events with the nodes' membership views"
+            why = "the trace does not record the nodes' membership views"
         elif calm < self._settle and any(fault.permanent for fault in self._nemesis.faults()):
             pass  # views may differ for good, or the last death may not have been detected yet
         elif calm < self._settle:
@@ -319,7 +319,10 @@ class Membership(Stepwise):
             for claim in self._claims.values()
             if claim is not None and self._is_hasty(claim)
         ]
-        bystanders = [death for death in self._deaths if self._is_between_bystanders(death)]
+        deaths = [(death, node) for death in self._deaths if (node := self._isolated_third(death))]
+        bystanders = [death for death, node in deaths if node not in self._relays]
+        if excused := len(deaths) - len(bystanders):
+            coverage["deaths_excused_by_relay"] = excused
         coverage["deaths_between_connected"] = len(bystanders)
         if len(bystanders) > (self._allowed or 0):
             found.append(self._bystanders(bystanders))
@@ -368,17 +371,18 @@ class Membership(Stepwise):
             others |= {*fault.targets} - {claim.by}
         return slow and claim.member not in others and len(others) <= 1
 
-    def _is_between_bystanders(self, death: _Claim) -> bool:
-        """Return whether the only faults around a false death were partitions that cut off one and the same third
-        member, which is no relay. What that member concluded on its own must not make others give up a healthy peer.
+    def _isolated_third(self, death: _Claim) -> str | None:
+        """Return the third member that was cut off around a false death, if there was no other fault.
+
+        What that member concluded on its own must not make others give up a healthy peer.
         """
         if death.member in self._liars:
-            return False
+            return None
         if any(
             member in (death.by, death.member) and death.since <= time <= death.time
             for member, time in self._removed
         ):
-            return False  # nobody gossips to a removed member, so the refutation had no way to arrive
+            return None  # nobody gossips to a removed member, so the refutation had no way to arrive
         cut_off: set[str] = set()
         for fault in self._nemesis.faults():
             is_over = fault.stop is not None and fault.stop.time + self._settle < death.since
@@ -386,11 +390,11 @@ class Membership(Stepwise):
                 continue
             side = set(fault.targets)
             if len(side) != 1 or not fault.severed(fault.targets[0]):
-                return False
+                return None
             if death.member in fault.severed(death.by):
-                return False
+                return None
             cut_off |= side
-        return len(cut_off) == 1 and cut_off.isdisjoint({death.by, death.member, *self._relays})
+        return min(cut_off) if len(cut_off) == 1 and cut_off.isdisjoint({death.by, death.member}) else None
 
     def _bystanders(self, deaths: list[_Claim]) -> Anomaly:
         details = [f"{d.member} by {d.by} at {seconds(d.time)}" for d in deaths]

@@ -148,17 +148,39 @@ def test_a_configuration_that_a_majority_lost_in_a_crash_is_not_in_force(losers,
     assert types(judge(Takeover(), LED, *members, ops=ops(13_000))) == found
 
 
-@pytest.mark.parametrize(("served_ms", "found"), [(9100, []), (15_000, ["standstill"])])
-def test_the_quiet_period_before_the_final_phase_is_no_standstill(served_ms: int, found: list[str]) -> None:
+def after_permanent_kill() -> History:
     h = History()
     kill = {"fault": 0, "phase": "start", "targets": ["n0"], "takes": ["life"], "permanent": True}
     h.nemesis("kill", kill, at_ms=1000)
     h.nemesis("kill", {"fault": 0, "phase": "kept", "evidence": {"bit": True}}, at_ms=2000)
     h.invoke(0, "read", at_ms=2900, node="n1")
     h.op(0, "ok", "read", at_ms=3000)
+    return h
+
+
+def reads(h: History, sent_ms: int, ended_ms: int, outcome: str, first: int = 0, count: int = 12) -> None:
+    for process in range(first, first + count):
+        h.invoke(process, "read", at_ms=sent_ms, node=f"n{process % 3}")
+    for process in range(first, first + count):
+        h.op(process, outcome if process % 3 else "info", "read", at_ms=ended_ms)
+
+
+@pytest.mark.parametrize("final_phase", [True, False])
+@pytest.mark.parametrize(("served_ms", "found"), [(9100, []), (15_000, ["standstill"])])
+def test_time_in_which_clients_are_idle_is_no_standstill(final_phase, served_ms, found) -> None:
+    h = after_permanent_kill()
+    if final_phase:
+        h.nemesis("phase", {"name": "final"}, at_ms=9000)
+    reads(h, 9000, served_ms, "ok")
+    assert types(judge(Takeover(), LED, ops=h.ops)) == found
+
+
+@pytest.mark.parametrize(
+    ("unanswered", "served_ms", "found"), [(12, 9900, []), (12, 10_100, ["standstill"]), (1, 10_100, [])]
+)
+def test_a_standstill_continues_after_the_quiet_period(unanswered, served_ms, found) -> None:
+    h = after_permanent_kill()
+    reads(h, 3000, 7000, "info", count=unanswered)
     h.nemesis("phase", {"name": "final"}, at_ms=9000)
-    for process in range(12):
-        h.invoke(process, "read", at_ms=9000, node=f"n{process % 3}")
-    for process in range(12):
-        h.op(process, "ok" if process % 3 else "fail", "read", at_ms=served_ms)
+    reads(h, 9000, served_ms, "ok", first=12)
     assert types(judge(Takeover(), LED, ops=h.ops)) == found

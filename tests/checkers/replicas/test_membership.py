@@ -152,7 +152,7 @@ def test_a_member_that_stood_still_for_a_moment_must_not_declare_others_dead() -
 
 
 def test_what_cannot_be_judged_is_unknown() -> None:
-    assert "no events with the nodes' membership views" in judge(Membership(), *STARTED, ops=ops()).why
+    assert "does not record the nodes' membership views" in judge(Membership(), *STARTED, ops=ops()).why
     late = ops(("kill", ["n1"], 1000, 55_000))
     assert "less than 10.000000 s after the last fault" in judge(Membership(), *STARTED, *HERE, ops=late).why
 
@@ -206,7 +206,9 @@ def test_connected_members_do_not_give_up_one_another_on_the_word_of_one_that_wa
     claims = [told("n0", "n2", "suspect", 1, 2000), told("n0", "n2", "dead", 1, 6000)]
     claims += [told(by, "n2", "dead", 1, 9100, "n0")]
     claims += [told(node, "n2", "alive", 2, 9500) for node in ("n0", "n1")]
-    assert found(*claims, history=history, **options) == expected
+    result = judge(Membership(), *STARTED, *HERE, *claims, ops=history, **options)
+    assert types(result) == expected
+    assert result.coverage.get("deaths_excused_by_relay", 0) == len(options.get("relays", ()))
 
 
 @pytest.mark.parametrize(
