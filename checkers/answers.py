@@ -95,7 +95,7 @@ def unused(
     if "keys" not in options and any(values.has_arguments(f) for f in ("acquire", "lock")):
         found.append(
             Unused(
-                "the arguments of acquire may be the names of different locks",
+                "the arguments of `acquire` may be lock names",
                 INVALID,
                 Then.ASK,
                 [{"keys": True}],

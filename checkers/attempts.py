@@ -66,7 +66,9 @@ def attempt(
     name = None
     if not history.has_processes and ("lock" in names or (isinstance(spec, Model) and spec.owned)):
         unused.append(
-            Unused("no op has a process field, so lock holders cannot be identified", INVALID, Then.ASK)
+            Unused(
+                "no operation has a process field, so lock holders cannot be identified", INVALID, Then.ASK
+            )
         )
     try:
         is_built_in = isinstance(spec, Model) and MODELS.get(spec.name) is spec

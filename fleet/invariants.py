@@ -37,7 +37,7 @@ def _wrong_claim(board: Board) -> str:
     for leases in (board.claims.on_tasks, board.claims.on_locks):
         for name, claim in leases.items():
             if claim.until <= board.now or 0 < claim.deadline < claim.until:
-                return f"the claim on {name!r} has outlived its lease"
+                return f"the claim on {name!r} still exists after its lease has expired"
             if claim.token > board.changes.revision:
                 return f"the token of {name!r} is greater than the board's revision"
         if leases.ends != sorted([(claim.until, name) for name, claim in leases.items()]):
@@ -51,9 +51,9 @@ def _wrong_task(board: Board) -> str:
         if (task.state == "claimed") != (name in board.claims.on_tasks):
             return f"task {name!r} is in state {task.state}, which is inconsistent with the board's claims"
         if not task.added <= task.revision <= board.changes.revision:
-            return f"the revision of task {name!r} is older than the task itself or newer than the board's"
+            return f"task {name!r} has revision {task.revision}; expected {task.added} to {board.changes.revision}"
         if 0 < task.not_before <= board.now:
-            return f"task {name!r} has outlived its backoff"
+            return f"task {name!r} is still delayed after its backoff has ended"
         blocked = task.not_before > 0
         for other in task.after:
             if other not in tasks or name not in board.graph.needed_by.get(other, ()):

@@ -140,7 +140,7 @@ FAMILY = Family(
             _SHARE,
             by_name=True,
         ),
-        _shape("amnesia", "a node forgets the messages that it sent recently", 1, _BACK, by_name=True),
+        _shape("amnesia", "a node forgets which messages it has recently sent", 1, _BACK, by_name=True),
         _shape("twin", "a node runs as two instances, each talking to different peers", 1, by_name=True),
         _shape(
             "improvise",

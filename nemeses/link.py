@@ -27,7 +27,7 @@ from nemeses.port import FaultPort, LinkRule
 from nemeses.targets import resolve
 from nemeses.words import Phrase, duration, listing, mapping
 
-IDLE = "no message over these links was altered; more clients or a higher rate would produce more messages"
+IDLE = "no message on these links was affected; more clients or a higher rate would produce more messages"
 """the reason that a report gives for a fault without effect"""
 US_MAX = 60_000_000
 PPM = 1_000_000

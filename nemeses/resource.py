@@ -120,7 +120,7 @@ FAMILY = Family(
         ),
         Shape(
             "memory",
-            "memory is limited to little more than is already in use",
+            "the memory limit is set just above current usage",
             1,
             (("one", 2), ("leader", 3), ("minority", 2)),
             (Parameter("headroom_kb", 0, HEADROOM_KB_MAX, lambda s: s.between(0, 4)),),

@@ -151,9 +151,7 @@ def plan(
 
 def _plannable(name: str, shape: Shape, nodes: int, *, led: bool) -> Shape:
     if shape.weight == 0:
-        raise ValueError(
-            f"nemesis {name!r} cannot be planned automatically; it is only for handwritten schedules"
-        )
+        raise ValueError(f"nemesis {name!r} cannot be scheduled automatically; use it in a schedule file")
     if shape.succession and not led:
         raise ValueError(f"nemesis {name!r} waits for a new leader, but this system has no leader")
     if nodes < shape.nodes_min:

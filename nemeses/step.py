@@ -158,7 +158,11 @@ FAMILY = Family(
         ),
         Shape(DUPLICATE, "one message arrives again later", 3, _WHO, (_MESSAGE, _NTH, _DELAY), nodes_min=2),
         Shape(
-            CRASH_ON_SEND, "a node crashes right after one message", 3, _WHO, (_MESSAGE, _NTH, _HOW, _DOWN)
+            CRASH_ON_SEND,
+            "a node crashes right after sending a message",
+            3,
+            _WHO,
+            (_MESSAGE, _NTH, _HOW, _DOWN),
         ),
         Shape(
             CRASH_ON_WRITE,

@@ -20,7 +20,7 @@ from workloads.options import Option, resolve
 from workloads.port import Call, Workload
 from workloads.replies import field, ok
 
-USES = Option("use_percent", 40, 0, 90, "percentage of a token holder's operations that use the token")
+USES = Option("use_percent", 40, 0, 90, "percentage of a lock holder's operations that use its fencing token")
 KEY_S = (
     "seconds before keys are replaced (0 means never). Without replacement, a client that got no "
     "response may hold a key forever"

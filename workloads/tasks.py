@@ -65,14 +65,14 @@ OPTIONS = (
         15,
         0,
         50,
-        "chance, in percent, that an idle worker lists the tasks; 0 also disables the final listing",
+        "percentage chance that an idle worker lists the tasks; 0 also disables the final listing",
     ),
     Option(
         "change_percent",
         0,
         0,
         50,
-        f"chance, in percent, that an idle worker changes the task graph ({', '.join(CHANGES)})",
+        f"percentage chance that an idle worker changes the task graph ({', '.join(CHANGES)})",
     ),
 )
 

@@ -119,7 +119,7 @@ class Monotonic(Running):
             )
         coverage = {"seen": self._seen, "compared": self._compared, "keys": len(self._greatest)}
         compared = self._compared or len(self._several) > 1
-        unknown = "" if compared else "no process saw the same key in two operations"
+        unknown = "" if compared else "no process observed the same key twice"
         return conclude(self.name, self.anomalies, found, coverage, unknown)
 
     def _before(self, at: int, then: int, key: Hashable) -> str:

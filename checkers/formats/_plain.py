@@ -148,7 +148,7 @@ def _recoded(found: Path, path: Path, scratch: Path) -> Path:
         text = COLOUR.sub(b"", as_utf8(text))
     except UnicodeDecodeError as e:
         raise MalformedHistoryError(
-            f"{path}:1:1: the file starts as UTF-16, but is not valid UTF-16: {e.reason}"
+            f"{path}:1:1: the file appears to be UTF-16, but cannot be decoded: {e.reason}"
         ) from e
     if has_cr_endings:
         text = text.replace(b"\r", b"\n")

@@ -367,7 +367,7 @@ class Conductor:
 
     def _unconfirmed(self, job: Job, entry: Entry) -> None:
         self._doubtful.pop(entry.number, None)
-        entry.why = f"{entry.sign} occurred under CPU starvation, and no repeat of the run has confirmed it"
+        entry.why = f"{entry.sign} occurred under CPU starvation and has not been confirmed by a rerun"
         entry.verdict, entry.undecided, entry.sign = "unknown", "starved", ""
         entry.anomalies, entry.caught, entry.caught_by = [], False, []
         self._finished(job, entry)

@@ -139,7 +139,7 @@ def work(
             help="Maximum number of attempts for a task that has no --max-tries.", min=1, metavar="N"
         ),
     ] = 3,
-    until_done: Annotated[bool, typer.Option("--until-done", help="Exit when no task is left.")] = False,
+    until_done: Annotated[bool, typer.Option("--until-done", help="Exit when no tasks remain.")] = False,
 ) -> int:
     """Run a worker until it receives a signal, then release its current task.
 

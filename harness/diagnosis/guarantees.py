@@ -39,7 +39,7 @@ _PROMISES = {
     "pn-counter": "Every node eventually reports the sum of all increments, each counted once.",
     "progress": "Operations succeed while a quorum is healthy. Once faults are healed, they succeed on every "
     "node and for every key.",
-    "queue": "A queue delivers only what was enqueued, and delivers no element more often than allowed.",
+    "queue": "A queue delivers only what was enqueued, and does not exceed the allowed number of redeliveries.",
     "raft-invariants": "Raft's safety properties: there is one leader per term, logs agree, committed entries are "
     "durable, and each request is executed once.",
     "growth": "Snapshots keep each node's log size and memory use bounded.",
@@ -58,8 +58,8 @@ _PROMISES = {
     "tasks": "Each task is completed once, by its current holder, and only after its dependencies are done. "
     "A dead worker's tasks are released.",
     "tombstones": "Nodes eventually drop the tombstones of removed elements.",
-    "total-queue": "A queue delivers everything that was enqueued and nothing else. No element is delivered "
-    "more often than allowed.",
+    "total-queue": "A queue delivers everything that was enqueued and nothing else. It does not exceed the "
+    "allowed number of redeliveries.",
     "unique-ids": "No ID is issued twice.",
     "voter-replacement": "A dead voter is replaced by a healthy node, and a healthy voter is never replaced.",
     "watch": "A watch delivers every change once, in order, and resumes where it left off.",

@@ -67,7 +67,7 @@ def judged(case: Case, faults: Sequence[Fault]) -> str:
     if not faults and not case.is_run:
         return f"{head}."
     if not faults:
-        return f"{head}. No faults were planned, so this run says nothing about behaviour under faults."
+        return f"{head}. No faults were planned, so this run did not test fault tolerance."
     bit = [fault for fault in faults if fault.bite == "bit"]
     kinds = Counter(fault.family for fault in bit)
     named = f" ({words.listing([f'{kinds[family]} {family}' for family in sorted(kinds)])})" if bit else ""

@@ -111,7 +111,7 @@ class Pool:
         for identity in [key for key in self._owed if key not in self._waiting]:
             del self._owed[identity]
             fate = self._sessions.answer(*identity)
-            assert fate is not None, "a request was removed from the pool, but has no response"
+            assert fate is not None, "a request was removed from the pool without a response"
             replies.append(Reply(*identity, fate))
         return replies
 

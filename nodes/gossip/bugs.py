@@ -128,7 +128,7 @@ def member(
 BUGS: dict[str, Bug] = {
     bug.name: bug
     for bug in (
-        Bug("death-without-incarnation", 24, "stale gossip revives a dead member whose incarnation was forgotten",
+        Bug("death-without-incarnation", 24, "stale gossip revives a dead member after its incarnation is discarded",
             member("Revives", ForgetsIncarnations), (("membership", "back-from-the-dead"),), "kill, partition",
             client_symptom=False),
         Bug("silent-accusers", 25,
@@ -137,7 +137,7 @@ BUGS: dict[str, Bug] = {
         Bug("refutes-in-vain", 26,
             "a refutation does not use a higher incarnation number than the claim that it refutes",
             member("InVain", RefutesInVain), (("membership", "live-seen-dead"),), "pause", client_symptom=False),
-        Bug("no-local-health", 27, "a slow member does not detect its own slowness, and suspects healthy members",
+        Bug("no-local-health", 27, "a member does not notice that it is slow, and suspects healthy members",
             NeverDoubtsItself, (("membership", "false-positive"),), "resource",
             client_symptom=False),
         Bug("answers-out-of-order", 28,

@@ -233,7 +233,9 @@ class _Node:
 
     def _check_obsolete(self, dot: Dot, have: Have | None) -> None:
         holds = self._cluster.made.may_be_absent(dot, have)
-        _require(holds, "the node has neither the value of update {} nor an update that overwrites it", dot)
+        _require(
+            holds, "the node has lost the value of update {}, although no other update overwrote it", dot
+        )
 
     def _check_new(self, update: Update, request: dict[str, Any]) -> None:
         """Check an update that the node has made for a client."""
@@ -251,7 +253,7 @@ class _Node:
             )
         _require(
             dict(update.over) == over,
-            "the updates overwritten by update {} differ from those that its writer had seen",
+            "update {} does not overwrite exactly the updates that its writer had seen",
             dot,
         )
         if update.f == "count":
@@ -367,7 +369,7 @@ class _Node:
             )
         crdt = crdt or next((kind for kind in READ_FIRST if logged.holds(kind, key)), "lww-register")
         if crdt == "lww-register" and not logged.holds(crdt, key):
-            _require("value" not in reply, "a read returns a value for a key that has no value")
+            _require("value" not in reply, "a read returns a value for a key that does not exist")
         else:
             _require(_same(reply.get("value"), logged.read(crdt, key)), "a read contradicts the node's log")
 
@@ -421,7 +423,7 @@ class _Node:
             awaited = self._logged.have | self._replica.log.unmet_needs()
             _require(
                 all(report.have == awaited for report in reports),
-                "the node sends a version vector that does not match its stored and awaited updates",
+                "the node sends a version vector that does not match its stored and pending updates",
             )
             if lags or event.message.ask_replaced or not had_handed_off:
                 self._check_reports(reports)

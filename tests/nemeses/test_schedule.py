@@ -166,7 +166,7 @@ def test_no_nemesis_no_faults() -> None:
         ("link", 1, "needs at least 2 nodes, got 1"),
         ("partition:bridge", 2, "needs at least 3 nodes, got 2"),
         ("partition:majorities-ring", 3, "needs at least 4 nodes, got 3"),
-        ("kill:explicit", 5, "only for handwritten schedules"),
+        ("kill:explicit", 5, "use it in a schedule file"),
         ("partitoin", 5, "unknown nemesis 'partitoin': did you mean 'partition'"),
         ("kill:leadr", 5, "unknown nemesis 'kill:leadr': did you mean 'kill:leader'"),
         ("zzz", 5, "expected one of partition, link, kill"),

@@ -91,7 +91,7 @@ def _same_places(hosts: Sequence[Host]) -> str:
                     "their sender"
                 )
         except ValueError:
-            return f"{host.name}'s address {host.at!r} is a host name; set address to an IP address in the hosts file"
+            return f"{host.at!r} is a host name; set the `address` field of {host.name} to an IP address"
         if host.at in addresses:
             return f"{addresses[host.at]} and {host.name} have the same address"
         addresses[host.at] = host.name

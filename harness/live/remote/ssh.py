@@ -207,7 +207,9 @@ def connected(access: Access, through: paramiko.Channel | None) -> paramiko.SSHC
         raise RemoteError(f"{where}: the host key does not match the one in {access.known_hosts}") from e
     except paramiko.PasswordRequiredException as e:
         client.close()
-        raise RemoteError(f"{where}: the key {access.key} has a passphrase, and no agent holds it") from e
+        raise RemoteError(
+            f"{where}: the key {access.key} has a passphrase and is not loaded in an SSH agent"
+        ) from e
     except paramiko.AuthenticationException as e:
         client.close()
         raise RemoteError(f"{where}: the key {access.key or 'from the SSH agent'} was not accepted") from e

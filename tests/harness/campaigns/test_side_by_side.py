@@ -146,7 +146,7 @@ def test_an_anomaly_that_no_run_alone_could_check_is_unknown(
     install(monkeypatch, judge, lambda _: OUTAGE)
     code, _, state = run(call, CAMPAIGN + "clusters: 4\n")
     assert (code, state.runs[0].verdict) == (2, "unknown")
-    assert "no repeat of the run has confirmed it" in state.runs[0].why
+    assert "has not been confirmed by a rerun" in state.runs[0].why
 
 
 def test_the_meter_counts_a_daemon_that_names_the_runs_folder(

@@ -208,7 +208,9 @@ def test_a_key_that_only_an_agent_can_open_says_so(
     monkeypatch.delenv("SSH_AUTH_SOCK", raising=False)
     key = tmp_path / "locked"
     subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "secret", "-f", key], check=True)
-    with pytest.raises(RemoteError, match=r"the key .*locked has a passphrase, and no agent holds it"):
+    with pytest.raises(
+        RemoteError, match=r"the key .*locked has a passphrase and is not loaded in an SSH agent"
+    ):
         SshRemote(host_of(sshd, key=str(key))).run("true")
 
 
