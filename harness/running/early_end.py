@@ -22,6 +22,8 @@ POLLS = 4
 """how often in a recovery time the end is considered, and a write is sent"""
 OVERDUE = 3
 """for how many recovery times requests go on after the longest allowance has passed"""
+BACKLOG = 50
+"""for how many recovery times the final reads wait for replicas that are still receiving updates"""
 
 
 class Simulated(Cluster, Protocol):
@@ -29,6 +31,8 @@ class Simulated(Cluster, Protocol):
     """(kind of trace event, node) -> how far the running node has got, such as its commit index"""
     core: Container[str]
     """the nodes that replicate the log"""
+    replicated_ns: int | None
+    """when a ``status`` event last showed that a replica had gained updates"""
 
 
 class EarlyEnd:
@@ -79,6 +83,17 @@ class EarlyEnd:
             await cluster.sleep_until(cluster.now() + recovery_ns // POLLS)
         self.over = True
         interpreter.wake()
+
+
+async def await_backlog(cluster: Simulated, recovery_ns: int) -> None:
+    """Wait until no replica has gained an update for one recovery time.
+
+    The tiny limits of a short run throttle anti-entropy, so a backlog can take longer than the usual settling time.
+    """
+    for _ in range(BACKLOG):
+        if cluster.replicated_ns is None or cluster.now() > cluster.replicated_ns + recovery_ns:
+            return
+        await cluster.sleep_until(cluster.now() + recovery_ns)
 
 
 class UntilWell(msgspec.Struct, frozen=True):

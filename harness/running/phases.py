@@ -20,7 +20,7 @@ from harness.planning.spec import SECOND
 from harness.running import requests
 from harness.running.caller import PAUSE_NS, Caller, Wire
 from harness.running.client_threads import POLL_NS, Interpreter
-from harness.running.early_end import EarlyEnd, Simulated, UntilWell
+from harness.running.early_end import EarlyEnd, Simulated, UntilWell, await_backlog
 from harness.running.leader_routing import LeaderRouting
 from harness.running.nemesis_driver import NemesisDriver, Triggers
 from harness.running.online_checking import Until, Watch
@@ -137,6 +137,8 @@ async def take(
         routing.end(gone)
     await cluster.tend()
     await cluster.sleep_until(cluster.now() + int((settle_s if early else quiet_s)(planned) * SECOND))
+    if spec.short_ns:
+        await await_backlog(cast("Simulated", cluster), spec.short_ns)
     await _await_detection(planned, cluster, away(recorded_faults(ledger.faults)))
     if planned.system is None and not spec.operations:
         await requests.settle(planned, cluster, interpreter, gone)

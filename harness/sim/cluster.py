@@ -107,6 +107,7 @@ class SimCluster:
         self._roles = system.roles
         self._leader: str | None = None
         self.positions: dict[tuple[str, str], int] = {}
+        self.replicated_ns: int | None = None
         self._has_core = "voter-replacement" in system.monitors
         self.core: Container[str] = self.nodes
         """the nodes that replicate the log: all, unless a node has named fewer in a ``voters`` event"""
@@ -297,9 +298,12 @@ class SimCluster:
         return self._leader
 
     def _observe(self, index: int, time: int, node: str, kind: str, data: dict[str, Any]) -> None:
-        del index, time
+        del index
         if kind in SCALES:
-            self.positions[kind, node] = position(kind, data) or 0
+            reached = position(kind, data) or 0
+            if kind == "status" and reached > self.positions.get((kind, node), reached):
+                self.replicated_ns = time
+            self.positions[kind, node] = reached
         elif kind == "started":
             self.positions = {place: at for place, at in self.positions.items() if place[1] != node}
         elif kind == "voters" and self._has_core and self._leader in (None, node):
