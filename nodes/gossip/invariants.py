@@ -233,9 +233,7 @@ class _Node:
 
     def _check_obsolete(self, dot: Dot, have: Have | None) -> None:
         holds = self._cluster.made.may_be_absent(dot, have)
-        _require(
-            holds, "the node has lost the value of update {}, although no other update overwrote it", dot
-        )
+        _require(holds, "the node has neither the value of update {} nor an update that overwrites it", dot)
 
     def _check_new(self, update: Update, request: dict[str, Any]) -> None:
         """Check an update that the node has made for a client."""
@@ -253,7 +251,7 @@ class _Node:
             )
         _require(
             dict(update.over) == over,
-            "update {} does not overwrite exactly the updates that its writer had seen",
+            "the updates overwritten by update {} differ from those that its writer had seen",
             dot,
         )
         if update.f == "count":

@@ -91,7 +91,7 @@ def _same_places(hosts: Sequence[Host]) -> str:
                     "their sender"
                 )
         except ValueError:
-            return f"{host.at!r} is a host name; set the `address` field of {host.name} to an IP address"
+            return f"hosts file: the `address` of {host.name} must be an IP address, but {host.at!r} is a host name"
         if host.at in addresses:
             return f"{addresses[host.at]} and {host.name} have the same address"
         addresses[host.at] = host.name
