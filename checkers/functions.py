@@ -298,8 +298,8 @@ def _check_written(history: History, pairs: Pairs, puts: list[str]) -> None:
     if len(begin) and not history.value.kind[history.process != NEMESIS].any():
         op = history[int(begin[0])]
         raise MalformedHistoryError(
-            f"op {op.index}: no {op.f} has a value, and no read returned a value; the ops must include their "
-            "values"
+            f"op {op.index}: no {op.f} has a value, and no read returned a value; the history must record "
+            "the values that were written and read"
         )
 
 

@@ -187,7 +187,8 @@ def _withheld(
     """Replace the verdict by unknown, or by an error, with the options that decide the matter."""
     why = part.what
     if reading is not None:
-        why += f"; {flags(options, reading)} " + (f"makes the history {verdict}" if verdict else "checks it")
+        given = flags(options, reading)
+        why += f"; {given} makes the history {verdict}" if verdict else f"; pass {given} to check this"
     if found.error is not None:
         return (
             found._replace(error=MalformedHistoryError(f"{found.error}; {why}"), unused=())
@@ -195,7 +196,7 @@ def _withheld(
             else found
         )
     if part.ignore is not None:
-        why += f"; {flags(options, part.ignore)} ignores it"
+        why += f"; pass {flags(options, part.ignore)} to ignore this"
     if part.then is Then.REFUSE:
         raise MalformedHistoryError(why)
     return found._replace(

@@ -165,7 +165,7 @@ class ExpectedBalances:
                     else ""
                 )
                 text = (
-                    f"in the final reads, {', and '.join(shown)}{blame}. If replicas need longer to catch up, "
+                    f"the final reads disagree: {', but '.join(shown)}{blame}. If replicas need longer to catch up, "
                     "increase the option agree_s"
                 )
                 found.keep("divergence", (op.index for r in (one, other) for op in (r.invoke, r.op)), text)

@@ -71,7 +71,7 @@ class CausalRegister(Running):
                 self._report("unexpected-write", register, invoke, op, text)
             register.value = value
         elif value is not None and value != register.value:
-            text = f"read {canonical(value).decode()}, but the value is {canonical(register.value).decode()}"
+            text = f"read {canonical(value).decode()}, but the current value is {canonical(register.value).decode()}"
             self._report("unexpected-read", register, invoke, op, text)
         register.last = op
 

@@ -379,7 +379,9 @@ class Sessions(Running):
     def _report(self, key: _Key, cycle: list[Constraint]) -> None:
         rank = max(demand.rank for demand in cycle)
         if rank == SHOWN:
-            key.left_out = "its list reads and compare-and-sets imply contradictory version orders"
+            key.left_out = (
+                "the list reads and compare-and-sets on this key imply contradictory version orders"
+            )
             return
         kind = GUARANTEES[rank - 1]
         if not self.found.room(kind):

@@ -79,7 +79,7 @@ def _check_processes(history: History, path: Path) -> None:
         at = int(np.flatnonzero(back)[0])
         op = history[int(order[at + 1])]
         raise MalformedHistoryError(
-            f"{path}: op {op.index}: process {op.process} goes back in time, from {time[at]} to "
+            f"{path}: op {op.index}: the timestamps of process {op.process} go backwards, from {time[at]} to "
             f"{time[at + 1]} ns; give each client its own process id"
         )
 

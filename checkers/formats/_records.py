@@ -222,7 +222,7 @@ class _Reader:
             return "fail"
         if kind == UNCLEAR or (kind == "false" and f not in ANSWERS_FALSE):
             if f != "read" and len(self._unused) < 4:
-                what = f"an update with the outcome {kinds[kind]!r:.60} may have taken effect"
+                what = f"an update with the outcome {kinds[kind]!r:.60} is treated as indeterminate"
                 self._unused[what] = Unused(what, VALID, Then.TELL, [{"types": {kinds[kind]: "fail"}}])
             return "info"
         return "fail" if (kind, f) == (ABSENT, "cas") else kind

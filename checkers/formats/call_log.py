@@ -54,7 +54,7 @@ def _form(line: str) -> dict[str, Any]:
     if len(words) < 3 or (isinstance(value, str) and len(value.split()) > 1):
         raise NotAnOpError(
             f"expected a process, call or return, a function and at most one value, got {line.strip()!r:.60}; "
-            "for other columns, use CSV with a header"
+            "if the log has other columns, use CSV with a header"
         )
     return form
 

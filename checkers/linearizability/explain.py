@@ -144,7 +144,10 @@ def _contents_reason(
         if len(around) == 1:
             why.append("No order of the operations invoked so far produces that value.")
         later = (other for other in around if other.invoke.index > it.ended().index)
-        why += [f"{describer.noun(other).capitalize()} began only after that." for other in later]
+        why += [
+            f"{describer.noun(other).capitalize()} began only after {describer.noun(it)} had completed."
+            for other in later
+        ]
     return Reason("incomplete read" if lacks else "no possible order", [*lacks, *why])
 
 

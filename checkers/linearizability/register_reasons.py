@@ -47,7 +47,7 @@ def register_reason(objects: Objects, found: Smallest, wrong: int, describer: De
         if writers + is_initial > 1:
             why = [f"{shown} was written {how_often(writers)}, but never after {other}."]
         else:
-            origin = "only the initial value" if is_initial else "written only once"
+            origin = "present only as the initial value" if is_initial else "written only once"
             why = [f"{shown} was {origin}, and {other} had {did}."]
     elif any(NONE not in (need[n], put[n]) for n in found.numbers):
         why = ["A compare-and-set is atomic: no write can come between its comparison and its update."]

@@ -279,7 +279,7 @@ class NonCycleAnomalies:
         append = self.found.find(int(self.micro.key[m]), int(self.found.elements[place]))
         if append < 0 or self._txn(append) == self._txn(m):
             return self.out.report("duplicate-elements", [self._txn(m)], f"T1 read {named(key)} {twice}", key)
-        sentence = f"T1 appended {text(element)} to {named(key)}, and T2 read it {twice}"
+        sentence = f"T1 appended {text(element)} to {named(key)}, and T2 read that key {twice}"
         return self.out.report("duplicate-elements", [self._txn(append), self._txn(m)], sentence, key)
 
     def _dirty(self) -> None:

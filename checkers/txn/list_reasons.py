@@ -63,7 +63,7 @@ class ListReasons:
                 where = " after it" if read else ", which no read observed"
                 done = f"{first} appended {text(one)} to {named(name)} and {second} appended {text(two)}"
                 return f"{done}{where}: {seen}", name
-        raise AssertionError("a ww edge has a reason")
+        raise AssertionError("every ww edge must have a reason")
 
     def _wr(self, a: int, b: int, first: str, second: str) -> tuple[str, Any]:
         micro = self._micro
@@ -75,7 +75,7 @@ class ListReasons:
                     f"{first} appended {text(micro.value_of(before))} to {named(name)} and {second} read that key as "
                     f"{self._seen(m)}"
                 ), name
-        raise AssertionError("a wr edge has a reason")
+        raise AssertionError("every wr edge must have a reason")
 
     def _rw(self, a: int, b: int, first: str, second: str) -> tuple[str, Any]:
         micro = self._micro
@@ -87,7 +87,7 @@ class ListReasons:
             if after >= 0 and micro.txn[after] == b:
                 missed = f"did not see {text(micro.value_of(after))}, which {second} appended"
                 return f"{first} read {named(name)} as {self._seen(m)} and {missed}", name
-        raise AssertionError("an rw edge has a reason")
+        raise AssertionError("every rw edge must have a reason")
 
     def _seen(self, m: int) -> str:
         """Format the list that read ``m`` returned, without its transaction's own appends."""

@@ -49,7 +49,7 @@ class RegisterReasons:
             if writer >= 0 and self._micro.txn[writer] == a:
                 key, value = self._micro.key_of(m), text(self._micro.value_of(m))
                 return f"{first} wrote {value} to {named(key)} and {second} read it", key
-        raise AssertionError("a wr edge has a reason")
+        raise AssertionError("every wr edge must have a reason")
 
     def _over(self, a: int, b: int, first: str, second: str, *, reading: bool) -> tuple[str, Any]:
         """Explain an rw or ww edge: transaction ``a`` read (if ``reading``) or wrote a version, and ``b`` wrote a
@@ -67,7 +67,7 @@ class RegisterReasons:
                 key, seen, new = micro.key_of(m), text(micro.value_of(m)), text(micro.value_of(other))
                 if initial:
                     return (
-                        f"{first} read {named(key)} as {seen}, before {second} or anyone else wrote it",
+                        f"{first} read {named(key)} as {seen}, before any write to that key, including {second}'s",
                         key,
                     )
                 did = (
@@ -125,15 +125,15 @@ class RegisterReasons:
                 timed = micro.outcome[x] == OK and micro.end[x] < micro.begin[y]
                 if LINEARIZABLE in names and timed:
                     return (
-                        f"{self._who(x)} read or wrote the earlier version, and committed before the start "
-                        f"of {self._who(y)}, which read or wrote the later version"
+                        f"{self._who(x)} accessed the earlier version and committed before the start "
+                        f"of {self._who(y)}, which accessed the later version"
                     )
                 if SEQUENTIAL in names and x < y and micro.process[x] == micro.process[y]:
                     return (
-                        f"{self._who(x)} read or wrote the earlier version, and the same process then read or wrote "
+                        f"{self._who(x)} accessed the earlier version, and the same process then accessed "
                         f"the later version (op {self._op(y)})"
                     )
-        raise AssertionError("a pair of versions has evidence")
+        raise AssertionError("every ordered pair of versions must have evidence for its order")
 
     def _op(self, txn: int) -> int:
         return self._micro.operation(txn).indexes()[-1]

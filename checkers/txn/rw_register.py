@@ -265,7 +265,7 @@ class _NonCycleAnomalies:
             txns = sorted({self._txn(int(m)) for m in where})
             asked = source.replace("_", " ")
             sentence = (
-                f"The versions {values} of {named(key)} are ordered in a cycle under the requested assumption "
-                f'"{asked}".'
+                f'Under the requested assumption "{asked}", the version order of {named(key)} has a cycle '
+                f"through the versions {values}."
             )
             self.out.report("cyclic-versions", txns, sentence, key)

@@ -76,7 +76,7 @@ class Snapshots:
         m = next(m for m in self._micro.of(edge[0]) if self._micro.key[m] == key)
         name = self._micro.key_of(m)
         why = self._reasons.because(missed, first, second)[0]
-        seen = f"if {second} had written it first, {first} would have seen all of {second}'s writes"
+        seen = f"if {second} had written that key first, {first} would have seen all of {second}'s writes"
         return f"{why}; both wrote {named(name)}, and {seen}", name
 
 

@@ -111,7 +111,7 @@ class Visibility:
         if edge[2] == WR:
             return f"{first} wrote to {named(key)}, and {second} {seen}", key
         if edge[2] == RW:
-            return f"{first} {seen}, missing {second}'s write to it", key
+            return f"{first} {seen} and did not see {second}'s write to that key", key
         operation = micro.operation(int(micro.txn[m]))
         reader = f"{who(operation.invoke)} (op {operation.indexes()[-1]})"
         return (

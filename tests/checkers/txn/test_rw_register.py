@@ -54,8 +54,8 @@ def test_a_stale_read_is_found_by_the_order_of_writes_in_time() -> None:
     assert anomaly.explanation == (
         "T1: process 2 at n2, 0.005000 s to 0.006000 s (ops 4, 5): r x 1\nT2: process 1 at n1, 0.003000 s "
         "to 0.004000 s (ops 2, 3): w x 2\nT1 read key x as 1 and T2 wrote 2, which is a later version "
-        "(process 0 at n0 (op 1) read or wrote the earlier version, and committed before the start of "
-        "process 1 at n1 (op 3), which read or wrote the later version), so T1 < T2 (rw).\nT2 completed at "
+        "(process 0 at n0 (op 1) accessed the earlier version and committed before the start of "
+        "process 1 at n1 (op 3), which accessed the later version), so T1 < T2 (rw).\nT2 completed at "
         "0.004000 s, before T1 was invoked at 0.005000 s, so T2 < T1 (realtime).\nSo T1 < T2 < T1, which is "
         "a cycle: these transactions cannot be ordered."
     )
