@@ -206,7 +206,7 @@ def hunt(
         base = spec_of(system, invariants, {**fields, "seed": _seed(seed)}, "hunt")
         if jobs > 1 and not _is_named(base):
             raise UsageError(
-                "hunt: --jobs: worker processes must import the system and invariants; define them at the "
+                "hunt: --jobs: worker processes cannot import the system or invariants; define them at the "
                 "top level of a module"
             )
         seconds = minutes * 60 * effort if minutes else 1e9

@@ -231,15 +231,17 @@ def _hybrid_lines(topology: Topology) -> list[str]:
     ]
     if len(voters) < wanted and not topology.cut_off:
         how = (
-            f"add {wanted - len(live)} more, with `fleet up --join`"
+            f"add {wanted - len(live)} more with `fleet up --join`"
             if len(live) < wanted
-            else "more are being promoted"
+            else "more nodes are being promoted"
         )
         output.append(f"only {len(voters)} of {wanted} voters: {how}")
     if (lost := [name for name in voters if name not in live]) and not topology.cut_off:
         wait_s = topology.settings["replace_after_ms"] / 1000
         has_spare = not live.keys() <= set(voters)
-        then = f"they are replaced after {wait_s:g} s" if has_spare else "no spare machine can replace them"
+        then = (
+            f"they will be replaced after {wait_s:g} s" if has_spare else "no spare machine can replace them"
+        )
         output.append(f"dead voters: {', '.join(lost)}; {then}")
     if topology.last_replacement:
         output.append(f"last replacement: {one_line(topology.last_replacement)}")

@@ -120,7 +120,7 @@ def _add_one(fleet: Fleet, name: str, what: str, after: list[str], settings: Set
         fleet.add(name, what, after=after, **settings)
     except Refused as e:
         if e.text.endswith("with other fields"):
-            raise UsageError(f"fleet add: {e.text}; `fleet edit` changes it") from e
+            raise UsageError(f"fleet add: {e.text}; use `fleet edit` to change it") from e
         raise
     if before == "failed":
         say(f"{name}: retried, now {fleet.task(name)['state']}")
@@ -157,7 +157,7 @@ def list_tasks(
         (t["name"], t["state"], str(t["priority"]), str(t["tries"]), _why(t), summary(t["what"]))
         for t in tasks
     ]
-    table = columns(("task", "state", "priority", "try", "holder, waits for or reason", "what"), rows)
+    table = columns(("task", "state", "priority", "try", "holder/blockers/reason", "what"), rows)
     for line in map(as_text, tasks) if json else table if tasks else ["no tasks"]:
         say(line)
     if page.total > len(tasks) == limit:
@@ -331,7 +331,7 @@ def postpone(
     words: Annotated[
         list[str] | None,
         typer.Argument(
-            help="Tasks to wait for: NAME WHAT for each new task, or existing names separated by commas.",
+            help="Tasks to wait for: a name and a description for each new task, or comma-separated existing names.",
             metavar="[NAME WHAT]...",
         ),
     ] = None,

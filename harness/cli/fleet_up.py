@@ -45,7 +45,9 @@ def up(
     host: Annotated[
         str, typer.Option(help="The address at which other machines reach this one.", metavar="HOST")
     ] = "",
-    port: Annotated[int, typer.Option(help="The first of three ports.", min=0, max=65533, metavar="N")] = 0,
+    port: Annotated[
+        int, typer.Option(help="The first of three consecutive ports to use.", min=0, max=65533, metavar="N")
+    ] = 0,
     join: Annotated[
         str,
         typer.Option(help="Join a fleet through the live node at this client address.", metavar="HOST:PORT"),
@@ -163,7 +165,7 @@ def _take_possession(local: Local, *, moved: bool) -> None:
     if not original and not (local.root / HOME).exists() and not any(process.up for process in processes):
         # The first release did not record its directory. If its ports are taken, that may be by its original.
         taken = not all(is_free(*address(process.address)) for process in processes)
-        original = "a fleet that uses its ports" if taken and local.is_separable else ""
+        original = "another fleet that uses the same ports" if taken and local.is_separable else ""
     if original and moved and any(process.up for process in processes):
         raise UsageError(f"fleet up: --moved: the nodes of {original} are still running")
     if not original or moved:

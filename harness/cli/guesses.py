@@ -51,7 +51,9 @@ STARTS = {
 def alternatives(checker: str, model: str | None, history: History, given: Options) -> Iterator[Unused]:
     """Describe a guessed checker or model by the others that the user may have meant."""
     if (model or checker) in WEAKER:
-        yield Unused("a weaker model fits these operations", INVALID, Then.HINT, WEAKER[model or checker])
+        yield Unused(
+            "a weaker model also applies to these operations", INVALID, Then.HINT, WEAKER[model or checker]
+        )
     if checker == "rw-register" and "initial" not in given and (first := _read_first(history)) is not None:
         what = f"{value(first)} is read before any write has completed, so it may be the initial value"
         yield Unused(what, INVALID, Then.ASK, [{"initial": first}], quiet=True)

@@ -63,7 +63,10 @@ def hunt(
     seed: Annotated[
         int | None, typer.Option(min=0, help="Seed of the first run (default: random).", metavar="N")
     ] = None,
-    runs: Annotated[int | None, typer.Option(min=0, help="Maximum number of long runs.", metavar="N")] = None,
+    runs: Annotated[
+        int | None,
+        typer.Option(min=0, help="Maximum number of long runs (see also --short-runs).", metavar="N"),
+    ] = None,
     first: Annotated[bool, typer.Option("--first", help="Stop at the first failure.")] = False,
     binary: Annotated[
         str | None,

@@ -220,5 +220,5 @@ def run_folder(folder: Path, store: Store) -> Path:
     wanted = [e for e in runs if e.verdict != "valid" and not e.failed] or [e for e in runs if not e.failed]
     if not wanted:
         raise UsageError(f"{folder}: this campaign has no run to replay (store: {store.root})")
-    say(f"using this run of campaign {state.name if state else folder.name}: {wanted[0].folder}")
+    say(f"using run {wanted[0].folder} from campaign {state.name if state else folder.name}")
     return folder / wanted[0].folder

@@ -74,7 +74,7 @@ def shrink_failures(folder: Path, runs: Sequence[Entry], jobs: int, time_s: floa
     """Minimize the first failing run of each kind in a campaign, dividing the budget ``time_s`` among them."""
     kinds = first_of_each_kind(runs)
     if kinds:
-        say(f"shrinking the failures, for at most {time_s:.0f} s")
+        say(f"shrinking failed runs for up to {time_s:.0f} s")
     until = time.perf_counter() + time_s
     for number, run in enumerate(kinds):
         now = time.perf_counter()

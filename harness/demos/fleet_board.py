@@ -194,7 +194,7 @@ def main() -> int:
     if install():
         check_server("memory.py")
     else:
-        say("   skipped: npm could not install it")
+        say("   skipped: npm could not install the server")
     say("\n2. The same test with splitbrain-mcp", "bold")
     kept = check_server("board.py") == OK
     say(

@@ -175,7 +175,7 @@ class SimFiles:
         self._check_allowed("pwrite")
         file = self._file(name)
         end = offset + len(data)
-        assert end <= len(file.data), "overwrites stay within the file"
+        assert end <= len(file.data), "an overwrite must stay within the file"
         if file.unwritten:
             file.dirty(offset, end)
         file.undo.append((offset, bytes(file.data[offset:end])))

@@ -81,7 +81,7 @@ class LogAudit:
         if name := next(
             files.volatile(MORE_AT), None
         ):  # a header's marker becomes durable with the next sync
-            raise AssertionError(f"recovery has not made {name} durable")
+            raise AssertionError(f"recovery did not make {name} durable")
         return recovered
 
     def rehearse(self, files: SimFiles) -> None:

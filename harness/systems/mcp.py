@@ -126,7 +126,9 @@ def client_file(namespace: Mapping[str, Any]) -> dict[str, Any]:
     """
     server, invoke = namespace["server"], namespace.get("invoke")
     if not isinstance(server, str):
-        raise ValueError(f"server: expected the command of an MCP server as a string, got {server!r}")  # noqa: TRY004
+        raise ValueError(  # noqa: TRY004
+            f"server: expected a string with the command that starts the MCP server, got {server!r}"
+        )
     if not callable(invoke):
         raise ValueError(f"invoke: expected a function invoke(op, call), got {invoke!r}")  # noqa: TRY004
 

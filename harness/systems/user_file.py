@@ -41,7 +41,7 @@ class ClientFileAdapter(Adapter):
         missing = [part for part in CLIENT_METHODS if not callable(getattr(made, part, None))]
         if missing:
             raise ValueError(
-                f"class Client has no {', '.join(missing)}; expected {', '.join(CLIENT_METHODS)}"
+                f"class Client is missing {', '.join(missing)}; it must define {', '.join(CLIENT_METHODS)}"
             )
         hooks = {hook: namespace[hook] for hook in HOOKS if hook in namespace}
         if any(inspect.iscoroutinefunction(getattr(made, part)) for part in CLIENT_METHODS):

@@ -92,7 +92,7 @@ class Forward:
                     self._command, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=log
                 )
             except OSError as e:
-                raise UsageError(f"docker: cannot run ssh, which an ssh:// engine needs: {e.strerror}") from e
+                raise UsageError(f"docker: cannot run ssh to reach the ssh:// engine: {e.strerror}") from e
 
     def _keep(self) -> None:
         while True:

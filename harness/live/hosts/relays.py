@@ -110,7 +110,7 @@ class Relay:
             except (OSError, EOFError, paramiko.SSHException, msgspec.MsgspecError) as e:
                 self._drop()
                 trouble = RemoteError(
-                    f"{self.name}: its relay does not respond: {e or 'the connection was closed'}"
+                    f"{self.name}: the relay on this host is not responding: {e or 'the connection was closed'}"
                 )
                 cause: Exception = e
             except RemoteError as e:

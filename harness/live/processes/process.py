@@ -71,7 +71,7 @@ def find_binary(name: str) -> str:
     if not path.exists():
         raise StartError(f"bin: {name}: no such file")
     if path.is_dir():
-        raise StartError(f"bin: {name}: is a directory; expected a node's binary")
+        raise StartError(f"bin: {name}: is a directory; expected an executable file")
     if not os.access(path, os.X_OK):
         raise StartError(f"bin: {name}: not executable; try chmod +x")
     check_interpreter(str(path.absolute()), "bin")

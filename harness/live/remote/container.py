@@ -138,7 +138,7 @@ class ContainerRemote:
         except docker.errors.DockerException as e:
             raise RemoteError(f"{self.name}: cannot run commands in the container: {one_line(e)}") from e
         except (requests.exceptions.RequestException, OSError) as e:
-            raise RemoteError(f"{self.name}: the Docker engine does not respond") from e
+            raise RemoteError(f"{self.name}: the Docker engine is not responding") from e
 
     def run(self, script: str, *, timeout_s: float = SECONDS, repeatable: bool = False) -> Done:
         return self._shell.run(script, timeout_s=timeout_s, repeatable=repeatable)

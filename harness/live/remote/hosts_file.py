@@ -19,7 +19,7 @@ import msgspec
 from harness.errors import UsageError
 from harness.user_input import decode, load_yaml
 
-WHAT = "a hosts file (a list under hosts:)"
+WHAT = "a hosts file (a list under the key `hosts`)"
 Port = Annotated[int, msgspec.Meta(ge=1, le=65535)]
 
 

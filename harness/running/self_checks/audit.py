@@ -156,7 +156,7 @@ def unhealed(
             ("altered", after[link].altered - was.altered),
         ):
             if count:
-                return f"{link[0]}>{link[1]} {what} {count} frames after the last heal"
+                return f"link {link[0]}>{link[1]} {what} {count} frames after the last heal"
     for node in (n for f in found if f.permanent and LIFE in f.takes for n in f.targets if states[n].up):
         return f"{node} is running, although a permanent fault should keep it down"
     applied = [f for f in found if f.stop is not None]

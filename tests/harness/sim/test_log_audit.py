@@ -149,4 +149,4 @@ def test_a_failed_audit_makes_the_run_invalid_from_its_start(monkeypatch, tmp_pa
     outcome = execute(RunSpec(workload=workload, time_limit=0.5), tmp_path)
     assert outcome.verdict == "invalid"
     crashes = [a.explanation for result in outcome.results for a in result.anomalies if a.type == "exception"]
-    assert any("recovery has not made summary.1 durable" in crash for crash in crashes)
+    assert any("recovery did not make summary.1 durable" in crash for crash in crashes)

@@ -45,7 +45,7 @@ def test_a_file_with_a_client_is_an_adapter(tmp_path: Path) -> None:
     ("old", "new", "words"),
     [
         ("9000", '"9000"', "port: expected the port number"),
-        ("def close", "def shut", "class Client has no close"),
+        ("def close", "def shut", "class Client is missing close"),
         ("def invoke", "async def invoke", "use blocking methods"),
         ("image", "command = 3\nimage", "command: expected a list of arguments"),
         ("image", "__splitbrain__ = {'unsure': 3}\nimage", "unsure: expected exception classes"),

@@ -280,7 +280,7 @@ def test_contexts_are_found_as_the_docker_command_finds_them(
     assert command_line(["cluster", "image"]) == 254
     assert (
         capsys.readouterr().err
-        == "splitbrain: docker: cannot run ssh, which an ssh:// engine needs: No such file or directory\n"
+        == "splitbrain: docker: cannot run ssh to reach the ssh:// engine: No such file or directory\n"
     )
 
 

@@ -84,8 +84,8 @@ async def _nothing(*_: Any) -> None: ...
 
 
 HEALS = {
-    "partition": ("release", r"n\d>n\d refused \d+ frames after the last heal"),
-    "link:loss": ("release", r"n\d>n\d altered \d+ frames after the last heal"),
+    "partition": ("release", r"link n\d>n\d refused \d+ frames after the last heal"),
+    "link:loss": ("release", r"link n\d>n\d altered \d+ frames after the last heal"),
     "kill:one": ("start", r"n\d was not restarted after the last heal"),
     "power-loss:one": ("start", r"n\d was not restarted after the last heal"),
     "pause:one": ("resume", r"n\d is still paused after the last heal"),
