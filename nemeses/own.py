@@ -42,7 +42,7 @@ def from_file(name: str) -> Family:
     if isinstance(found, Family):
         return msgspec.structs.replace(found, name=name)
     if not callable(namespace.get("begin")):
-        raise OwnFileError(f"{name}: expected a function begin(host, port), or a FAMILY")
+        raise OwnFileError(f"{name}: the file must define either FAMILY or the function begin(host, port)")
     summary = (file.module.__doc__ or "").strip().partition("\n")[0]
     return Family(
         name,

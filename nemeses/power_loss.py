@@ -12,7 +12,7 @@ from nemeses.words import Phrase, listing
 
 FAMILY = Family(
     "power-loss",
-    "machines lose power, along with any data that was not fsynced",
+    "machines lose power, and data that was not fsynced is lost",
     shapes(
         {
             "one": 1,

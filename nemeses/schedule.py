@@ -329,7 +329,7 @@ def _parameter_problems(name: str, shape: Shape, values: Mapping[str, int | str]
     known = {p.name: p for p in shape.parameters}
     for given in values:
         if given not in known:
-            yield f"parameters.{given}: no such parameter; {name} has: {', '.join(known) or 'none'}"
+            yield f"parameters.{given}: no such parameter; {name} accepts: {', '.join(known) or 'none'}"
     for parameter in shape.parameters:
         if parameter.name not in values:
             yield f"parameters: {parameter.name} is missing"

@@ -23,7 +23,7 @@ OPTIONS = (
         5,
         0,
         50,
-        "percentage of operations that commit offsets; an equal share reads the committed offsets, and the "
+        "percentage of operations that commit offsets; the same percentage read the committed offsets, and the "
         "rest are sends",
     ),
 )

@@ -22,7 +22,7 @@ from workloads.replies import field, ok
 
 USES = Option("use_percent", 40, 0, 90, "percentage of a lock holder's operations that use its fencing token")
 KEY_S = (
-    "seconds before keys are replaced (0 means never). Without replacement, a client that got no "
+    "seconds before switching to new keys (0 means never). With 0, a client whose request got no "
     "response may hold a key forever"
 )
 

@@ -33,7 +33,7 @@ def field(reply: Mapping[str, Any], name: str, kind: Any = Any) -> Any:
     try:
         return msgspec.convert(reply[name], kind)
     except KeyError:
-        text = f"the node's {reply.get('type')!r} has no field {name!r}"
+        text = f"the node's {reply.get('type')!r} reply has no field {name!r}"
     except msgspec.ValidationError as e:
-        text = f"the node's {reply.get('type')!r} has another {name!r}: {e}"
+        text = f"the node's {reply.get('type')!r} reply has an invalid field {name!r}: {e}"
     raise CallError(MALFORMED_REPLY, text, definite=False)

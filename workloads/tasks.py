@@ -50,7 +50,9 @@ OPTIONS = (
         "how long a blocking claim waits for a task to become ready; half of all claims are blocking",
     ),
     Option("die_percent", 10, 0, 50, "percentage of workers that die while holding a task"),
-    Option("freeze_percent", 15, 0, 50, "percentage of workers that pause and resume late"),
+    Option(
+        "freeze_percent", 15, 0, 50, "percentage of workers that stall while holding a task and resume later"
+    ),
     Option("renewals", 2, 0, 100, "maximum number of renewals per lease"),
     Option(
         "fail_percent",

@@ -222,7 +222,7 @@ class Accountability(Testimony):
         if offence(first, second) is None and offence(second, first) is None:
             why = "an honest node may sign both statements"
         elif not (chain.signed(first) and chain.signed(second)):
-            why = "the accused node did not sign both statements"
+            why = "at least one of the statements was not signed by the accused node"
         else:
             return
         self._report(

@@ -263,7 +263,7 @@ class PnCounter(Running):
             else ""
         )
         return (
-            f"the additions acknowledged before the read total {read.certain}{open_}{past}, so the "
+            f"the sum of the additions acknowledged before the read is {read.certain}{open_}{past}, so the "
             f"value can only be {sums.shown(read.certain)}"
         )
 
@@ -315,8 +315,8 @@ class PnCounter(Running):
         none = "no read succeeded" if self._check_all_reads else "no read succeeded in the final phase"
         if not self._check_all_reads and not self._final and any(key.late for key in self._keys.values()):
             none = (
-                "the last reads do not reflect every addition, but they are not marked as final (set the option "
-                "quiet to treat them as final)"
+                "the last reads do not reflect every addition, but they are not marked as final (set the `quiet` "
+                "option to treat them as final)"
             )
         return conclude(self.name, self.anomalies, found, coverage, "" if judged else none)
 

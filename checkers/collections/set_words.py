@@ -110,9 +110,9 @@ def misread(found: Findings, kind: str, element: Element, read: Operation) -> No
     removals = [m for m in element.removes if m.type == "ok" and m.end is not None and m.end < read.begin]
     done = removals[-1].completion if removals else None
     if kind == "lost":
-        text = f"{element.since()}, but {describe_missing(read)}; no removal explains it"
+        text = f"{element.since()}, but {describe_missing(read)}; no remove operation accounts for this"
     elif kind == "stale":
-        text = f"{describe_stale_read(element, read)}; no removal explains it"
+        text = f"{describe_stale_read(element, read)}; no remove operation accounts for this"
     elif done is not None:
         text = (
             f"{element.name()} was removed by {who(done)} at {moment(done)} and not added again, but a later "

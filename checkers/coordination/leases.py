@@ -351,7 +351,7 @@ class Leases(Running):
         if invoke.time > self._latest_expiry(last.lease) + self._grace:
             shown = canonical(op.value).decode()
             self._report_use_after_expiry(
-                "outlived-lease", last.lease, invoke, op, f"still read its value {shown}"
+                "outlived-lease", last.lease, invoke, op, f"read {shown}, a value written under that lease"
             )
 
     def _report_use_after_expiry(self, kind: str, lease: _Lease, invoke: Op, op: Op, action: str) -> None:

@@ -450,7 +450,7 @@ class Tasks(Running):
             f"{who(asked)} was told at {seconds(told.time)} that no task was ready, although this task's lease "
             f"({seconds(claim.lease)}, starting at {seconds(claim.begin)}) had expired while the cluster was "
             f"available. At {seconds(op.time)}, {who(op)} saw that {who(claim.done)} still held the task. "
-            "The system must be extending leases, perhaps at each leader change"
+            "The system is evidently extending leases, perhaps at each leader change"
         )
         self._report("withheld", task, text, claim.invoke, claim.done, asked, told, invoke, op)
 
@@ -686,14 +686,14 @@ class Tasks(Running):
         """Return caveats for a valid verdict: the properties that this history did not test."""
         if self._unjudged:
             yield (
-                f"{plural(self._unjudged, 'lease')} ended early, which is not reported as an anomaly "
-                "during clock faults"
+                f"{plural(self._unjudged, 'lease')} ended early; this is not reported as an anomaly "
+                "while clock faults are active"
             )
         if not self._fenced:
             yield (
-                "fencing was not tested: no serving node received a stale result for an unfinished task. "
-                "Increase freeze_percent, concurrency or time_limit, and let the client follow redirects to "
-                "the leader"
+                "fencing was not tested: no stale result for an unfinished task reached a node that was serving "
+                "requests. Increase freeze_percent, concurrency or time_limit, and let the client follow "
+                "redirects to the leader"
             )
 
 

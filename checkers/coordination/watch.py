@@ -371,7 +371,7 @@ class Watch(Running):
         gap = stream.resumed and (stream.first is None or revision < stream.first)
         text = (
             f"{_describe_change(written.change, written.name)} was acknowledged at revision {revision} "
-            f"({moment(written.op)}), but its event was never delivered, although the watch should have "
+            f"({moment(written.op)}), but its event was never delivered. The watch should have "
             f"delivered all events up to revision {stream.upto}"
         )
         if gap:

@@ -261,7 +261,7 @@ class Leadership(Stepwise):
         text = (
             f"{reign.node}, the leader of term {reign.term}, served a request (sent at "
             f"{seconds(answer.asked)}, completed at {seconds(answer.answered)}) after {by.node} had committed "
-            f"an entry in term {by.term} at {seconds(since)}, so the response may miss newer writes"
+            f"an entry in term {by.term} at {seconds(since)}, so the response may not reflect newer writes"
         )
         data = {"node": reign.node, "term": reign.term, "later": by.term}
         return Anomaly("stale-leader", list(answer.ops), [reign.event, by.event], text, data)

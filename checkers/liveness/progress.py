@@ -315,7 +315,7 @@ class Progress(Running):
             return ""
         return (
             f"only {sum(served for _, served, _ in nodes)} of the {total} final requests succeeded, and each "
-            "node's last request failed. Check the node logs, or increase the setting quiet if the "
+            "node's last request failed. Check the node logs, or increase the `quiet` setting if the "
             "system needs longer to recover"
         )
 

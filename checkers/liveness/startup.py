@@ -70,7 +70,9 @@ def _exception(events: list[TraceEvent]) -> Anomaly:
     why, frames = first.data.get("why", "no reason given"), first.data.get("traceback") or []
     lines = [f"{f['file']}:{f['line']} in {f['function']}: {f['code']}".rstrip(": ") for f in frames]
     where = (
-        f"in {frames[-1]['file']}:{frames[-1]['line']}" if frames else "while its effects were being executed"
+        f"in {frames[-1]['file']}:{frames[-1]['line']}"
+        if frames
+        else "while its effects (such as sends and disk writes) were being executed"
     )
     again = f" It was raised {len(events)} times in total." if len(events) > 1 else ""
     text = f"{first.node} crashed at {seconds(first.time)} with an exception {where}: {why}.{again}"

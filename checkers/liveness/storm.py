@@ -37,7 +37,7 @@ class Storm(Stepwise):
             [],
             [event.index],
             f"{event.node} handled more than {limit:,} events in one virtual second, so the run was stopped at "
-            f"{seconds(event.time)}. In the last {last_ms:.1f} ms: {listing(often)}",
+            f"{seconds(event.time)}. Events in the last {last_ms:.1f} ms: {listing(often)}",
             node=event.node,
         )
 

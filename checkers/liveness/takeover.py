@@ -188,8 +188,8 @@ class Takeover(Stepwise):
             assert first is not None
             return (
                 f"failover was not tested: the leader was cut off, stopped or killed {how_often(len(hit))} "
-                f"(first at {seconds(first.time)}), but no other node took over. No other node reported being "
-                "the leader or went from rejecting requests to serving them. If a failover takes longer "
+                f"(first at {seconds(first.time)}), but no other node took over (none reported being "
+                "the leader or went from rejecting requests to serving them). If a failover takes longer "
                 "than these faults last, set recovery_s (--recovery-s) to the failover time, and leave "
                 "interval unset"
             )

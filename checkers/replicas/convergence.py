@@ -228,7 +228,7 @@ class Convergence(Running):
                 "too-late",
                 [index, invoke.index, done.index],
                 f"{node} did not return {listing(texts, 4)} in a read that {who(invoke)} invoked at "
-                f"{seconds(invoke.time)}, although {'the first was' if len(late) > 1 else 'it was'} "
+                f"{seconds(invoke.time)}, although {'the first of these was' if len(late) > 1 else 'it was'} "
                 f"acknowledged at {seconds(time)} and no fault had been active since "
                 f"{seconds(self._healed)}; the limit is {seconds(self._bound)}",
                 node=node,

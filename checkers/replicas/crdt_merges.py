@@ -136,7 +136,7 @@ def _set(case: Case, value: Any, *, removable: bool) -> Iterator[Wrong]:
             yield Wrong(
                 "resurrected-element",
                 f"{_text(shown[element])} is present, although {who(seen.invoke)} removed it "
-                f"({moment(seen.invoke)}) on a replica that had seen every add of it",
+                f"({moment(seen.invoke)}) on a replica that had seen every add of that element",
                 [tried[0], seen],
                 {"element": shown[element]},
             )
@@ -286,7 +286,7 @@ def _latest(stamps: Sequence[list[Any]]) -> list[Any]:
     try:
         return max(stamps)
     except TypeError as e:
-        raise MalformedHistoryError(f"timestamps of a register cannot be compared: {e}") from e
+        raise MalformedHistoryError(f"cannot compare the timestamps of a register's writes: {e}") from e
 
 
 def _timestamp(update: Update) -> list[Any] | None:

@@ -126,8 +126,8 @@ class Growth(Stepwise):
             text = (
                 f"{node} applied {entries:,} entries from {seconds(first.time)} to {seconds(last.time)} "
                 f"without taking a snapshot, although one is due every {self._interval:,} entries. Its log "
-                f"grew from {first.log:,} to {last.log:,} bytes, and its memory from {first.memory:,} to "
-                f"{last.memory:,}"
+                f"grew from {first.log:,} to {last.log:,} bytes, and its memory usage from {first.memory:,} to "
+                f"{last.memory:,} bytes"
             )
             data = {"node": node, "applied": entries, "bytes": last.log - first.log}
             yield Anomaly("unbounded-log", [], [first.event, last.event], text, data)
@@ -151,9 +151,9 @@ class Growth(Stepwise):
             if any(start <= end.time and first.time <= stop for start, stop in self._nemesis.spans(end.time)):
                 return
             text = (
-                f"the memory of {node} grew from {first.memory:,} to {end.memory:,} bytes between "
-                f"{seconds(first.time)} and {seconds(end.time)}, over {end.snapshots - first.snapshots:,} "
-                f"snapshots, while its log and snapshot together took only {end.log:,} bytes"
+                f"the memory usage of {node} grew from {first.memory:,} to {end.memory:,} bytes between "
+                f"{seconds(first.time)} and {seconds(end.time)}, a period with {end.snapshots - first.snapshots:,} "
+                f"snapshots. Its log and snapshot together occupied only {end.log:,} bytes"
             )
             data = {"node": node, "bytes": end.memory - first.memory}
             yield Anomaly("unbounded-memory", [], [first.event, end.event], text, data)

@@ -252,8 +252,8 @@ class Membership(Stepwise):
             event, time = known.lapse
             text = (
                 f"{known.observer} learned at {seconds(known.time)} that {known.member} had rejoined "
-                f"(incarnation {known.incarnation}), but after a restart it considered {known.member} gone "
-                f"again from {seconds(time)} onward"
+                f"(incarnation {known.incarnation}), but after a restart it went back to treating "
+                f"{known.member} as gone, from {seconds(time)} onward"
             )
             data = {"member": known.member, "observer": known.observer}
             found.append(Anomaly("older-incarnation", [], [known.event, event], text, data))
@@ -400,7 +400,7 @@ class Membership(Stepwise):
         details = [f"{d.member} by {d.by} at {seconds(d.time)}" for d in deaths]
         text = (
             f"a running node was declared dead {how_often(len(deaths))} by a peer that could still reach it "
-            f"({listing(details, 5)}). Only one unrelated node had been cut off"
+            f"({listing(details, 5)}). The only recent fault had cut off a third, unrelated node"
         )
         data = {"times": len(deaths), "member": deaths[0].member, "by": deaths[0].by}
         return Anomaly("false-positive", [], [d.event for d in deaths[:8]], text, data)
@@ -408,7 +408,7 @@ class Membership(Stepwise):
     def _hasty(self, claim: _Claim) -> Anomaly:
         text = (
             f"{claim.by} declared {claim.member} dead at {seconds(claim.time)}, although {claim.member} was "
-            f"running and fault-free. {claim.by} itself had stalled for less than "
+            f"running and fault-free. {claim.by} had itself been stalled, but for less than "
             f"{seconds(self._standstill)}"
         )
         return Anomaly("false-positive", [], [claim.event], text, {"member": claim.member, "by": claim.by})

@@ -129,8 +129,8 @@ class ElectionRules(Stepwise):
             self._note(
                 "LeaderCompleteness",
                 [event, index],
-                f"{n.name} became leader of term {term} at {seconds(time)} without {lost} which had been "
-                f"committed in an earlier term by {by}. The new leader's log {have}",
+                f"{n.name} became leader of term {term} at {seconds(time)} without {lost.removesuffix(',')}, "
+                f"which had been committed in an earlier term by {by}. The new leader's log {have}",
                 node=n.name,
                 term=term,
                 index=first,

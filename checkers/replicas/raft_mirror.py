@@ -67,7 +67,7 @@ class Entries:
         own = [i for i in range(first, last + 1) if ids.get(committed[i - 1] << INDEX_BITS | i)]
         shown = own[0] if own else first
         one = self.name(shown, committed[shown - 1])
-        text = one if first == last else f"entries {first} to {last}, among them {one},"
+        text = one if first == last else f"entries {first} to {last}, including {one},"
         return text, [ids[committed[i - 1] << INDEX_BITS | i] for i in own[:ENTRIES_MAX]]
 
     def committed_by(self, index: int) -> tuple[int, str]:

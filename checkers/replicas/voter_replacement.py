@@ -29,7 +29,7 @@ from checkers.liveness.timeline import HARMLESS, overlaps
 from checkers.record import TraceEvent
 from checkers.result import NOT_CHECKED, Anomaly, Result
 from checkers.stepwise import KEPT_MAX, SECOND, Disturbances, Stepwise, number
-from checkers.words import listing, plural, seconds
+from checkers.words import listing, seconds
 
 CRASHES = frozenset({"kill", "power-loss"})
 """fault types whose whole effect shows in the trace, as the end of a process"""
@@ -182,7 +182,7 @@ class VoterReplacement(Stepwise):
             if self._held((UP, c.node), True, first, c.time) and not self._disturbed(faults, c, first):
                 text = (
                     f"{c.leader} removed the voter {c.node} at {seconds(c.time)}, although that voter had been "
-                    f"up, connected and fault-free for the whole waiting time of {seconds(self._wait)}"
+                    f"up, connected and fault-free for the entire replacement delay ({seconds(self._wait)})"
                 )
                 yield Anomaly(self.anomalies[0], [], [c.event], text, {"member": c.node, "leader": c.leader})
 
@@ -227,7 +227,8 @@ class VoterReplacement(Stepwise):
             even = not len(t.voters) % 2
             small = len(t.voters) < size and len(spares) > 1 and t.voters <= {*up}
             if spares and (dead or even or small) and 2 * len(t.voters.intersection(up)) > len(t.voters):
-                kept = f"the dead voter {dead[0]}" if dead else plural(len(t.voters), "voter")
+                voters = f"{'too few' if small else 'an even number of'} voters ({len(t.voters)})"
+                kept = f"the dead voter {dead[0]}" if dead else voters
                 text = (
                     f"{t.leader} kept {kept} from {seconds(first)} to {seconds(last)}, although a quorum and "
                     f"the spare nodes ({listing(spares)}) were up, connected and fault-free; the limit is "

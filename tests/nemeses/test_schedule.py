@@ -258,7 +258,7 @@ def test_round_trip_through_a_file(tmp_path: Path) -> None:
         ({"parameters": {}}, r"faults\[0\].parameters: loss_ppm is missing"),
         (
             {"parameters": {"loss_ppm": 5, "x": 1}},
-            r"faults\[0\].parameters.x: no such parameter; link:loss has",
+            r"faults\[0\].parameters.x: no such parameter; link:loss accepts",
         ),
         (
             {"parameters": {"loss_ppm": 1_000_001}},

@@ -344,7 +344,7 @@ LOST: dict[str, tuple[list[Event], str, list[int]]] = {
         [*TWO_OF_THREE, append("n2", 1, A), lead("n2", 2)],
         (
             "n2 became leader of term 2 at 0.010000 s without entry 2 of term 1 (request c1:2"
-            ") which had been committed in an earlier term by n0 at 0.008000 s. The new leader's log ends at index "
+            "), which had been committed in an earlier term by n0 at 0.008000 s. The new leader's log ends at index "
             "1"
         ),
         [8, 10],
@@ -442,7 +442,7 @@ def test_several_lost_entries_are_told_by_the_first_that_a_client_asked_for() ->
     events = [*BASE, append("n0", 1, empty, A, B), append("n1", 1, empty, A, B), commit("n0", 3, 1, 1)]
     (anomaly,) = judge(*events, lead("n2", 2)).result().anomalies
     told = (
-        "without entries 1 to 3, among them entry 2 of term 1 (request c1:1), which had "
+        "without entries 1 to 3, including entry 2 of term 1 (request c1:1), which had "
         "been committed in an earlier term by n0"
     )
     assert told in anomaly.explanation
@@ -450,7 +450,7 @@ def test_several_lost_entries_are_told_by_the_first_that_a_client_asked_for() ->
     events = [*BASE, append("n0", 1, empty), append("n1", 1, empty), commit("n0", 1, 1, 1)]
     (nameless,) = judge(*events, lead("n2", 2)).result().anomalies
     assert (
-        "without entry 1 of term 1 (an empty entry) which had been committed in an earlier term by n0"
+        "without entry 1 of term 1 (an empty entry), which had been committed in an earlier term by n0"
         in nameless.explanation
     )
 
