@@ -119,7 +119,8 @@ class Agent:
         if "name" not in task and (task or not tasks):
             raise Refused(
                 MALFORMED,
-                "task_create needs 'name' for one task, or only 'tasks' for several; nothing was done",
+                "task_create needs either 'name' (one task) or 'tasks' with no other task fields (several tasks); "
+                "nothing was done",
             )
         new = [task, *tasks] if task else tasks
         if postpone is not None:
@@ -136,7 +137,9 @@ class Agent:
 
     def update(self, name: str | None = None, action: str = "edit", **fields: Any) -> Json:
         if misplaced := fields.keys() - ACTIONS[action]:
-            raise Refused(MALFORMED, f"task_update: {action} takes no {min(misplaced)!r}; nothing was done")
+            raise Refused(
+                MALFORMED, f"task_update: {action} does not accept {min(misplaced)!r}; nothing was done"
+            )
         if action == "purge":
             purged = self.fleet.purge(name, **fields)
             return {"success": True, **purged, "names": purged["names"][:LIST_LIMIT]}

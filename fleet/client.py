@@ -147,7 +147,7 @@ class AsyncFleet:
             await self.task(name)
         except Refused:
             return await self._acquire("claim", name, holder, wait_s, lease_s)
-        await self._require_upgrade("a lock with the same name as a task")
+        await self._require_upgrade("cannot take a lock with the same name as a task")
         return await self._acquire("lock", name, holder, wait_s, lease_s)
 
     async def _acquire(
@@ -509,7 +509,7 @@ def _blocking_method(
             method(self._fleet, *args, **kwargs).send(None)
         except StopIteration as end:
             return end.value  # type: ignore[no-any-return]
-        raise AssertionError("a blocking transport suspended")
+        raise AssertionError("the coroutine was suspended, although its transport is blocking")
 
     return call
 

@@ -76,7 +76,8 @@ def _read_addresses(folder: str) -> list[Address]:
     try:
         described = json.loads(_read(path))
         if described["format"] != FORMAT:
-            raise Refused(MALFORMED, f"{path}: format {described['format']}, this version reads {FORMAT}")
+            text = f"{path}: the file is in format {described['format']}; this version reads format {FORMAT}"
+            raise Refused(MALFORMED, text)
         return [_parse_address(member["client"]) for member in described["members"].values()]
     except (ValueError, KeyError, TypeError, AttributeError) as e:
         text = f"{path}: expected the list of nodes that `splitbrain fleet up` writes: {e!r}"

@@ -364,7 +364,9 @@ def _read(path: Path, kind: type[S]) -> S:
     except msgspec.MsgspecError as e:
         raise Refused(MALFORMED, f"{path}: {e}") from e
     if isinstance(found, Description) and found.format != FORMAT:
-        raise Refused(MALFORMED, f"{path}: format {found.format}, this version reads {FORMAT}")
+        raise Refused(
+            MALFORMED, f"{path}: the file is in format {found.format}; this version reads format {FORMAT}"
+        )
     return found
 
 

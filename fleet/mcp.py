@@ -123,7 +123,7 @@ class Server:
     def _envelope(self, method: str, params: Any) -> Json:
         """Check a request's version, and return the fields that this version adds to the result."""
         if not isinstance(params, dict):
-            raise RpcError(INVALID_PARAMS, "expected params: an object")
+            raise RpcError(INVALID_PARAMS, "expected params to be an object")
         meta = params["_meta"] if isinstance(params.get("_meta"), dict) else {}
         version = meta.get(
             f"{META}protocolVersion", STATELESS if method == "server/discover" else VERSIONS[0]
@@ -156,7 +156,7 @@ class Server:
             return {"tools": listed, **(CACHEABLE if envelope else {})}
         if method == "ping":
             return {}
-        raise RpcError(NO_METHOD, f"no method {method!r}: this server provides only tools")
+        raise RpcError(NO_METHOD, f"unknown method {method!r}: this server provides only tools")
 
     def _start_tool(self, request_id: Any, params: Json, envelope: Json, respond: Respond) -> None:
         name, arguments = params.get("name"), params.get("arguments") or {}
@@ -165,7 +165,7 @@ class Server:
                 INVALID_PARAMS, f"unknown tool {name!r:.80}; expected one of {', '.join(tools.TOOLS)}"
             )
         if not isinstance(arguments, dict):
-            raise RpcError(INVALID_PARAMS, "expected arguments: an object")
+            raise RpcError(INVALID_PARAMS, "expected arguments to be an object")
 
         def run() -> None:
             try:

@@ -39,7 +39,7 @@ def on_the_wire(settings: Mapping[str, Any]) -> dict[str, Any]:
             )
         if value is not None and name.endswith("_s"):
             if type(value) not in (int, float) or not 0 <= value < inf:
-                raise Refused(MALFORMED, f"{name}: expected seconds, at least 0, got {value!r}")
+                raise Refused(MALFORMED, f"{name}: expected a non-negative number of seconds, got {value!r}")
             fields[f"{name[:-2]}_ms"] = ceil(round(value * 1000, 6))
         elif value is not None:
             if type(value) is not int:

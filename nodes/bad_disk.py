@@ -33,9 +33,9 @@ class Trouble:
     def set(self, refuses: str, delay_us: int) -> None:
         """Replace the injected faults, and release syncs that are waiting. Raises ValueError for an unknown kind."""
         if refuses and refuses not in REFUSALS:
-            raise ValueError(f"refuses: {refuses!r}, expected one of {', '.join(REFUSALS)}")
+            raise ValueError(f"refuses: expected one of {', '.join(REFUSALS)}, got {refuses!r}")
         if delay_us < 0:
-            raise ValueError(f"delay_us: {delay_us}, expected at least 0")
+            raise ValueError(f"delay_us: expected at least 0, got {delay_us}")
         self.refuses, self.delay_us = refuses, delay_us
         changed, self._changed = self._changed, threading.Event()
         changed.set()

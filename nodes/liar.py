@@ -168,7 +168,8 @@ def _load_plugin(name: str, known: Iterable[str]) -> Way:
         except Exception as e:
             raise ValueError(f"Byzantine behaviour {name!r}: {point.value} cannot be loaded: {e}") from e
         if not isinstance(way, Way):
-            raise ValueError(f"Byzantine behaviour {name!r}: {point.value} is not a Way")  # noqa: TRY004  bad input
+            why = f"Byzantine behaviour {name!r}: {point.value} is not an instance of nodes.liar.Way"
+            raise ValueError(why)  # noqa: TRY004  bad input
         return way
     raise ValueError(f"unknown Byzantine behaviour {name!r}; expected one of {', '.join(known)}")
 

@@ -251,7 +251,7 @@ class _Node:
             )
         _require(
             dict(update.over) == over,
-            "the updates overwritten by update {} differ from those that its writer had seen",
+            "update {} does not overwrite exactly the updates that its writer had seen",
             dot,
         )
         if update.f == "count":

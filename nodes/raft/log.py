@@ -148,7 +148,7 @@ def recover(records: Iterable[RaftRecord], machine: Callable[[], Machine], sessi
                 if record.members is not None and record.index <= applied:
                     found.members = record.index, record.members
             case Entries():
-                assert record.first <= found.log.last_index + 1, "a hole in the write-ahead log"
+                assert record.first <= found.log.last_index + 1, "the write-ahead log has a gap"
                 found.log.truncate(record.first - 1)
                 found.log.extend(record.entries)
     return found

@@ -192,7 +192,7 @@ class Acceptor:
         RefusedError.
         """
         hello, proof = self._hello, _step(body, Proof)
-        assert hello is not None, "a proof before its challenge"
+        assert hello is not None, "received a handshake proof before sending the challenge"
         if not compare_digest(proof.tag, _tag(self._key, "dialler", hello, self._nonce)):
             raise RefusedError(
                 f"wrong key: the peer that claims to be {hello.src} does not hold the key of this cluster"
@@ -221,7 +221,7 @@ class Acceptor:
 
     def sealer(self) -> Sealer:
         """Return a ``Sealer`` for frames sent back to the initiator. Call this after ``admit``."""
-        assert self._hello is not None, "a frame before the handshake"
+        assert self._hello is not None, "cannot send frames before the handshake"
         return Sealer(_tag(self._key, "answers", self._hello, self._nonce, 32))
 
 

@@ -200,7 +200,7 @@ def config_of(given: argparse.Namespace, environment: Mapping[str, str]) -> TcpC
         raise ValueError(f"--peers does not list {given.node}; add it there, or pass --peer-port")
     absent = sorted(peer for peer, address in book.items() if not address[1])
     if absent:
-        raise ValueError(f"--peers: {', '.join(absent)}: cannot connect to port 0")
+        raise ValueError(f"--peers: cannot connect to port 0, which is given for {', '.join(absent)}")
     known = tuple(sorted((given.node, *book)))
     members = tuple(sorted(filter(None, (given.members or "").split(",")))) or tuple(sorted(seeds)) or known
     strangers = sorted(set(members) - set(known))

@@ -178,7 +178,11 @@ def test_an_agent_that_goes_gives_back_what_it_has(agents, end):
         ("unlock", {"name": "nobody's"}, "does not hold"),
         ("task_complete", {"name": "t", "success": False}, "use task_fail"),
         ("task_create", {"name": "t", "depends_on": ["nobody"]}, "'nobody' is no task"),
-        ("task_update", {"name": "t", "action": "cancel", "priority": 1}, "cancel takes no 'priority'"),
+        (
+            "task_update",
+            {"name": "t", "action": "cancel", "priority": 1},
+            "cancel does not accept 'priority'",
+        ),
     ],
 )
 def test_a_wrong_call_is_one_clear_line_and_changes_nothing(agents, fleet, tool, arguments, said):
@@ -209,7 +213,7 @@ def test_a_wrong_call_is_one_clear_line_and_changes_nothing(agents, fleet, tool,
             -32602,
             "an object",
         ),
-        (b'{"id": 1, "method": "tools/call", "params": 5}', -32602, "params: an object"),
+        (b'{"id": 1, "method": "tools/call", "params": 5}', -32602, "params to be an object"),
     ],
 )
 def test_a_message_that_is_no_call_is_an_error_of_the_protocol(agents, line, code, said):

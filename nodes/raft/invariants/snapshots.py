@@ -47,7 +47,8 @@ def bounded(core: Raft) -> None:
     log, config = core.log, core.config
     entries, size = core.commit - log.start, log.bytes_between(log.start, core.commit)
     if entries > 2 * config.log_entries_max or size > 2 * config.log_bytes_max:
-        raise ViolationError("LogBounded", f"{core.id} keeps {entries} applied entries of {size} bytes")
+        why = f"{core.id} keeps too much of its applied log in memory ({entries} entries, {size} bytes)"
+        raise ViolationError("LogBounded", why)
 
 
 def same_state(cluster: Cluster, core: Raft) -> None:
